@@ -1,4 +1,8 @@
-"""`veltrix doctor`: checks engines, schemas, files, certificates and processes, then runs a canary."""
+"""`veltrix doctor`: checks engines (Kafka, PostgreSQL, etcd), schemas, files, certificates and processes,
+then runs the canary, an end-to-end test registration.
+
+`examine_*` functions collect data, and `judge_*` functions turn data into check results.
+"""
 
 from __future__ import annotations
 
@@ -66,8 +70,11 @@ Report = Callable[[CheckResult], None]
 
 @dataclass(frozen=True, slots=True)
 class DoctorOptions:
-    """Options of the command. `url` is registration's and `mail_to` receives the canary's mail; both default
-    to the configuration."""
+    """Options of `veltrix doctor`.
+
+    `url` is the registration service's URL, and `mail_to` receives the canary's mail; both default to the
+    configuration.
+    """
 
     url: str = ""
     canary: bool = True
@@ -79,11 +86,11 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
     """Run all checks in order; `report` is called with each result at once."""
     results: list[CheckResult] = []
 
-    def add(found: Sequence[CheckResult]) -> bool:
-        results.extend(found)
-        for result in found:
+    def add(new_results: Sequence[CheckResult]) -> bool:
+        results.extend(new_results)
+        for result in new_results:
             report(result)
-        return all(result.state is not State.FAILED for result in found)
+        return all(result.state is not State.FAILED for result in new_results)
 
     config = loaded.config
     add(_files(loaded))
@@ -96,8 +103,8 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
         add(await examine_rules(config))
         add(await examine_problems(config))
     else:
-        disk = not config.data.directory.is_dir() or add(_disk(config.data.directory))
-        if add(_data(config)) and disk:
+        disk_ok = not config.data.directory.is_dir() or add(_disk(config.data.directory))
+        if add(_data(config)) and disk_ok:
             add(await examine_progress(config))
             add(await examine_rules(config))
             add(await examine_problems(config))
@@ -106,14 +113,14 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
     if is_retired(config):
         return results
     url = options.url or (config.http.url() if config.clustered else config.http.local_url())
-    served = add(await asyncio.to_thread(_service, url, {result.name for result in results}))
+    is_serving = add(await asyncio.to_thread(_service, url, {result.name for result in results}))
     if not is_trial(config):
         add(await examine_payment_accounts(config))
     add(await examine_open_work(config))
     add(await examine_open_items(config))
     if not options.canary:
         add([skipped("canary", "--no-canary was given", "run without --no-canary for an end-to-end test")])
-    elif not served:
+    elif not is_serving:
         remedy = "fix registration first"
         add([skipped("canary", "registration does not answer or is not ready", remedy)])
     else:
@@ -122,32 +129,36 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
 
 
 def _engines(findings: Sequence[Finding]) -> list[CheckResult]:
-    """Which engines answer, and their findings."""
-    silent = {finding.code.partition("_")[0] for finding in findings if finding.code in _SILENT}
-    answering = [name for code, name in _ENGINES.items() if code not in silent and "clients" not in silent]
+    """Convert the engines' findings to results, and add one that lists the available engines."""
+    unavailable = {finding.code.partition("_")[0] for finding in findings if finding.code in _SILENT}
+    available = [
+        name for code, name in _ENGINES.items() if code not in unavailable and "clients" not in unavailable
+    ]
     # The owner is the operator's login. `veltrix config check` reports a service that uses it.
     results = of_findings(
         finding for finding in findings if not finding.what.startswith("the role veltrix_owner ")
     )
-    if answering:
-        results.insert(0, ok("engines", f"{', '.join(answering)} answer, in supported versions"))
+    if available:
+        results.insert(0, ok("engines", f"{', '.join(available)} answer, in supported versions"))
     return results
 
 
 def _files(loaded: Loaded) -> list[CheckResult]:
-    key = loaded.config.secrets.master_key_file
+    key_file = loaded.config.secrets.master_key_file
     results = of_findings(judge_files(loaded))
-    there = os.path.exists(key)  # noqa: PTH110 - a Path raises an error for what this user may not see
-    if not there and loaded.config.clustered:
+    exists = os.path.exists(key_file)  # noqa: PTH110 - a Path raises an error for what this user may not see
+    if not exists and loaded.config.clustered:
         remedy = "copy the deployment's key file there; for a new deployment, run `veltrix cluster prepare`"
-        results.append(failed("secrets.master_key_file", f"{key} does not exist", remedy))
-    elif there and not os.access(key, os.R_OK):
-        results.append(failed("secrets.master_key_file", f"{key} cannot be read by this user", whose(key)))
+        results.append(failed("secrets.master_key_file", f"{key_file} does not exist", remedy))
+    elif exists and not os.access(key_file, os.R_OK):
+        results.append(
+            failed("secrets.master_key_file", f"{key_file} cannot be read by this user", whose(key_file))
+        )
     return results or [ok("secret files", "readable by their owner only")]
 
 
 def _certificates(config: Config) -> list[CheckResult]:
-    """Configured certificate files, and the certificate of `http.public_url`."""
+    """Check the configured certificate files and the certificate of `http.public_url`."""
     results = []
     for key, path in certificate_files(config):
         try:
@@ -176,12 +187,12 @@ def judge_expiry(name: str, not_after: float, now_s: float | None = None) -> Che
     """Check the expiry time `not_after` of a certificate, in seconds since the epoch."""
     left_s = not_after - (time.time() if now_s is None else now_s)
     if left_s <= 0:
-        said = f"expired {-left_s / _DAY_S:.0f} days ago"
-        return failed(name, said, "replace it, and restart the processes that use it")
-    said = f"valid for {left_s / _DAY_S:.0f} days"
+        message = f"expired {-left_s / _DAY_S:.0f} days ago"
+        return failed(name, message, "replace it, and restart the processes that use it")
+    message = f"valid for {left_s / _DAY_S:.0f} days"
     if left_s < EXPIRES_SOON_S:
-        return warning(name, said, "renew it now, and automate renewal")
-    return ok(name, said)
+        return warning(name, message, "renew it now, and automate renewal")
+    return ok(name, message)
 
 
 async def _schemas(config: Config) -> list[CheckResult]:
@@ -189,33 +200,33 @@ async def _schemas(config: Config) -> list[CheckResult]:
     from veltrix.app.engines import AUDIT_ROLE, REGISTRATION_ROLE, postgres_settings
 
     results = []
-    for what, role, vault in (("ledger", AUDIT_ROLE, False), ("vault", REGISTRATION_ROLE, True)):
-        name = f"schema of the {what}"
+    for database, role, vault in (("ledger", AUDIT_ROLE, False), ("vault", REGISTRATION_ROLE, True)):
+        name = f"schema of the {database}"
         try:
             settings = postgres_settings(config, "veltrix-doctor", role, vault=vault)
-            found = await examine_schema(settings, vault=vault)
+            schema = await examine_schema(settings, vault=vault)
         except PortError as error:
             results.append(skipped(name, str(error), "fix PostgreSQL first, or grant the role read access"))
             continue
-        if found.steps:
-            said = f"missing: {', '.join(found.steps)}"
-            results.append(failed(name, said, "run veltrix cluster prepare"))
+        if schema.steps:
+            message = f"missing: {', '.join(schema.steps)}"
+            results.append(failed(name, message, "run veltrix cluster prepare"))
         else:
-            results.append(ok(name, f"up to date ({found.step})"))
-        if found.constraints:
+            results.append(ok(name, f"up to date ({schema.step})"))
+        if schema.constraints:
             remedy = (
                 "a bug could now oversell events: restore them from the migrations, then run veltrix audit"
             )
             results.append(
-                failed(f"constraints of the {what}", f"{', '.join(found.constraints)} missing", remedy)
+                failed(f"constraints of the {database}", f"{', '.join(schema.constraints)} missing", remedy)
             )
         elif not vault:
-            results.append(ok(f"constraints of the {what}", "present and validated"))
+            results.append(ok(f"constraints of the {database}", "present and validated"))
     return results
 
 
 def _data(config: Config) -> list[CheckResult]:
-    """The data directory of an embedded deployment."""
+    """Check the data directory of a single-machine deployment."""
     directory = config.data.directory
     results = []
     try:
@@ -235,7 +246,7 @@ def _data(config: Config) -> list[CheckResult]:
 
 
 def _ledger(path: Path) -> list[CheckResult]:
-    """The ledger of an embedded deployment. Raises `PortError` if it cannot be opened."""
+    """Check the ledger's constraints and log time. Raises `PortError` if it cannot be opened."""
     from veltrix.adapters.sqlite.database import Database
     from veltrix.adapters.sqlite.schema import KIND
 
@@ -246,10 +257,10 @@ def _ledger(path: Path) -> list[CheckResult]:
     finally:
         connection.close()
     text = "\n".join(row[0] for row in rows)
-    lacking = [name for name in ("never_oversold", "one_per_email", "one_first_decision") if name not in text]
-    if lacking:
+    missing = [name for name in ("never_oversold", "one_per_email", "one_first_decision") if name not in text]
+    if missing:
         remedy = "a bug could now oversell events: restore a backup, then run veltrix audit"
-        return [failed("constraints of the ledger", f"{', '.join(lacking)} missing", remedy)]
+        return [failed("constraints of the ledger", f"{', '.join(missing)} missing", remedy)]
     return [
         ok("schema of the ledger", f"up to date ({KIND.version})"),
         ok("constraints of the ledger", "present"),
@@ -258,13 +269,13 @@ def _ledger(path: Path) -> list[CheckResult]:
 
 
 def _unusable(error: PortError) -> CheckResult:
-    """That the data directory cannot be used, with the remedy that the error names."""
-    found = of_error("data", "cannot be used", str(error), f"see {MANUAL}/operators/backup.md#restore")
-    return failed("data", found.problem, found.remedy)
+    """Return a failure for an unusable data directory, with the remedy from the error."""
+    diagnosis = of_error("data", "cannot be used", str(error), f"see {MANUAL}/operators/backup.md#restore")
+    return failed("data", diagnosis.problem, diagnosis.remedy)
 
 
 def judge_log_time(log_time_ms: int) -> CheckResult:
-    """Check that the last decisions were not made in the future: then a clock is wrong, or was."""
+    """Warn if the latest decision is dated in the future, which means that a clock is or was wrong."""
     ahead_s = log_time_ms / 1000 - time.time()
     if ahead_s <= limits.TIME_BACK_MIN_MS / 1000:
         return ok("log time", "follows this machine's clock")
@@ -276,23 +287,25 @@ def judge_log_time(log_time_ms: int) -> CheckResult:
 
 
 def _disk(directory: Path) -> list[CheckResult]:
-    """Whether the disk can be written, and has space left."""
+    """Check that the disk is writable and has free space."""
     check = DiskCheck(directory)
     check.check()
-    make = failed if check.problem else warning
-    found = [make("disk", one.problem, one.remedy) for one in check.diagnose()]
-    return found or [ok("disk", f"{check.free_bytes / 2**30:,.0f} GiB are free for {directory}")]
+    make_result = failed if check.problem else warning
+    results = [make_result("disk", diagnosis.problem, diagnosis.remedy) for diagnosis in check.diagnose()]
+    return results or [ok("disk", f"{check.free_bytes / 2**30:,.0f} GiB are free for {directory}")]
 
 
 def _service(url: str, checked: Collection[str]) -> list[CheckResult]:
-    """Check that registration answers, is ready, and has the right time. Its problems of the kinds that
-    are `checked` here are not repeated."""
+    """Check that the registration service responds, is ready and has the right time.
+
+    If it is ready, problems whose check is in `checked` are not reported a second time.
+    """
     opener = build_opener(ProxyHandler({}))
-    asked_s = time.time()
+    requested_s = time.time()
     try:
         try:
-            with opener.open(f"{url}/readyz", timeout=TIMEOUT_S) as answer:
-                status, headers, body = answer.status, answer.headers, answer.read(65_536)
+            with opener.open(f"{url}/readyz", timeout=TIMEOUT_S) as response:
+                status, headers, body = response.status, response.headers, response.read(65_536)
         except HTTPError as error:
             with error:
                 status, headers, body = error.code, error.headers, error.read(65_536)
@@ -300,19 +313,21 @@ def _service(url: str, checked: Collection[str]) -> list[CheckResult]:
         checks: dict[str, bool] = document["checks"]
         problems = convert(document.get("problems", []), list[Diagnosis])
     except (OSError, ValueError, KeyError, TypeError) as error:
-        said = f"{url} does not answer like registration: {getattr(error, 'reason', None) or error}"
+        message = f"{url} does not answer like registration: {getattr(error, 'reason', None) or error}"
         return [
-            failed("registration", said, "start it (veltrix serve, veltrix run registration), or set --url")
+            failed(
+                "registration", message, "start it (veltrix serve, veltrix run registration), or set --url"
+            )
         ]
     if status == 200:
         problems = [problem for problem in problems if problem.check not in checked]
     results = judge_service(url, checks, problems, ready=status == 200)
     if date := headers.get("date"):
-        ahead_s = parsedate_to_datetime(date).timestamp() - asked_s
+        ahead_s = parsedate_to_datetime(date).timestamp() - requested_s
         if abs(ahead_s) > SKEW_DANGER_S:
-            said = f"{abs(ahead_s):.0f} s {'ahead of' if ahead_s > 0 else 'behind'} this machine's"
+            message = f"{abs(ahead_s):.0f} s {'ahead of' if ahead_s > 0 else 'behind'} this machine's"
             results.append(
-                failed("the clock of registration", said, "synchronize all machines with NTP (chrony)")
+                failed("the clock of registration", message, "synchronize all machines with NTP (chrony)")
             )
         else:
             results.append(ok("the clock of registration", "agrees with this machine's"))
@@ -322,15 +337,21 @@ def _service(url: str, checked: Collection[str]) -> list[CheckResult]:
 def judge_service(
     url: str, checks: Mapping[str, bool], problems: Sequence[Diagnosis], *, ready: bool
 ) -> list[CheckResult]:
-    """Whether registration is ready, and each problem that it reports."""
+    """Return a result for the registration service's readiness, and one for each problem it reports."""
     if ready:
-        told = [warning("registration", one.problem, one.remedy) for one in diagnosed(checks, problems)]
-        return [ok("registration", f"ready at {url}"), *told]
-    wrong = ", ".join(sorted(name for name, holds in checks.items() if not holds))
+        warnings = [
+            warning("registration", diagnosis.problem, diagnosis.remedy)
+            for diagnosis in diagnosed(checks, problems)
+        ]
+        return [ok("registration", f"ready at {url}"), *warnings]
+    failed_checks = ", ".join(sorted(name for name, passed in checks.items() if not passed))
     remedy = "do what the next lines say; veltrix top shows the other processes"
     return [
-        failed("registration", f"not ready at {url}: {wrong}", remedy),
-        *(failed("registration", one.problem, one.remedy) for one in diagnosed(checks, problems)),
+        failed("registration", f"not ready at {url}: {failed_checks}", remedy),
+        *(
+            failed("registration", diagnosis.problem, diagnosis.remedy)
+            for diagnosis in diagnosed(checks, problems)
+        ),
     ]
 
 
@@ -349,20 +370,20 @@ async def _canary(config: Config, url: str, mail_to: str) -> list[CheckResult]:
 
 
 def _address(config: Config) -> str:
-    """The default recipient of the canary's mail: the sender."""
+    """Return the sender's address, which is the default recipient of the canary's mail."""
     return config.notification.sender.rpartition("<")[2].rstrip(">")
 
 
 @asynccontextmanager
 async def _key(config: Config) -> AsyncIterator[str]:
-    """An API key for the canary: from the environment, or a temporary one."""
+    """Yield the API key from the environment, or else a temporary key."""
     from veltrix.ops.stores import api_keys
     from veltrix.ports.access import Scope
     from veltrix.web.authentication import new_api_key
 
-    given = os.environ.get(_KEY_VARIABLE)
-    if given:
-        yield given
+    configured_key = os.environ.get(_KEY_VARIABLE)
+    if configured_key:
+        yield configured_key
         return
     async with api_keys(config) as access:
         key, text = new_api_key(ORGANIZER, [Scope.WRITE], SystemEntropy(), SystemClock(), "canary")
@@ -379,9 +400,9 @@ async def _told(config: Config, registration: str) -> CheckResult:
 
     async with opened_paths(config) as (_, _, deliveries, _):
 
-        async def statuses(of: str) -> list[tuple[str, str, str]]:
-            found = await deliveries.search(Wanted(registration=of), None, 10)
-            return [(each.notice.channel, each.status.value, each.detail) for each in found]
+        async def statuses(registration_id: str) -> list[tuple[str, str, str]]:
+            matches = await deliveries.search(Wanted(registration=registration_id), None, 10)
+            return [(delivery.notice.channel, delivery.status.value, delivery.detail) for delivery in matches]
 
         result = await told(registration, statuses)
     if result.state is State.OK and config.notification.channel == "spool":
@@ -411,13 +432,13 @@ async def examine_owners(config: Config) -> list[CheckResult]:
 
 
 def judge_terms(error: TermsBehind) -> CheckResult:
-    """What it means that etcd grants older terms than the ledger knows."""
-    found = of_error("terms", "no process can take a partition", str(error))
-    return failed("processing", found.problem, found.remedy)
+    """Return the failure for an etcd whose terms (fencing tokens) are older than the ledger's."""
+    diagnosis = of_error("terms", "no process can take a partition", str(error))
+    return failed("processing", diagnosis.problem, diagnosis.remedy)
 
 
 async def _examine_terms(config: Config) -> list[CheckResult]:
-    """Whether etcd can still grant terms that the ledger accepts; otherwise nobody owns a partition."""
+    """Check that etcd grants terms that the ledger accepts; otherwise no process can own a partition."""
     from veltrix.adapters.etcd.epoch import verify_term
     from veltrix.adapters.postgres import PostgresLedger
     from veltrix.app.engines import AUDIT_ROLE, opened_etcd, opened_postgres
@@ -432,18 +453,18 @@ async def _examine_terms(config: Config) -> list[CheckResult]:
         except TermsBehind as error:
             return [judge_terms(error)]
         except PortError:
-            return []  # the engine has its own line
+            return []  # reported by the engine checks
     return []
 
 
 def judge_owners(partitions: int, owned: Collection[str]) -> list[CheckResult]:
     """Check that each partition, the ticker and the checker (in notification) have an owner."""
-    missed = [number for number in range(partitions) if f"partition/{number}" not in owned]
+    unowned = [number for number in range(partitions) if f"partition/{number}" not in owned]
     results = [ok("processing", f"all {partitions} partitions have an owner")]
-    if missed:
-        said = f"no process owns {partitions_of(missed)}: registrations are not decided"
-        results = [failed("processing", said, _START.format("processing"))]
-    for name, resource, does, lacks in (
+    if unowned:
+        message = f"no process owns {partitions_of(unowned)}: registrations are not decided"
+        results = [failed("processing", message, _START.format("processing"))]
+    for name, resource, duty, consequence in (
         ("ticker", "ticker", "process due work", "holds do not expire, events do not end"),
         (
             "notification",
@@ -453,7 +474,9 @@ def judge_owners(partitions: int, owned: Collection[str]) -> list[CheckResult]:
         ),
     ):
         if resource in owned:
-            results.append(ok(name, f"one process is elected to {does}"))
+            results.append(ok(name, f"one process is elected to {duty}"))
         else:
-            results.append(failed(name, f"no process is elected to {does}: {lacks}", _START.format(name)))
+            results.append(
+                failed(name, f"no process is elected to {duty}: {consequence}", _START.format(name))
+            )
     return results

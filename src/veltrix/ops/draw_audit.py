@@ -1,6 +1,7 @@
-"""Checks draws against the published protocol, from their facts alone.
+"""Checks draws (ticket lotteries) against the published protocol, using only their facts.
 
-It does not use the decider's rules, so that the two can disagree. `veltrix audit` and the simulator share it.
+The audit is deliberately independent of the decider's rules, so that it can detect their bugs. `veltrix
+audit` and the simulator both use it.
 """
 
 from __future__ import annotations
@@ -18,13 +19,17 @@ from veltrix.domain.facts import DRAWN, LAPSED, Fact, FactKind, NumberedFact
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Entry, Registration, RegistrationStatus
 
 SignatureCheck = Callable[[int, str], bool]
-"""Whether a signature is the beacon's for this round."""
+"""A function that verifies the randomness beacon's signature for a round."""
 
 
 @dataclass(slots=True)
 class _Draw:
-    """`listed` has the entry of each listed registration, and `undecided` its arrival number. `order` is
-    set by the reveal, and `passed` of its places are done. `ended` entries left the open list for good."""
+    """The audit's state for one draw.
+
+    `listed` maps registration ids to entries, and `undecided` maps them to arrival numbers. `order` is the
+    drawn order, set at the reveal, and `passed` counts its processed places. `ended` counts the entries that
+    were permanently removed before the list closed.
+    """
 
     terms: Draw
     progress: DrawProgress | None = None
@@ -38,7 +43,10 @@ class _Draw:
 
 
 class DrawAudit:
-    """Give `read` the facts of each partition in order. `finished` counts the draws that it has followed."""
+    """Audits draws from the facts passed to `read`, which must be in order within each partition.
+
+    `finished` counts the completed draws.
+    """
 
     def __init__(self, is_valid_signature: SignatureCheck) -> None:
         self._is_valid_signature = is_valid_signature
@@ -95,7 +103,7 @@ class DrawAudit:
                 yield "a draw without the beacon has a signature"
         elif signature is None or not self._is_valid_signature(progress.round, signature):
             yield f"the signature is not that of round {progress.round}"
-        owners = {protocol.entry_id(identity): identity for identity in draw.listed}
+        owners = {protocol.entry_id(registration_id): registration_id for registration_id in draw.listed}
         seed = protocol.seed(secret, progress.list_hash, signature)
         draw.order = [owners[entry] for entry in protocol.drawn_order(seed, owners)]
 
@@ -122,55 +130,68 @@ def _check_results(draw: _Draw, progress: DrawProgress) -> Iterator[str]:
     hashes = hash_of_list(draw.listed, progress.pools, progress.removals), hash_of_results(draw.listed)
     if hashes != (progress.list_hash, progress.results_hash):
         yield "the entries do not match the published files"
-    requests = {identity: request_of(entry, progress.pools) for identity, entry in draw.listed.items()}
-    withdrawn = {identity for identity, entry in draw.listed.items() if entry.withdrew_late}
-    order = (identity for identity in draw.order if draw.listed[identity].place or identity in withdrawn)
+    requests = {
+        registration_id: request_of(entry, progress.pools) for registration_id, entry in draw.listed.items()
+    }
+    withdrawn = {registration_id for registration_id, entry in draw.listed.items() if entry.withdrew_late}
+    order = (
+        registration_id
+        for registration_id in draw.order
+        if draw.listed[registration_id].place or registration_id in withdrawn
+    )
     seats = tuple(pool.seats for pool in progress.pools)
     if draw.seated != protocol.winners(order, seats, requests) - withdrawn:
         yield "the winners do not follow from the list"
 
 
 def _read_entry(draw: _Draw | None, fact: Fact, registration: Registration) -> Iterator[str]:
-    identity, entry = registration.id, registration.entry
+    registration_id, entry = registration.id, registration.entry
     assert entry is not UNSET
     if draw is None:
-        yield f"{identity} is an entry without a draw"
+        yield f"{registration_id} is an entry without a draw"
         return
-    is_lapsed_winner = fact.reason == LAPSED and identity in draw.undecided
+    is_lapsed_winner = fact.reason == LAPSED and registration_id in draw.undecided
     if fact.reason == DRAWN or is_lapsed_winner:
         yield from _check_turn(draw, registration, entry.place)
         if entry.listed and (registration.status in SEATED or is_lapsed_winner):
-            draw.seated.add(identity)
-    if entry.listed and (draw.progress is None or identity in draw.listed):
-        draw.listed[identity] = entry
+            draw.seated.add(registration_id)
+    if entry.listed and (draw.progress is None or registration_id in draw.listed):
+        draw.listed[registration_id] = entry
     elif draw.progress is None:
-        if draw.listed.pop(identity, None) and registration.status is not RegistrationStatus.UNVERIFIED:
+        if (
+            draw.listed.pop(registration_id, None)
+            and registration.status is not RegistrationStatus.UNVERIFIED
+        ):
             draw.ended += 1
-    elif draw.progress.finished_ms is None and entry.listed != (identity in draw.listed):
-        yield f"{identity} joined or left the list after closing"
+    elif draw.progress.finished_ms is None and entry.listed != (registration_id in draw.listed):
+        yield f"{registration_id} joined or left the list after closing"
     if registration.status is RegistrationStatus.ENTERED:
-        draw.undecided[identity] = registration.arrival
+        draw.undecided[registration_id] = registration.arrival
         return
-    was_undecided = draw.undecided.pop(identity, None) is not None
+    was_undecided = draw.undecided.pop(registration_id, None) is not None
     if was_undecided and fact.reason != DRAWN and registration.status in ACTIVE:
-        yield f"{identity} became {registration.status} without being drawn"
+        yield f"{registration_id} became {registration.status} without being drawn"
 
 
 def _check_turn(draw: _Draw, registration: Registration, place: int | None) -> Iterator[str]:
-    """Listed entries come by place, and then the others. All line up by rising arrival numbers."""
-    identity, order = registration.id, draw.order
+    """Check that listed entries are decided in drawn order and before unlisted ones, and that arrival
+    numbers increase.
+    """
+    registration_id, order = registration.id, draw.order
     if draw.progress is None or draw.progress.revealed_ms is None:
-        yield f"{identity} was drawn before the reveal"
-    if identity not in draw.undecided:
-        yield f"{identity} was drawn twice, or is no entry"
+        yield f"{registration_id} was drawn before the reveal"
+    if registration_id not in draw.undecided:
+        yield f"{registration_id} was drawn twice, or is no entry"
         return
     while draw.passed < len(order) and order[draw.passed] not in draw.undecided:
         draw.passed += 1
     if draw.passed < len(order):
-        if (identity, place) != (order[draw.passed], draw.passed + 1):
-            yield f"{identity} got place {place}, but {order[draw.passed]} is next, at {draw.passed + 1}"
-    elif place is not None or registration.arrival != draw.undecided[identity]:
-        yield f"{identity} is not on the list, and did not keep its position"
+        if (registration_id, place) != (order[draw.passed], draw.passed + 1):
+            yield (
+                f"{registration_id} got place {place}, but {order[draw.passed]} is next, at {draw.passed + 1}"
+            )
+    elif place is not None or registration.arrival != draw.undecided[registration_id]:
+        yield f"{registration_id} is not on the list, and did not keep its position"
     if registration.arrival <= draw.last_arrival:
-        yield f"{identity} is lined up before an entry that was drawn earlier"
+        yield f"{registration_id} is lined up before an entry that was drawn earlier"
     draw.last_arrival = registration.arrival

@@ -34,7 +34,7 @@ _GZIP: Final = b"\x1f\x8b"
 
 
 class UnusableInput(Exception):
-    """A file or an entry is not what it should be, so nothing can be said about the draw."""
+    """A file or an entry is malformed, so the draw cannot be verified."""
 
 
 class Check(StrEnum):
@@ -47,8 +47,11 @@ class Check(StrEnum):
 
 @dataclass(slots=True)
 class Verification:
-    """`failures` says why each check failed. `seed` and `order` need a finished proof without failures, and
-    `outcomes` its verified results. `seats` and `outside` are those of a valid list."""
+    """The result of verifying a draw.
+
+    `failures` has the reason for each failed check. `seed` and `order` are set only for a finished, valid
+    proof, `outcomes` only for verified results, and `seats` and `outside` only for a valid list.
+    """
 
     passed: list[Check] = field(default_factory=list)
     failures: dict[Check, str] = field(default_factory=dict)
@@ -62,14 +65,14 @@ class Verification:
 
 
 class SavedList(NamedTuple):
-    """The lines in the order of the file. `file_hash` is not the list's if saving has changed the bytes."""
+    """A downloaded list's lines. `file_hash` differs from the list hash if saving changed the bytes."""
 
     lines: list[str]
     file_hash: str
 
 
 def read_proof(path: Path) -> DrawProof:
-    """Raises `UnusableInput`."""
+    """Read and validate a proof file. Raises `UnusableInput`."""
     _, text = _read(path, limits.DRAW_PROOF_MAX_BYTES)
     try:
         document = msgspec.json.decode(text)
@@ -94,12 +97,12 @@ def read_proof(path: Path) -> DrawProof:
 
 
 def read_list(path: Path) -> SavedList:
-    """Raises `UnusableInput`."""
+    """Read a file with the list of entries. Raises `UnusableInput`."""
     return _read_lines(path, _LIST_LINE, "a list of entries", "an entry")
 
 
 def read_results(path: Path) -> list[str]:
-    """Raises `UnusableInput`."""
+    """Read the lines of a results file. Raises `UnusableInput`."""
     return _read_lines(path, _RESULT_LINE, "the results of a draw", "an entry with its outcome").lines
 
 
@@ -115,8 +118,7 @@ def _read_lines(path: Path, pattern: re.Pattern[str], file_name: str, line_name:
 
 
 def _read(path: Path, max_bytes: int) -> tuple[bytes, str]:
-    """The file's bytes, and its text without what saving does to a download: compression, a byte order mark,
-    PowerShell's UTF-16."""
+    """Return the file's raw bytes and its text. Accepts gzip, a byte order mark and PowerShell's UTF-16."""
     try:
         with path.open("rb") as file:
             saved = content = file.read(max_bytes + 1)
@@ -133,7 +135,7 @@ def _read(path: Path, max_bytes: int) -> tuple[bytes, str]:
 
 
 def find_entries(name: str, lines: list[str]) -> list[str]:
-    """Those that an entry id, its short form or a registration's id stands for. Raises `UnusableInput`."""
+    """Return the entries that match an entry id, short id or registration id. Raises `UnusableInput`."""
     name, entries = name.strip(), [match[0] for match in map(_ENTRY.match, lines) if match]
     if short := _SHORT_ENTRY.fullmatch(name.upper().translate(_LOOKALIKES)):
         short_form = "-".join(short.groups())
@@ -150,7 +152,7 @@ def verify(
     public_key: str = protocol.QUICKNET.public_key,
     results: list[str] | None = None,
 ) -> Verification:
-    """Check as much as a proof from `read_proof` has. Only `public_key` is trusted, never the proof's."""
+    """Run every check for which the proof has data. Trusts only `public_key`, never the proof's key."""
     assert proof.list_hash is not None
     faults = {Check.LIST: _list_fault(proof, lines), Check.ROUND: _round_fault(proof)}
     if proof.secret is not None:
@@ -183,7 +185,7 @@ def _parse_line(line: str) -> tuple[str, Seats]:
 def _check_winners(
     proof: DrawProof, requests: dict[str, Seats], results: list[str], verification: Verification
 ) -> str:
-    """Returns the fault, or adds the outcomes to `verification`."""
+    """Return an error message, or "" after adding the verified outcomes to `verification`."""
     if proof.protocol == protocol.VERSION_1 or proof.results_hash is None:
         return "the proof names no results: it is of version 1, or was saved before the draw finished"
     if protocol.list_hash(protocol.list_file(results)) != proof.results_hash:

@@ -68,7 +68,7 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class CheckResult:
-    """The result of one check: what was found (`said`) and what to do."""
+    """The result of one check. `said` is the message, and `remedy` tells the operator what to do."""
 
     name: str
     state: State
@@ -76,24 +76,24 @@ class CheckResult:
     remedy: str = ""
 
 
-def ok(name: str, said: str) -> CheckResult:
+def ok(name: str, message: str) -> CheckResult:
     """A passed check."""
-    return CheckResult(name, State.OK, said)
+    return CheckResult(name, State.OK, message)
 
 
-def failed(name: str, said: str, remedy: str) -> CheckResult:
+def failed(name: str, message: str, remedy: str) -> CheckResult:
     """A failed check."""
-    return CheckResult(name, State.FAILED, said, remedy)
+    return CheckResult(name, State.FAILED, message, remedy)
 
 
-def warning(name: str, said: str, remedy: str) -> CheckResult:
+def warning(name: str, message: str, remedy: str) -> CheckResult:
     """A passed check with a risk."""
-    return CheckResult(name, State.WARNING, said, remedy)
+    return CheckResult(name, State.WARNING, message, remedy)
 
 
-def skipped(name: str, said: str, remedy: str) -> CheckResult:
+def skipped(name: str, message: str, remedy: str) -> CheckResult:
     """A check that could not run."""
-    return CheckResult(name, State.SKIPPED, said, remedy)
+    return CheckResult(name, State.SKIPPED, message, remedy)
 
 
 # Preflight findings that mean that the deployment does not work, in production or not.

@@ -1,7 +1,8 @@
-"""The audit of the journal: its rows add up to the accounts, and no money is stuck in transit.
+"""Audits the money journal: its rows must add up to the registrations' accounts, and no money may be stuck in
+transit between registrations.
 
-It derives all rows from the ledger's facts again, so it also covers those that are not stored yet, and then
-compares the stored ones. It only reads, and the platform can keep running.
+All rows are derived again from the ledger's facts, including rows not stored yet, and compared with the
+stored rows. The audit is read-only, so the platform can keep running.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from veltrix.ports.queries import Queries
 
 @dataclass(slots=True)
 class JournalReport:
-    """What was checked, and the first problems. `skipped` says why nothing was."""
+    """The audit's counts and first problems. `skipped` is the reason if the audit did not run."""
 
     registrations: int = 0
     rows: int = 0
@@ -39,7 +40,7 @@ class JournalReport:
 
 
 class _Transit(NamedTuple):
-    """Money whose moves must add up to zero: one payment, or all that one rebooking of the old kind moves."""
+    """The key of movements that must add up to zero: those of one payment or one legacy rebooking."""
 
     organizer: str
     currency: str
@@ -47,7 +48,7 @@ class _Transit(NamedTuple):
 
 
 class _Derived:
-    """The journal as the ledger's facts lead to it."""
+    """A journal rebuilt in memory from the ledger's facts."""
 
     def __init__(self, queries: Queries, rebookings: LegacyRebookings) -> None:
         self._queries = queries
@@ -62,7 +63,7 @@ class _Derived:
         self.last_moves: dict[_Transit, JournalRow] = {}
 
     async def read(self, partitions: int, progress: Callable[[int, int], None]) -> None:
-        """Add the facts that the ledger has by now."""
+        """Process the facts that were added to the ledger since the last call."""
         heads = [await self._queries.head(partition) for partition in range(partitions)]
         ends = {head.partition: head.next_seq - 1 for head in heads if head is not None}
         for partition, end in ends.items():
@@ -74,8 +75,8 @@ class _Derived:
                 progress(self.last_seqs.total(), sum(ends.values()))
 
     async def _add(self, partition: int, facts: Sequence[NumberedFact]) -> None:
-        concerned = {fact.seq: fact for fact in facts if concerns_journal(fact.fact)}
-        batch = await self._converter.convert(partition, list(concerned.values()))
+        relevant_facts = {fact.seq: fact for fact in facts if concerns_journal(fact.fact)}
+        batch = await self._converter.convert(partition, list(relevant_facts.values()))
         before, after = Cursor(self.last_seqs[partition]), Cursor(facts[-1].seq)
         await self._states.append(partition, before, after, JournalBatch(states=batch.states))
         self.last_seqs[partition] = after.seq
@@ -90,7 +91,7 @@ class _Derived:
         for row in batch.rows:
             self.rows[row.position] = row
             if isinstance(row.row, Entry) and Pot.TRANSIT in (row.row.from_pot, row.row.to_pot):
-                await self._add_move(concerned[row.seq], row, row.row)
+                await self._add_move(relevant_facts[row.seq], row, row.row)
 
     async def _add_move(self, fact: NumberedFact, row: JournalRow, entry: Entry) -> None:
         arrives, job = entry.from_pot is Pot.TRANSIT, ""
@@ -125,7 +126,10 @@ class JournalAudit:
         return JournalReport(len(derived.registrations), len(derived.rows), problems)
 
     async def _stuck(self, derived: _Derived, now_ms: int, progress: Callable[[int, int], None]) -> list[str]:
-        """Money is stuck if no job is at work on its event. One that has just ended has left new facts."""
+        """Report money in transit whose event has no active job.
+
+        The ledger is read again after the jobs, because a job that just finished has added facts.
+        """
         suspects = [transit for transit, amount_minor in derived.transit.items() if amount_minor]
         if not suspects:
             return []
@@ -141,12 +145,17 @@ class JournalAudit:
         ]
 
     async def _differing_row(self, derived: _Derived, cursors: Mapping[int, Cursor]) -> JournalRow | None:
-        """A partition that is ahead of a restored ledger is left out: the next start rebuilds it."""
+        """Return the first row that differs between the stored and the derived journal.
+
+        Partitions that are ahead of a restored ledger are skipped, because the next start rebuilds them.
+        """
         stored_seqs = Counter[int]()
         for partition, cursor in cursors.items():
             if await is_in_ledger(self.queries, partition, cursor):
                 stored_seqs[partition] = cursor.seq
-        expected = {at: row for at, row in derived.rows.items() if row.seq <= stored_seqs[row.partition]}
+        expected = {
+            position: row for position, row in derived.rows.items() if row.seq <= stored_seqs[row.partition]
+        }
         for organizer in sorted({row.organizer for row in derived.rows.values()}):
             async for row in scan_rows(self.store, RowFilter(organizer)):
                 if row.seq <= stored_seqs[row.partition] and expected.pop(row.position, None) != row:

@@ -47,9 +47,10 @@ _FILES: Final = ("log.db", "ledger.db", "notices.db", "vault.db", "access.db", "
 
 @dataclass(slots=True)
 class MoveReport:
-    """What was moved. `rows` is by table; the cluster decides the `undecided` commands.
+    """The result of a move.
 
-    With `before`, an earlier run had done everything.
+    `rows` counts rows by table. `undecided` counts the commands left for the cluster to decide. `before` is
+    true if an earlier run had already completed the move.
     """
 
     source: str
@@ -69,7 +70,7 @@ class MoveReport:
         return not self.reason
 
     def to_json(self) -> dict[str, Any]:
-        """For `--json`."""
+        """Return the report as `--json` prints it."""
         return {"verdict": "PASS" if self.passed else "FAIL", **asdict(self)}
 
 
@@ -98,7 +99,7 @@ async def move(config: Config, source: Path, command: str, step: Step) -> MoveRe
 
 @dataclass(slots=True)
 class _Move:
-    """The open stores of both sides."""
+    """A move in progress, with the open stores of the source and the target."""
 
     config: Config
     data: DataDirectory
@@ -196,7 +197,7 @@ class _Move:
             )
 
     async def _moved_before(self) -> bool:
-        """Whether an earlier run did everything. Raises `Mismatch` if another cluster has the data."""
+        """Whether an earlier run completed the move. Raises `Mismatch` if another cluster has the data."""
         if (moved := self.data.moved) is None:
             return False
         logs = await self.platform.logs()
@@ -209,9 +210,9 @@ class _Move:
 
     async def _check_target(self) -> None:
         """Refuse a running cluster, and one with data other than that of an interrupted move."""
-        living = await self.etcd.run(self.etcd.list, Names(self.etcd.prefix).members)
-        if living.entries:
-            raise Mismatch(f"{len(living.entries)} process(es) of the cluster are running; stop them first")
+        running = await self.etcd.run(self.etcd.list, Names(self.etcd.prefix).members)
+        if running.entries:
+            raise Mismatch(f"{len(running.entries)} process(es) of the cluster are running; stop them first")
         logs = await self.platform.logs()
         commands, facts = await self.copy.ends()
         if logs == [MOVING + self._identity]:
@@ -230,12 +231,12 @@ class _Move:
                 )
 
     async def _audit(self, side: str, log: Log, ledger: LedgerRows) -> None:
-        found = await audit(
+        audit_report = await audit(
             log, ledger, lambda part, done, total: self.step(f"{part} the {side}", done, total)
         )
-        self.report.audits[side] = "PASS" if found.passed else "FAIL"
-        if not found.passed:
-            self.report.reason = f"audit of the {side}: {found.reason}"
+        self.report.audits[side] = "PASS" if audit_report.passed else "FAIL"
+        if not audit_report.passed:
+            self.report.reason = f"audit of the {side}: {audit_report.reason}"
 
     async def _copy_log(self) -> None:
         """Append the missing records, then read all of them back."""
@@ -276,15 +277,19 @@ class _Move:
         """Compare offsets, bytes, times and headers with the source."""
         offset = 0
         while offset < end:
-            theirs = await self.target.read(partition, offset, limits.READ_BATCH_MAX, limits.READ_WAIT_S)
-            ours = await self.log.read(partition, offset, len(theirs), 0) if theirs else []
-            for one, other in zip(ours, theirs, strict=False):
-                if one != other:
+            target_records = await self.target.read(
+                partition, offset, limits.READ_BATCH_MAX, limits.READ_WAIT_S
+            )
+            source_records = (
+                await self.log.read(partition, offset, len(target_records), 0) if target_records else []
+            )
+            for original, copied in zip(source_records, target_records, strict=False):
+                if original != copied:
                     raise Mismatch(
-                        f"record {one.offset} of partition {partition} differs in the cluster's log. "
+                        f"record {original.offset} of partition {partition} differs in the cluster's log. "
                         "Delete the topic, run veltrix cluster prepare and move again"
                     )
-            offset += len(ours)
+            offset += len(source_records)
             self.step("Reading the log back", done + offset, total)
         if (await self.target.bounds(partition))[1] != end:
             raise Mismatch(f"partition {partition} of the cluster's log is longer than the source's")
@@ -294,13 +299,13 @@ class _Move:
         tables = [(self.vault, name) for name in self.vault.tables]
         tables += [(self.platform, name) for name in self.platform.tables]
         total, done = sum(self.dump.count(name) for _, name in tables), 0
-        for filling, name in tables:
-            await filling.fill(name, self.dump.rows(name))
+        for database, name in tables:
+            await database.fill(name, self.dump.rows(name))
             done += self.dump.count(name)
             self.step("Copying rows", done, total)
-        for filling, name in tables:
-            self.report.rows[name], wrong = await filling.compare(name, self.dump.rows(name))
-            self.report.reason = self.report.reason or wrong
+        for database, name in tables:
+            self.report.rows[name], mismatch = await database.compare(name, self.dump.rows(name))
+            self.report.reason = self.report.reason or mismatch
             self.step("Comparing rows", sum(self.report.rows.values()), total)
 
     def _copy_master_key(self) -> str:
@@ -317,13 +322,13 @@ class _Move:
 
 @dataclass(slots=True)
 class _AsMoved:
-    """The target's rows as they will be without the mark."""
+    """A view of the target ledger as it will be once the move's mark is removed."""
 
     ledger: PostgresLedger
     moving: _Move
 
     async def rows(self) -> AsyncGenerator[Row, None]:
-        """The table `partitions` from the source, all others from the target."""
+        """Yield the rows of `partitions` from the source, and all other rows from the target."""
         topic_id = self.moving.target.identity.topic_id
         for head in self.moving.heads:
             yield (

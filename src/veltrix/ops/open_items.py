@@ -13,8 +13,11 @@ from veltrix.ports.vault import Vault
 
 @dataclass(frozen=True, slots=True)
 class OpenItem:
-    """`said` is one line about this item. `remedy` is printed once for the items of an organizer that share
-    it. `kind` and `details` are for programs."""
+    """An unresolved problem that needs an organizer's or operator's attention.
+
+    `said` is a one-line description. `remedy` is printed once for all of an organizer's items that share it.
+    `kind` and `details` are machine-readable.
+    """
 
     kind: str
     organizer: str
@@ -24,13 +27,13 @@ class OpenItem:
 
 
 def printable(text: str) -> str:
-    """For text that payers or organizers typed."""
+    """Replace unprintable characters in user-supplied text with spaces."""
     return "".join(character if character.isprintable() else " " for character in text)
 
 
 @dataclass(frozen=True, slots=True)
 class ReadOnlyStores:
-    """Where open items are read. The services may be running."""
+    """The stores from which open items are read, possibly while the services are running."""
 
     documents: Documents
     queries: Queries

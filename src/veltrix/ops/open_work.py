@@ -1,4 +1,4 @@
-"""Names stalled work, failed refunds and refused webhooks, for `veltrix doctor`."""
+"""Reports stalled work, failed refunds and refused webhooks for `veltrix doctor`."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ async def examine_documents(store: Documents, signer: Signer, clock: Clock) -> l
 
 
 def judge_stalls(stalls: Sequence[Stall], now_ms: int) -> list[CheckResult]:
-    """One result for each organizer and kind of work. `stalls` are the oldest first."""
+    """Return one result per organizer and kind of work. `stalls` must be sorted oldest first."""
     groups = defaultdict[tuple[str, str], list[Stall]](list)
     for stall in stalls:
         groups[stall.organizer, stall.kind.value].append(stall)
@@ -79,5 +79,5 @@ def judge_webhooks(organizers: Sequence[str]) -> list[CheckResult]:
 
 
 def _listed(names: Sequence[str]) -> str:
-    more = len(names) - limits.DOCTOR_ITEMS_SHOWN
-    return ", ".join(names[: limits.DOCTOR_ITEMS_SHOWN]) + (f", and {more} more" if more > 0 else "")
+    omitted = len(names) - limits.DOCTOR_ITEMS_SHOWN
+    return ", ".join(names[: limits.DOCTOR_ITEMS_SHOWN]) + (f", and {omitted} more" if omitted > 0 else "")

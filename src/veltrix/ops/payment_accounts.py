@@ -21,20 +21,20 @@ _PAGE: Final = "Organization → Payment"
 
 
 async def examine_payment_accounts(config: Config) -> list[CheckResult]:
-    """The accounts of all organizers."""
+    """Check the provider accounts of all organizers."""
     try:
         async with documents(config) as store:
             records = RecordStore(store, links_signer(config), SystemEntropy(), KIND, StoredProviderAccount)
-            found = await records.due(SystemClock().now_ms(), limits.PAGE_MAX_ROWS)
+            accounts = await records.due(SystemClock().now_ms(), limits.PAGE_MAX_ROWS)
     except PortError as error:
         return [skipped("payment accounts", str(error), "fix the data or PostgreSQL first")]
     providers = payment_providers_of(config)
     try:
         return [
             result
-            for each in found
-            if each.value.provider in providers
-            for result in await _examine(each, providers[each.value.provider], config)
+            for record in accounts
+            if record.value.provider in providers
+            for result in await _examine(record, providers[record.value.provider], config)
         ]
     finally:
         for provider in providers.values():
@@ -44,11 +44,11 @@ async def examine_payment_accounts(config: Config) -> list[CheckResult]:
 async def _examine(
     record: Record[StoredProviderAccount], provider: BookedProvider, config: Config
 ) -> list[CheckResult]:
-    """The key and the webhook of one account."""
-    organizer, value = record.document.organizer, record.value
-    name = f"{value.provider.capitalize()} account of {organizer}"
+    """Check the API key and the webhook of one account."""
+    organizer, account = record.document.organizer, record.value
+    name = f"{account.provider.capitalize()} account of {organizer}"
     try:
-        found = await provider.check(value.opened)
+        key_info = await provider.check(account.opened)
     except Rejected as error:
         return [
             failed(
@@ -61,23 +61,25 @@ async def _examine(
         return [skipped(name, str(error), "try again")]
     except (Unavailable, OutcomeUnknown) as error:
         return [judge_unreachable(name, error)]
-    kind = "for tests: nobody pays real money" if found.test else "for real payments"
+    kind = "for tests: nobody pays real money" if key_info.test else "for real payments"
     results = [ok(name, f"the API key works, {kind}")]
-    if not found.restricted:
+    if not key_info.restricted:
         remedy = f"create a restricted key at the provider, and enter it on {_PAGE}"
         results = [warning(name, f"the API key works, {kind}, but may do everything", remedy)]
-    if not await is_permitted(provider, value.opened, Permission.DISPUTES):
-        said = "the API key may not read disputes, so chargebacks are missing from the books"
-        results.append(warning(f"disputes of {organizer}", said, "let the key read Disputes at the provider"))
-    if not await is_permitted(provider, value.opened, Permission.BALANCE):
-        said = "the balance cannot be read, so fees and payouts are missing from the books"
-        results.append(warning(f"balance of {organizer}", said, f"select Check this account on {_PAGE}"))
-    if value.provider == "stripe":
-        path = f"/payment-notices/{value.provider}/{organizer}"
-        results += await _webhook(f"webhook of {organizer}", value, provider, config.http.url() + path)
-        results.append(_signing_secret(f"notices for {organizer}", value))
-    if value.has_payouts_token:
-        results.append(await _payouts_token(f"payouts of {organizer}", value, provider))
+    if not await is_permitted(provider, account.opened, Permission.DISPUTES):
+        message = "the API key may not read disputes, so chargebacks are missing from the books"
+        results.append(
+            warning(f"disputes of {organizer}", message, "let the key read Disputes at the provider")
+        )
+    if not await is_permitted(provider, account.opened, Permission.BALANCE):
+        message = "the balance cannot be read, so fees and payouts are missing from the books"
+        results.append(warning(f"balance of {organizer}", message, f"select Check this account on {_PAGE}"))
+    if account.provider == "stripe":
+        path = f"/payment-notices/{account.provider}/{organizer}"
+        results += await _webhook(f"webhook of {organizer}", account, provider, config.http.url() + path)
+        results.append(_signing_secret(f"notices for {organizer}", account))
+    if account.has_payouts_token:
+        results.append(await _payouts_token(f"payouts of {organizer}", account, provider))
     return results
 
 
@@ -97,20 +99,22 @@ def judge_unreachable(name: str, error: PortError) -> CheckResult:
 
 
 async def _webhook(
-    name: str, value: StoredProviderAccount, provider: BookedProvider, address: str
+    name: str, account: StoredProviderAccount, provider: BookedProvider, address: str
 ) -> list[CheckResult]:
-    """Whether the provider sends webhooks to us."""
+    """Check that the provider has an enabled webhook for `address`."""
     try:
-        found = await provider.endpoint(value.opened, address)
+        endpoint = await provider.endpoint(account.opened, address)
     except Rejected:
         remedy = "let the key read Webhook Endpoints, or look at the webhook at Stripe yourself"
         return [skipped(name, "the API key may not read webhooks", remedy)]
     except (Unavailable, OutcomeUnknown) as error:
         return [skipped(name, str(error), "try again")]
-    if found is None:
-        said = f"Stripe has none for {address}: payments are noticed a few minutes late"
-        return [failed(name, said, "create it at Stripe, for all events of Checkout, refunds and disputes")]
-    if not found.enabled:
+    if endpoint is None:
+        message = f"Stripe has none for {address}: payments are noticed a few minutes late"
+        return [
+            failed(name, message, "create it at Stripe, for all events of Checkout, refunds and disputes")
+        ]
+    if not endpoint.enabled:
         return [
             failed(name, "it is disabled at Stripe", "enable it there; its page says why it was disabled")
         ]
@@ -125,5 +129,5 @@ def _signing_secret(name: str, account: StoredProviderAccount) -> CheckResult:
         return failed(name, "the last webhook about a payment was refused with this signing secret", remedy)
     if account.notice_secret_check is SecretCheck.ACCEPTED:
         return ok(name, "the last webhook about a payment was accepted with this signing secret")
-    said = "the signing secret is not checked: no webhook about a payment has arrived with it"
-    return skipped(name, said, "pay for a ticket, and run this again")
+    message = "the signing secret is not checked: no webhook about a payment has arrived with it"
+    return skipped(name, message, "pay for a ticket, and run this again")

@@ -1,5 +1,8 @@
-"""Checks online money on the stores of a deployment, which may be running: `veltrix payments check` without
-an API key, and the money that is unaccounted for, for `veltrix doctor` and `veltrix restore --check`."""
+"""Checks online payments by reading a deployment's stores directly, even while it runs.
+
+Implements `veltrix payments check` without an API key, and lists unaccounted money for `veltrix doctor` and
+`veltrix restore --check`.
+"""
 
 from __future__ import annotations
 
@@ -45,15 +48,18 @@ def judge_open_items(items: Sequence[OpenItem]) -> CheckResult:
     if not items:
         return ok(_NAME, "none")
     counts = Counter(item.organizer for item in items)
-    said = ", ".join(f"{count} item(s) of {organizer}" for organizer, count in counts.items())
-    return warning(_NAME, said, "veltrix restore --check names them, and what to do")
+    message = ", ".join(f"{count} item(s) of {organizer}" for organizer, count in counts.items())
+    return warning(_NAME, message, "veltrix restore --check names them, and what to do")
 
 
 async def check_payments(
     config: Config, query: dict[str, str], on_difference: Callable[[DifferenceOut], None]
 ) -> tuple[int, list[OpenItem]]:
-    """Compare all organizers' accounts; `query` is that of the API's comparison. Returns how many payments
-    were compared, and the open items. Raises `Problem` for a wrong query."""
+    """Compare all organizers' payments with their providers, and return the number compared and the open
+    items.
+
+    `query` takes the parameters of the API's comparison; an invalid one raises `Problem`.
+    """
     clock, entropy, providers = SystemClock(), SystemEntropy(), payment_providers_of(config)
     async with AsyncExitStack() as stack:
         for provider in providers.values():
@@ -82,8 +88,10 @@ async def check_payments(
                         on_difference(difference)
             except Problem as problem:
                 names = " or ".join(name.capitalize() for name in (account.provider, *account.former))
-                said = f"{names} cannot be read: {problem.__cause__}"
-                items.append(OpenItem("not_compared", organizer, said, "veltrix doctor checks the account"))
+                message = f"{names} cannot be read: {problem.__cause__}"
+                items.append(
+                    OpenItem("not_compared", organizer, message, "veltrix doctor checks the account")
+                )
         return compared, items
 
 

@@ -1,4 +1,4 @@
-"""Checks for `veltrix doctor` that every partition decides its records."""
+"""Detects stalled partitions for `veltrix doctor`: those with log records that are not being decided."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from veltrix.ports.log import Log
 
 LOOKS: Final = 10
 LOOK_S: Final = 0.5
-"""A partition with undecided records must decide one between the first look and the last one."""
+"""A partition with undecided records must decide one between the first poll and the last."""
 _NAME: Final = "decisions"
 
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """A partition that decides nothing although `waiting` records wait, from `offset` on."""
+    """A partition that is stuck at `offset` with `waiting` undecided records."""
 
     partition: int
     offset: int
@@ -38,38 +38,43 @@ async def examine_progress(config: Config) -> list[CheckResult]:
 
 
 async def standing(log: Log, ledger: Ledger, look_s: float = LOOK_S) -> list[Standing]:
-    """The partitions that decide nothing although records wait. Takes some seconds only if there are any."""
-    found = await _waiting(log, ledger, range(log.identity.partitions))
+    """Return the partitions whose backlog does not advance. Returns at once if there is no backlog."""
+    stalled = await _waiting(log, ledger, range(log.identity.partitions))
     for _ in range(LOOKS):
-        if not found:
+        if not stalled:
             break
         await asyncio.sleep(look_s)
-        now = await _waiting(log, ledger, list(found))
-        found = {key: each for key, each in now.items() if each.offset == found[key].offset}
-    return list(found.values())
+        current = await _waiting(log, ledger, list(stalled))
+        stalled = {
+            partition: stall
+            for partition, stall in current.items()
+            if stall.offset == stalled[partition].offset
+        }
+    return list(stalled.values())
 
 
 async def _waiting(log: Log, ledger: Ledger, partitions: range | list[int]) -> dict[int, Standing]:
-    found = {}
+    backlogs = {}
     for partition in partitions:
         head = await ledger.head(partition)
         first, end = await log.bounds(partition)
         offset = first if head is None else head.next_offset
         if offset < end:
-            found[partition] = Standing(partition, offset, end - offset)
-    return found
+            backlogs[partition] = Standing(partition, offset, end - offset)
+    return backlogs
 
 
-def judge_progress(found: list[Standing]) -> list[CheckResult]:
-    """The result for each partition that stands still, or a good one."""
-    if not found:
+def judge_progress(stalled: list[Standing]) -> list[CheckResult]:
+    """Return a failure for each stalled partition, or a single success."""
+    if not stalled:
         return [ok(_NAME, "every partition decides what is in the log")]
     return [
         failed(
-            f"{_NAME} of partition {each.partition}",
-            f"none for {LOOKS * LOOK_S:g} s, and {each.waiting:,} records wait from offset {each.offset} on",
+            f"{_NAME} of partition {stall.partition}",
+            f"none for {LOOKS * LOOK_S:g} s, and {stall.waiting:,} records wait "
+            f"from offset {stall.offset} on",
             "see processing's log: partition_stuck and partition_interrupted name the error. If the record "
-            f"itself is the cause, run: veltrix record skip {each.partition} {each.offset}",
+            f"itself is the cause, run: veltrix record skip {stall.partition} {stall.offset}",
         )
-        for each in found
+        for stall in stalled
     ]

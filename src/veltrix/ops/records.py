@@ -1,7 +1,8 @@
-"""Lists the records that were set aside, and skips one that stops its partition.
+"""Lists quarantined log records, and skips a record that blocks its partition.
 
-A skip is a decision like those that processing commits, made in its place. It counts only if the partition is
-still at that record. The owner notices at its next commit, and continues after the record.
+A skip is committed as an ordinary decision on behalf of the processing service, and succeeds only if the
+partition is still at that record. The partition's owner notices at its next commit, and continues after the
+record.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ class SetAside:
 
 
 async def set_aside(config: Config) -> list[SetAside]:
-    """All records that were set aside, by partition and offset."""
+    """Return all quarantined or skipped records, ordered by partition and offset."""
     async with opened_records(config, write=False) as (log, ledger):
         return [
             SetAside(partition, offset, reason)
@@ -70,17 +71,17 @@ async def skip_record(log: Log, ledger: Ledger, partition: int, offset: int, rea
     if head.topic_id != log.identity.topic_id:
         raise Mismatch(f"the ledger belongs to log {head.topic_id}, not {log.identity.topic_id}")
     if offset != head.next_offset:
-        what = "is decided already" if offset < head.next_offset else "is not the next one"
-        raise Rejected(f"record {offset} {what}: partition {partition} is at record {head.next_offset}")
+        problem = "is decided already" if offset < head.next_offset else "is not the next one"
+        raise Rejected(f"record {offset} {problem}: partition {partition} is at record {head.next_offset}")
     if (await log.bounds(partition))[1] <= offset:
         raise Rejected(f"partition {partition} has decided everything: there is no record {offset} yet")
     records = await log.read(partition, offset, 1, limits.READ_WAIT_S)
     if not records:
         raise Unavailable(f"record {offset} of partition {partition} cannot be read now")
     entries = read_entries(records)
-    refused: Rejected | None = None
-    for why in quarantine_reasons(f"{BY_OPERATOR}: {reason}" if reason else BY_OPERATOR):
-        state, quarantined = _state(log, head), {offset: why}
+    last_error: Rejected | None = None
+    for stored_reason in quarantine_reasons(f"{BY_OPERATOR}: {reason}" if reason else BY_OPERATOR):
+        state, quarantined = _state(log, head), {offset: stored_reason}
         await load_state(state, entries, ledger, quarantined)
         changes = decide_batch(state, entries, head.term, quarantined).changes
         try:
@@ -88,10 +89,10 @@ async def skip_record(log: Log, ledger: Ledger, partition: int, offset: int, rea
         except Fenced:
             raise Rejected(f"partition {partition} moved on meanwhile; nothing was skipped") from None
         except Rejected as error:
-            refused = error
+            last_error = error
             continue
         return changes.decisions[0]
-    raise Unavailable(f"the ledger refuses to skip record {offset}: {refused}")
+    raise Unavailable(f"the ledger refuses to skip record {offset}: {last_error}")
 
 
 def _state(log: Log, head: Head) -> PartitionState:
@@ -107,7 +108,7 @@ def _state(log: Log, head: Head) -> PartitionState:
 
 @asynccontextmanager
 async def opened_records(config: Config, *, write: bool) -> AsyncIterator[tuple[Log, RecordLedger]]:
-    """The log for reading, and the ledger for reading or for writing a decision."""
+    """Open the log read-only, and the ledger read-only unless `write` is true."""
     async with AsyncExitStack() as stack:
         if config.clustered:
             require_extra()
@@ -131,8 +132,8 @@ async def opened_records(config: Config, *, write: bool) -> AsyncIterator[tuple[
         directory = config.data.directory
         if write:
             stack.enter_context(DataDirectoryLock(directory))
-        own = await SqliteLog.open(directory / "log.db", read_only=True)
-        stack.push_async_callback(own.close)
+        sqlite_log = await SqliteLog.open(directory / "log.db", read_only=True)
+        stack.push_async_callback(sqlite_log.close)
         ledger = await SqliteLedger.open(directory / "ledger.db", read_only=not write)
         stack.push_async_callback(ledger.close)
-        yield renumbered(own), ledger
+        yield renumbered(sqlite_log), ledger

@@ -1,4 +1,7 @@
-"""`veltrix restore --check`: the verdict as of now. Changes nothing, and the services may be running."""
+"""`veltrix restore --check`: reports what is still open after a restore.
+
+It is read-only, so the services may be running.
+"""
 
 from __future__ import annotations
 

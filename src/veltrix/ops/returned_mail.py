@@ -1,4 +1,4 @@
-"""Opens what commands about returned mail and suppressed addresses work on."""
+"""Builds the services for the CLI commands that handle bounces and suppressed addresses."""
 
 from __future__ import annotations
 
@@ -21,7 +21,6 @@ from veltrix.ports.vault import Vault
 
 
 def suppression_book(config: Config, notification_ports: NotificationPorts) -> SuppressionService:
-    """The suppression operations of the API."""
     return SuppressionService(
         notification_ports, AddressHashes.from_secret(links_signer(config).secret), SystemClock()
     )
@@ -29,7 +28,6 @@ def suppression_book(config: Config, notification_ports: NotificationPorts) -> S
 
 @asynccontextmanager
 async def opened_returns(config: Config) -> AsyncIterator[BounceHandler]:
-    """The handler of bounce reports."""
     async with AsyncExitStack() as stack:
         notification_ports = await stack.enter_async_context(opened_notification_ports(config))
         queries, vault = await _sources(config, stack)
@@ -46,7 +44,6 @@ async def opened_returns(config: Config) -> AsyncIterator[BounceHandler]:
 
 
 async def _sources(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault]:
-    """The ledger and the vault, to read registrations."""
     if config.clustered:
         require_extra()
         from veltrix.adapters.postgres import PostgresLedger, PostgresVault

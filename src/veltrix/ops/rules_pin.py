@@ -32,7 +32,7 @@ async def examine_rules(config: Config) -> list[CheckResult]:
 
 
 def judge_rules(pinned: int, oldest: int, *, clustered: bool) -> CheckResult:
-    """`oldest` is the lowest version that a partition has adopted."""
+    """Warn if `oldest`, the lowest rules version of any partition, is not the newest version."""
     if oldest >= NEWEST_RULES:
         return ok(_NAME, f"every partition decides by the newest rules ({NEWEST_RULES})")
     missing = [fix.summary for fix in Fix if fix.since > oldest]
@@ -45,12 +45,12 @@ def judge_rules(pinned: int, oldest: int, *, clustered: bool) -> CheckResult:
             f"a partition still decides by rules {oldest}, which {held_back}",
             f"update and start every process, and check that none has {_SETTING} in its own configuration",
         )
-    raise_it = f"run: veltrix cluster settings set {_SETTING}={NEWEST_RULES}"
+    unpin_command = f"run: veltrix cluster settings set {_SETTING}={NEWEST_RULES}"
     return warning(
         _NAME,
         f"{_SETTING} is pinned at {pinned}, which {held_back}",
         "once you no longer need to go back to an older release, "
-        + (raise_it if clustered else "remove the setting and restart Veltrix"),
+        + (unpin_command if clustered else "remove the setting and restart Veltrix"),
     )
 
 

@@ -52,8 +52,8 @@ async def audit(config: Config, step: Step) -> AuditReport:
         else:
             DataDirectory.of(config).refuse_half_copied()
             directory = config.data.directory
-            log = own = await sqlite.SqliteLog.open(directory / "log.db", read_only=True)
-            stack.push_async_callback(own.close)
+            log = sqlite_log = await sqlite.SqliteLog.open(directory / "log.db", read_only=True)
+            stack.push_async_callback(sqlite_log.close)
             queries = ledger = await sqlite.SqliteLedger.open(directory / "ledger.db", read_only=True)
             stack.push_async_callback(ledger.close)
             report = await run_audit(renumbered(log), ledger, step, draws.read)
@@ -66,7 +66,10 @@ async def audit(config: Config, step: Step) -> AuditReport:
 
 
 async def _audit_vault(config: Config) -> VaultReport:
-    """The vault may be out of reach: backups can store it apart, and the audit's role cannot read keys."""
+    """Audit the vault, or skip it if it is inaccessible.
+
+    Backups can store the vault separately, and the audit's database role cannot read keys.
+    """
     from veltrix.ops.vault_audit import VaultReport
     from veltrix.ops.vault_recovery import audit_vault
 
@@ -77,7 +80,7 @@ async def _audit_vault(config: Config) -> VaultReport:
 
 
 async def audit_journal(config: Config, queries: Queries, partitions: int, step: Step) -> JournalReport:
-    """The master key opens the records by which rebookings of the old kind are recognized."""
+    """Audit the journal. Skipped without the master key, which decrypts the records of legacy rebookings."""
     from veltrix.adapters.system import SystemClock, SystemEntropy
     from veltrix.journal.rebookings_legacy import LegacyRebookings
     from veltrix.ops.journal_audit import JournalAudit, JournalReport
@@ -98,7 +101,7 @@ async def audit_journal(config: Config, queries: Queries, partitions: int, step:
 
 
 async def _journal_and_documents(config: Config, stack: AsyncExitStack) -> tuple[JournalStore, Documents]:
-    """For reading. A file that does not exist yet is an empty store."""
+    """Open the journal and the documents read-only. A missing file is treated as an empty store."""
     from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
     from veltrix.adapters.sql.journal import SqlJournal
 
@@ -134,13 +137,13 @@ async def opened_paths(config: Config) -> AsyncIterator[tuple[Log, Queries, Deli
             return
         DataDirectory.of(config).refuse_half_copied()
         directory = config.data.directory
-        own = await sqlite.SqliteLog.open(directory / "log.db", read_only=True)
-        stack.push_async_callback(own.close)
-        read = await sqlite.SqliteLedger.open(directory / "ledger.db", read_only=True)
-        stack.push_async_callback(read.close)
+        sqlite_log = await sqlite.SqliteLog.open(directory / "log.db", read_only=True)
+        stack.push_async_callback(sqlite_log.close)
+        sqlite_ledger = await sqlite.SqliteLedger.open(directory / "ledger.db", read_only=True)
+        stack.push_async_callback(sqlite_ledger.close)
         notices = await sqlite.SqliteNotices.open(directory / "notices.db")
         stack.push_async_callback(notices.close)
-        yield renumbered(own), read, notices, signer_of(config)
+        yield renumbered(sqlite_log), sqlite_ledger, notices, signer_of(config)
 
 
 @asynccontextmanager

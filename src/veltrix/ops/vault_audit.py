@@ -32,8 +32,11 @@ from veltrix.records.personal import Ciphertext
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """Unreadable data. The `owner` of its key is `person`, `invoice` or `event`. A requested invoice has no
-    numbers yet. `record` is the kind and id of a record beside the ledger."""
+    """Data that cannot be decrypted.
+
+    `owner` is the owner of the missing key: `person`, `invoice` or `event`. `invoices` is empty if an invoice
+    was only requested. `record` is the kind and id of a record outside the ledger.
+    """
 
     organizer: str
     event: str
@@ -48,14 +51,19 @@ class Loss:
             return f"{self.organizer}, {self.event}: the event's hash key is missing"
         if self.record:
             return f"{self.organizer}: cannot decrypt {self.record}"
-        what = "personal data" if self.owner == "person" else ", ".join(self.invoices) or "requested invoice"
-        return f"{self.organizer}, order {self.order}, {self.registration}: cannot decrypt {what}"
+        description = (
+            "personal data" if self.owner == "person" else ", ".join(self.invoices) or "requested invoice"
+        )
+        return f"{self.organizer}, order {self.order}, {self.registration}: cannot decrypt {description}"
 
 
 @dataclass(slots=True)
 class VaultReport:
-    """The numbers of readable and of erased payloads, and the rest. `skipped` says why none was checked,
-    and `records_skipped` why notes and bank details were not."""
+    """The counts of readable and erased payloads, and the losses.
+
+    `skipped` is the reason if the audit did not run, and `records_skipped` if notes and bank details were not
+    checked.
+    """
 
     decrypted: int = 0
     erased: int = 0
@@ -127,7 +135,7 @@ def _is_readable(item: _Payload | _RecordPart, keys: Mapping[str, bytes]) -> boo
 
 @dataclass(frozen=True, slots=True)
 class VaultAudit:
-    """`signer` opens the documents. It is None if the master key is out of reach."""
+    """Checks that stored data can be decrypted. `signer` is None if the master key is unavailable."""
 
     ledger: Ledger
     queries: Queries
@@ -168,11 +176,11 @@ class VaultAudit:
             if payload.is_retained_invoice(today, invoice_years) and payload.box.key_id not in erased_keys
         ]
         keys = await backup.keys([payload.box.key_id for payload in wanted])
-        fitting = (payload.box.key_id for payload in wanted if _is_readable(payload, keys))
-        return {key_id: keys[key_id] for key_id in fitting}
+        valid_ids = (payload.box.key_id for payload in wanted if _is_readable(payload, keys))
+        return {key_id: keys[key_id] for key_id in valid_ids}
 
     async def _unreadable(self, pages: AsyncIterator[list[_Item]], report: VaultReport) -> list[_Item]:
-        """The readable items are counted in the report."""
+        """Return the items that cannot be decrypted, and count the others in `report`."""
         unreadable: list[_Item] = []
         async for page in pages:
             keys = await self.vault.keys([key_id for item in page for key_id in item.key_ids])
@@ -198,7 +206,10 @@ class VaultAudit:
                 ]
 
     async def _record_parts(self) -> AsyncIterator[list[_RecordPart]]:
-        """Raises `DecryptionError` without the master key of the documents."""
+        """Yield the ciphertexts of notes and bank records.
+
+        Raises `DecryptionError` without the master key.
+        """
         if self.signer is None:
             raise DecryptionError("the master key is missing, unreadable or wrong")
         kinds = bank_records(self.documents, self.queries, self.vault, self.signer, SystemEntropy())
@@ -213,9 +224,10 @@ class VaultAudit:
                     ]
 
     async def _erased_keys(self, events: Sequence[Event], unreadable: Sequence[_Payload]) -> set[str]:
-        """Erasures are read after the vault, so one that happens during the audit is not taken for a loss.
+        """Return the ids of the keys that erasures have destroyed.
 
-        An erasure also covers a change of its person's data that was decided just after it.
+        Call this after reading the vault, so that a concurrent erasure is not mistaken for a loss. An erasure
+        also covers a change to the person's data that was decided just after it.
         """
         erased_keys, erased_at = set[str](), dict[tuple[str, str | None], int]()
         partitions = {partition_of(event.id) for event in events}

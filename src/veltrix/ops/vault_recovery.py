@@ -32,8 +32,11 @@ async def audit_vault(config: Config) -> VaultReport:
 
 
 async def recover_invoice_keys(config: Config, source: Path | str) -> int:
-    """Returns the number of recovered keys. `source` is a vault's file, or the name of a database on the
-    servers of a cluster's vault. On one machine, raises `Mismatch` while Veltrix runs."""
+    """Copy lost invoice keys from a backup vault, and return their number.
+
+    `source` is a vault file, or a database name on the cluster's vault servers. On a single machine, raises
+    `Mismatch` while Veltrix runs.
+    """
     async with AsyncExitStack() as stack:
         backup: Vault
         if isinstance(source, Path):

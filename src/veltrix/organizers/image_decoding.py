@@ -46,7 +46,7 @@ class TooManyPixels(Exception):
 
 
 class _Decoded(NamedTuple):
-    """`rows` returns the strip between two rows. `orientation` is that of Exif."""
+    """A full-size image. `rows(top, bottom)` returns a strip of it; `orientation` is the Exif value."""
 
     size: tuple[int, int]
     rows: Callable[[int, int], Image.Image]
@@ -86,7 +86,7 @@ def _decode(content: bytes, draft_pixels: int) -> _Decoded:
 
 
 def _decode_heic(content: bytes) -> _Decoded:
-    """libheif turns the image upright. Its Pillow plugin would copy all pixels."""
+    """Decode HEIC with libheif, which rotates it upright. The Pillow plugin would copy all pixels."""
     import pi_heif.heif  # only this process needs it
 
     pi_heif.options.DECODE_THREADS = 1  # each one reserves memory
@@ -135,7 +135,7 @@ def _to_8_bits(strip: Image.Image) -> Image.Image:
 
 
 def _to_srgb(image: Image.Image, profile: bytes | None) -> Image.Image:
-    """Browsers ignore a profile that is damaged or for another colour space, and so does this."""
+    """Convert to sRGB. Like browsers, ignore a profile that is damaged or for another colour space."""
     transparent = image.mode in ("LA", "RGBA")
     colours = image.convert(image.mode[:-1]) if transparent else image
     if profile:
@@ -156,7 +156,7 @@ def _to_srgb(image: Image.Image, profile: bytes | None) -> Image.Image:
 
 
 def _display_p3() -> bytes:
-    """Display P3 is sRGB with other primaries."""
+    """Build an ICC profile for Display P3 by replacing the primaries of sRGB."""
     profile = bytearray(ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes())
     for tag, primary in _P3_PRIMARIES.items():
         (offset,) = struct.unpack_from(">I", profile, profile.index(tag) + 4)

@@ -59,8 +59,8 @@ _IPV6: Final = (
     ("fec0::/10", "site-local"),
     ("ff00::/8", "multicast"),
 )
-_REFUSED_IPV4: Final = tuple((ipaddress.IPv4Network(text), what) for text, what in _IPV4)
-_REFUSED_IPV6: Final = tuple((ipaddress.IPv6Network(text), what) for text, what in _IPV6)
+_REFUSED_IPV4: Final = tuple((ipaddress.IPv4Network(text), purpose) for text, purpose in _IPV4)
+_REFUSED_IPV6: Final = tuple((ipaddress.IPv6Network(text), purpose) for text, purpose in _IPV6)
 _GLOBAL_UNICAST: Final = ipaddress.IPv6Network("2000::/3")
 _NAT64: Final = ipaddress.IPv6Network("64:ff9b::/96")
 
@@ -88,9 +88,9 @@ class Allowed:
         if isinstance(address, ipaddress.IPv6Address) and address in _NAT64:
             # An operator with DNS64 allows the translator's prefix. That must not allow the addresses behind
             # it.
-            behind = ipaddress.IPv4Address(int(address) & 0xFFFF_FFFF)
-            if not self._listed(behind) and special_use(behind) is not None:
-                return f"translated to {special_use(behind)} (NAT64)"
+            translated = ipaddress.IPv4Address(int(address) & 0xFFFF_FFFF)
+            if not self._listed(translated) and special_use(translated) is not None:
+                return f"translated to {special_use(translated)} (NAT64)"
         return None if self._listed(address) else special_use(address)
 
     def _listed(self, address: Address) -> bool:
@@ -98,13 +98,13 @@ class Allowed:
 
 
 def special_use(address: Address) -> str | None:
-    """What an address is reserved for; None if it is public."""
+    """Return the purpose that an address is reserved for, or None if it is public."""
     if isinstance(address, ipaddress.IPv4Address):
-        return next((what for network, what in _REFUSED_IPV4 if address in network), None)
+        return next((purpose for network, purpose in _REFUSED_IPV4 if address in network), None)
     if address.ipv4_mapped is not None:
         return special_use(address.ipv4_mapped)
-    found = next((what for network, what in _REFUSED_IPV6 if address in network), None)
-    return found or (None if address in _GLOBAL_UNICAST else "reserved")
+    reserved_for = next((purpose for network, purpose in _REFUSED_IPV6 if address in network), None)
+    return reserved_for or (None if address in _GLOBAL_UNICAST else "reserved")
 
 
 def literal(host: str) -> str | None:

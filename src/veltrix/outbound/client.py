@@ -1,8 +1,8 @@
-"""The client for frequent requests: webhooks and payments. It tells unsent requests from unknown outcomes.
+"""A pooled HTTP client for webhooks and payments, which distinguishes unsent requests from unknown outcomes.
 
-Before the first byte of the request is sent (no name, no connection, no TLS) it certainly did not arrive.
-After that only an answer tells, and without one the outcome is unknown. Time, connections and memory are
-limited, whatever the other side does.
+A failure before the first byte is sent (DNS, connection, TLS) raises `NotSent`. A later failure raises
+`NoResponse`, and the server may have acted. Time, connections and memory are bounded, whatever the server
+does.
 """
 
 from __future__ import annotations
@@ -43,10 +43,10 @@ class Target(NamedTuple):
 
 
 class HttpClient:
-    """Connections are reused for a while, and limited for each host. No redirect is followed.
+    """An HTTP client with a limited connection pool per host. It does not follow redirects.
 
-    `allowed` is None for URLs that the operator has chosen. `body_max_bytes` and `silence_s` are as for
-    `Exchange`; `silence_s` also replaces the usual time to connect.
+    `allowed` restricts the addresses, and is None for URLs that the operator has configured. `body_max_bytes`
+    and the read timeout `silence_s` are passed to `Exchange`; `silence_s` also overrides the connect timeout.
     """
 
     def __init__(
@@ -73,8 +73,7 @@ class HttpClient:
         self._sweeping: asyncio.TimerHandle | None = None
 
     async def request(self, method: str, url: str, headers: Mapping[str, str], body: bytes) -> Answered:
-        """Send the body and wait for the answer, within the time-out. Raises only `NotSent` or
-        `Unanswered`."""
+        """Send a request and return the response. Raises only `NotSent` or `NoResponse`."""
         deadline_s = asyncio.get_running_loop().time() + self._timeout_s
         try:
             target = _target(url)
@@ -89,10 +88,10 @@ class HttpClient:
         slot = await self._slot(target.host, target.port)
         try:
             exchange = self._kept(target) or await self._connected(target, deadline_s)
-            answer = await exchange.send(request, deadline_s - asyncio.get_running_loop().time())
+            response = await exchange.send(request, deadline_s - asyncio.get_running_loop().time())
             if exchange.reusable:
                 self._keep(target, exchange)
-            return answer
+            return response
         finally:
             slot.release()
 
@@ -101,8 +100,8 @@ class HttpClient:
         if self._sweeping is not None:
             self._sweeping.cancel()
             self._sweeping = None
-        for kept in self._idle.values():
-            for exchange in kept:
+        for idle in self._idle.values():
+            for exchange in idle:
                 exchange.close()
         self._idle.clear()
         if self._names is not None:
@@ -125,11 +124,11 @@ class HttpClient:
         return slot
 
     def _kept(self, target: Target) -> Exchange | None:
-        """The idle connection that was used last, if there is any."""
-        kept = self._idle.get((target.secure, target.host, target.port))
+        """Take the most recently used idle connection, if there is one."""
+        idle = self._idle.get((target.secure, target.host, target.port))
         oldest_s = asyncio.get_running_loop().time() - limits.OUTBOUND_CONNECTION_IDLE_S
-        while kept:
-            exchange = kept.pop()
+        while idle:
+            exchange = idle.pop()
             if exchange.reusable and exchange.idle_since_s > oldest_s:
                 return exchange
             exchange.close()
@@ -146,19 +145,23 @@ class HttpClient:
         """Close connections that were idle too long, and schedule the next sweep if any are left."""
         loop = asyncio.get_running_loop()
         oldest_s = loop.time() - limits.OUTBOUND_CONNECTION_IDLE_S
-        for key, kept in list(self._idle.items()):
-            stale = [each for each in kept if each.idle_since_s <= oldest_s or not each.reusable]
+        for key, idle in list(self._idle.items()):
+            stale = [
+                connection
+                for connection in idle
+                if connection.idle_since_s <= oldest_s or not connection.reusable
+            ]
             for exchange in stale:
                 exchange.close()
-            kept[:] = [each for each in kept if each not in stale]
-            if not kept:
+            idle[:] = [connection for connection in idle if connection not in stale]
+            if not idle:
                 del self._idle[key]
         self._sweeping = (
             loop.call_later(limits.OUTBOUND_CONNECTION_IDLE_S, self._sweep) if self._idle else None
         )
 
     async def _connected(self, target: Target, deadline_s: float) -> Exchange:
-        """A new connection to an allowed address. Raises `NotSent`."""
+        """Open a connection to an allowed address. Raises `NotSent`."""
         latest_s = asyncio.get_running_loop().time() + self._connect_s
         try:
             async with asyncio.timeout_at(min(latest_s, deadline_s)):
@@ -168,8 +171,8 @@ class HttpClient:
         except Forbidden as error:
             raise NotSent(f"not allowed: {error.why}") from None
         except ssl.SSLCertVerificationError as error:
-            why = "; ".join(filter(None, (error.verify_message, ca_remedy(error))))
-            raise NotSent(f"the certificate does not hold: {why}") from None
+            reason = "; ".join(filter(None, (error.verify_message, ca_remedy(error))))
+            raise NotSent(f"the certificate does not hold: {reason}") from None
         except ssl.SSLError as error:
             raise NotSent(f"no TLS: {error.reason or error}") from None
         except (OSError, RuntimeError) as error:  # uvloop has errors of its own for sockets
@@ -189,7 +192,10 @@ class HttpClient:
         return await aiohappyeyeballs.start_connection(infos, happy_eyeballs_delay=HAPPY_EYEBALLS_S)
 
     async def _tunnel(self, proxy: URL, target: Target, guard: Guard | None) -> socket.socket:
-        """With a guard, the proxy gets checked addresses, because it might resolve the name differently."""
+        """Open a tunnel through the proxy.
+
+        With a guard, the proxy is given checked IP addresses, because it might resolve the name differently.
+        """
         hosts = [target.host]
         if guard is not None:
             hosts = [info[4][0] for info in await self._addresses(target.host, target.port, guard)]
@@ -236,9 +242,9 @@ def _target(text: str) -> Target:
     host, port = url.raw_host, url.port
     if url.scheme not in ("https", "http") or not host or not port:
         raise ValueError(f"{url.scheme or 'it'} is neither https nor http with a host")
-    named = f"[{host}]" if ":" in host else host
-    shown = named if url.is_default_port() else f"{named}:{port}"
-    head = f"{url.raw_path_qs} HTTP/1.1\r\nhost: {shown}\r\n"
+    bracketed = f"[{host}]" if ":" in host else host
+    authority = bracketed if url.is_default_port() else f"{bracketed}:{port}"
+    head = f"{url.raw_path_qs} HTTP/1.1\r\nhost: {authority}\r\n"
     if any(character in "\r\n" for character in head.replace("\r\n", "", 2)) or not head.isascii():
         raise ValueError("it has characters that no request can have")
     return Target(url.scheme == "https", host, port, head.encode("ascii"))

@@ -15,12 +15,12 @@ _SWITCHING: Final = 101
 
 
 class Unanswered(Exception):
-    """The request was sent, at least in part, and there was no valid answer."""
+    """The request was sent, at least in part, but no valid response arrived."""
 
 
 @dataclass(frozen=True, slots=True)
 class Answered:
-    """An answer: its status, `Retry-After`, and the beginning of its body."""
+    """An HTTP response: its status, `Retry-After`, and its body, which may be only an excerpt."""
 
     status: int
     retry_after: str | None
@@ -28,8 +28,11 @@ class Answered:
 
 
 class Exchange(asyncio.Protocol):
-    """A connection. With `body_max_bytes`, an answer counts only with its whole body. Without, the status is
-    enough, and only an excerpt of the body is read. `silence_s` limits each wait for more of the answer."""
+    """An HTTP connection. `silence_s` is the read timeout.
+
+    With `body_max_bytes`, a response is valid only with its whole body. Otherwise the status is enough, and
+    only an excerpt of the body is read.
+    """
 
     def __init__(self, body_max_bytes: int | None = None, silence_s: float | None = None) -> None:
         self._silence_s = silence_s
@@ -58,7 +61,7 @@ class Exchange(asyncio.Protocol):
         return self._reusable and self._transport is not None and not self._transport.is_closing()
 
     async def send(self, request: bytes, timeout_s: float) -> Answered:
-        """Send a request and wait for its answer. Raises `Unanswered`."""
+        """Send a request and wait for its response. Raises `NoResponse`."""
         assert self.reusable and self._answer is None, "one request at a time"
         assert self._transport is not None
         loop = asyncio.get_running_loop()
@@ -71,7 +74,7 @@ class Exchange(asyncio.Protocol):
             self._transport.write(request)
             return await self._answer
         except BaseException:
-            self._reusable = False  # a late answer must not be taken for the next request's
+            self._reusable = False  # a late response must not be taken for the next request's
             raise
         finally:
             self._timer.cancel()
@@ -80,7 +83,7 @@ class Exchange(asyncio.Protocol):
                 self.close()
 
     def _restart_timer(self, wait_s: float) -> asyncio.TimerHandle:
-        """Cut the answer off after this time, or at the request's deadline."""
+        """Stop reading after `wait_s`, or at the request's deadline if that is earlier."""
         if self._timer is not None:
             self._timer.cancel()
         loop = asyncio.get_running_loop()
@@ -95,11 +98,10 @@ class Exchange(asyncio.Protocol):
     # -- asyncio.Protocol ----------------------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """The connection is open."""
         self._transport = cast("asyncio.Transport", transport)
 
     def data_received(self, data: bytes) -> None:
-        """Parse a part of an answer. Data without a request closes the connection."""
+        """Parse part of a response. Unsolicited data closes the connection."""
         if self._answer is None or self._answer.done() or self._parser is None:
             self.close()
             return
@@ -120,11 +122,10 @@ class Exchange(asyncio.Protocol):
             self._timer = self._restart_timer(self._silence_s)
 
     def eof_received(self) -> bool:
-        """The end of a body without a length."""
+        """Let the transport close, which ends a body that has no length."""
         return False
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The connection is closed."""
         self._reusable = False
         if self._answer is None or self._answer.done():
             return
@@ -138,7 +139,7 @@ class Exchange(asyncio.Protocol):
     # -- httptools -----------------------------------------------------------------------------------
 
     def on_message_begin(self) -> None:
-        """An answer begins. One without a request makes the connection unusable."""
+        """Prevent reuse of the connection if the response is unsolicited."""
         if self._answer is None or self._answer.done():
             self._reusable = False
 
@@ -150,7 +151,7 @@ class Exchange(asyncio.Protocol):
             self._ends_at_close = False
 
     def on_headers_complete(self) -> None:
-        """The headers are complete, and with them the outcome."""
+        """Record the status, ignoring informational (1xx) responses."""
         assert self._parser is not None
         status = self._parser.get_status_code()
         if status == _SWITCHING:
@@ -168,7 +169,7 @@ class Exchange(asyncio.Protocol):
             self._cut_off("no answer: its body is too long")
 
     def on_message_complete(self) -> None:
-        """The answer is complete. After an informational one (1xx) another follows."""
+        """Complete the request, unless the response was informational (1xx)."""
         assert self._parser is not None
         if not self._status:
             return
@@ -176,21 +177,21 @@ class Exchange(asyncio.Protocol):
             self._reusable = False
         self._finish()
 
-    # -- ends ----------------------------------------------------------------------------------------
+    # -- completion----------------------------------------------------------------------------------
 
-    def _cut_off(self, why: str) -> None:
+    def _cut_off(self, reason: str) -> None:
         self._reusable = False
         if self._status and not self._needs_body:
             self._finish()
         else:
-            self._fail(why)
+            self._fail(reason)
 
     def _finish(self) -> None:
         if self._answer is not None and not self._answer.done():
             self._answer.set_result(Answered(self._status, self._retry_after, bytes(self._beginning)))
 
-    def _fail(self, why: str) -> None:
+    def _fail(self, reason: str) -> None:
         self._reusable = False
         if self._answer is not None and not self._answer.done():
-            self._answer.set_exception(Unanswered(why))
+            self._answer.set_exception(Unanswered(reason))
         self.close()

@@ -27,9 +27,9 @@ Look = Callable[[str, int], Awaitable[list[AddrInfo]]]
 class Forbidden(OSError):
     """The address is not allowed. The message has the address and the reason."""
 
-    def __init__(self, host: str, why: str) -> None:
-        super().__init__(errno.EACCES, f"{host} is {why}")
-        self.why = f"{host} is {why}"
+    def __init__(self, host: str, reason: str) -> None:
+        super().__init__(errno.EACCES, f"{host} is {reason}")
+        self.why = f"{host} is {reason}"
 
 
 class Guard:
@@ -48,36 +48,36 @@ class Guard:
 
     def refusal(self, host: str) -> str | None:
         """Why an address is not allowed; None if it is."""
-        why = self._allowed.refusal(host)
-        if why is None and self._listed_only and not self._allowed.listed(host):
+        reason = self._allowed.refusal(host)
+        if reason is None and self._listed_only and not self._allowed.listed(host):
             return "reached without TLS, which is for networks in webhooks.allow_networks only"
-        return why
+        return reason
 
 
 class Names:
     """Resolves host names on its own threads, so that a slow name server does not block others.
 
     Results are cached for `limits.OUTBOUND_NAMES_KEPT_S`, and simultaneous requests for a name share one
-    lookup. Tests pass `ask` instead of the operating system's resolver.
+    lookup. Tests pass `lookup` to replace the operating system's resolver.
     """
 
-    def __init__(self, ask: Look | None = None) -> None:
+    def __init__(self, lookup: Look | None = None) -> None:
         self._threads = ThreadPoolExecutor(limits.OUTBOUND_LOOKUPS_MAX, "webhook-names")
-        self._ask = ask or self._ask_system
+        self._ask = lookup or self._ask_system
         self._asked: dict[tuple[str, int], tuple[float, asyncio.Task[list[AddrInfo]]]] = {}
 
     async def look(self, host: str, port: int) -> list[AddrInfo]:
-        """The addresses of a name or an address. Raises `OSError` if it does not resolve."""
+        """Resolve a host name or IP address, using the cache. Raises `OSError` on failure."""
         loop = asyncio.get_running_loop()
         now_s = loop.time()
-        known = self._asked.get((host, port))
-        if known is None or known[0] < now_s:
+        cached = self._asked.get((host, port))
+        if cached is None or cached[0] < now_s:
             self._forget(now_s)
             task = loop.create_task(self._looked(host, port), name=f"webhook-name/{host}")
             task.add_done_callback(_seen)
-            known = self._asked[host, port] = (now_s + limits.OUTBOUND_NAMES_KEPT_S, task)
+            cached = self._asked[host, port] = (now_s + limits.OUTBOUND_NAMES_KEPT_S, task)
         try:
-            return await asyncio.shield(known[1])
+            return await asyncio.shield(cached[1])
         except (OSError, UnicodeError):
             self._asked.pop((host, port), None)
             raise
@@ -112,14 +112,14 @@ class Names:
 
 
 class GuardedSockets:
-    """Connects other clients to the addresses that webhooks may go to."""
+    """Opens sockets for other clients, with the same address restrictions as for webhooks."""
 
     def __init__(self, networks: Iterable[str] = (), *, names: Names | None = None) -> None:
         self._allowed = Allowed(networks)
         self._names = names or Names()
 
     async def connect(self, host: str, port: int, encrypted: bool) -> socket.socket:
-        """Raises `Forbidden`, or another `OSError`."""
+        """Connect to an allowed address of the host. Raises `Forbidden` or another `OSError`."""
         guard = Guard(self._allowed, listed_only=not encrypted)
         infos = guard.select(await self._names.look(host, port))
         return await aiohappyeyeballs.start_connection(infos, happy_eyeballs_delay=HAPPY_EYEBALLS_S)

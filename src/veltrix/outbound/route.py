@@ -22,7 +22,9 @@ _STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] (\d{3})")
 
 
 def default_tls() -> ssl.SSLContext:
-    """Trusts the system's authorities, or those in `SSL_CERT_FILE`, and Mozilla's: some systems have none."""
+    """Return a context that trusts the system's CAs (or `SSL_CERT_FILE`) and Mozilla's, because some
+    systems have none.
+    """
     context = ssl.create_default_context()
     context.load_verify_locations(certifi.where())
     return context
@@ -30,7 +32,7 @@ def default_tls() -> ssl.SSLContext:
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """HTTPS requests use the `proxy`, except those to `direct_hosts` and their subdomains."""
+    """Proxy settings: HTTPS requests use `proxy`, except those to `direct_hosts` and their subdomains."""
 
     proxy: str = field(default="", repr=False)
     direct_hosts: tuple[str, ...] = ()

@@ -155,14 +155,14 @@ class BookingPaymentOperations:
         subject = await self._registrations.resolve(request)
         await self._check_sees_all(request, subject)
         day = earlier_day(self._clock, subject, body.day) if body.day else ""
-        once = request.recorded_key
-        await self._refuse_double_entry(key, subject.registration, body.amount_minor, once)
+        idempotency_key = request.recorded_key
+        await self._refuse_double_entry(key, subject.registration, body.amount_minor, idempotency_key)
         payment = SharedPayment(
             "recordPayment", body.amount_minor, body.reference, body.source, body.accept_less, day=day
         )
         if body.mistaken:
-            payment = await self._prepare_reversal(key, subject, body, once)
-        await self._actions.pay(key, subject.registration, payment, once)
+            payment = await self._prepare_reversal(key, subject, body, idempotency_key)
+        await self._actions.pay(key, subject.registration, payment, idempotency_key)
         return await self._booking_out(request, subject)
 
     @Operation(
@@ -212,25 +212,25 @@ class BookingPaymentOperations:
         return await self._booking_out(request, subject)
 
     async def _refuse_double_entry(
-        self, key: ApiKey, registration: Registration, amount_minor: int, once: str
+        self, key: ApiKey, registration: Registration, amount_minor: int, idempotency_key: str
     ) -> None:
-        """Whoever got 503 may enter the payment again under a new key, unaware that the first goes on."""
+        """Reject a payment while an equal one is being recorded: after a 503, users retry with a new key."""
         is_pending = await self._actions.is_being_recorded(key.organizer, registration, amount_minor)
-        if is_pending and not await self._actions.was_requested(key, registration, once):
+        if is_pending and not await self._actions.was_requested(key, registration, idempotency_key):
             raise Problem("payment_being_recorded")
 
     async def _prepare_reversal(
-        self, key: ApiKey, subject: RegistrationAccess, body: PaymentBody, once: str
+        self, key: ApiKey, subject: RegistrationAccess, body: PaymentBody, idempotency_key: str
     ) -> SharedPayment:
-        """Raises `Problem` if the payment cannot be reversed by the amount, unless this is a retry."""
+        """Build the reversal of a mistaken payment. Raises `Problem` if it is invalid and not a retry."""
         if body.payment is UNSET:
             raise invalid_body(FieldFault("/payment", "missing"))
         registration = subject.registration
-        identity = command_id((key.organizer, "reverse payment", key.id, registration.id, once))
+        identity = command_id((key.organizer, "reverse payment", key.id, registration.id, idempotency_key))
         reversal = SharedPayment(
             "recordPayment", body.amount_minor, undo=True, identity=identity, payment=body.payment
         )
-        if await self._actions.was_requested(key, registration, once):
+        if await self._actions.was_requested(key, registration, idempotency_key):
             return reversal
         _, held, transferred = await self._actions.dates.order_occurrences(registration)
         shares = [

@@ -124,7 +124,10 @@ class PaymentListOperations:
         return PaymentPage(rows, next_cursor, page.total, page.complete)
 
     async def _refunds_and_chargebacks(self, event: Event) -> list[JournalRow]:
-        """The newest first. The journal only grows, so a recently listed event needs only its new rows."""
+        """Return the event's refund and chargeback rows, newest first.
+
+        The journal is append-only, so only new rows are read for a recently listed event.
+        """
         await catch_up(self._journal)
         position, rows = self._scanned.pop(event.id, (None, []))
         async for row in self._journal.scan(
@@ -139,7 +142,7 @@ class PaymentListOperations:
         return sorted(rows, key=lambda row: row.cash_position, reverse=True)
 
     async def _only_in_journal(self, event: Event) -> list[Movement]:
-        """What present accounts do not show: chargebacks, and refunds that were sent and came back."""
+        """Return the movements that accounts do not show: chargebacks, and refunds that were returned."""
         movements, sent_ms = dict[tuple[int, EntryKind], Movement](), dict[str, int]()
         for row in await self._refunds_and_chargebacks(event):
             entry = row.row
@@ -147,9 +150,9 @@ class PaymentListOperations:
             if entry.kind is EntryKind.REFUND:
                 sent_ms[entry.refund] = row.at_ms
             elif entry.kind in CHARGEBACK_KINDS or entry.refund:
-                known = movements.get((row.seq, entry.kind))
+                previous = movements.get((row.seq, entry.kind))
                 amount_minor = CASH_SIGNS[entry.kind] * entry.amount_minor + (
-                    known.amount_minor if known else 0
+                    previous.amount_minor if previous else 0
                 )
                 movements[row.seq, entry.kind] = Movement(
                     row.registration, entry.source, amount_minor, row.at_ms, "",

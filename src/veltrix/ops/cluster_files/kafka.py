@@ -48,7 +48,7 @@ def properties(node: KafkaNode, nodes: Sequence[KafkaNode]) -> dict[str, str]:
         "listeners": f"CLIENT://{node.address},CONTROLLER://{node.host}:{node.controller_port}",
         "advertised.listeners": f"CLIENT://{node.address}",
         "log.dirs": str(node.directory / "data"),
-        # What is acknowledged is on a majority, and stays: an out-of-sync replica never leads.
+        # Acknowledged records are on a majority of nodes, and an out-of-sync replica never becomes leader.
         "default.replication.factor": replicas,
         "offsets.topic.replication.factor": replicas,
         "transaction.state.log.replication.factor": replicas,
@@ -56,8 +56,8 @@ def properties(node: KafkaNode, nodes: Sequence[KafkaNode]) -> dict[str, str]:
         "min.insync.replicas": str(min(2, len(nodes))),
         "unclean.leader.election.enable": "false",
         "auto.create.topics.enable": "false",
-        # How soon a dead node is noticed (Kafka's own: 9 s). An active controller that dies costs more: an
-        # election comes first, and then all sessions begin anew.
+        # Detect a dead node quickly (Kafka's default: 9 s). Losing the active controller takes longer,
+        # because an election comes first and then all sessions restart.
         "broker.session.timeout.ms": "1500",
         "broker.heartbeat.interval.ms": "250",
         "controller.quorum.election.timeout.ms": "400",

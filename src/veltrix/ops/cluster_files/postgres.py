@@ -12,7 +12,7 @@ from veltrix.ops.cluster_files.credentials import Credentials, Tls
 SUPERUSER: Final = "postgres"
 REPLICATION: Final = "replicator"
 SCOPE: Final = "veltrix"
-# How soon a server that is cut off from another notices: the system's own two hours would hold up a failover.
+# Detect lost connections quickly: the system default of two hours would delay a failover.
 _SILENCE: Final = {
     "tcp_keepalives_idle": "3",
     "tcp_keepalives_interval": "1",
@@ -84,7 +84,7 @@ def patroni_settings(node: PostgresNode, programs: Path, etcd: Sequence[str], li
                 "replication": {"username": REPLICATION, "password": REPLICATION},
             },
             "parameters": {"unix_socket_directories": ""},
-            # A primary that was cut off may hold commits that nobody was told of: it starts as a copy again.
+            # A disconnected primary may have unacknowledged commits, so it is cloned again as a replica.
             "remove_data_directory_on_rewind_failure": True,
             "remove_data_directory_on_diverged_timelines": True,
         },

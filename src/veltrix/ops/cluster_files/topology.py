@@ -21,14 +21,14 @@ class Kind(StrEnum):
 
     @property
     def is_engine(self) -> bool:
-        """Whether it is an engine and not part of Veltrix."""
+        """Whether this is an external server (etcd, Kafka, PostgreSQL) rather than a Veltrix service."""
         return self in ENGINES
 
 
 ENGINES: Final = (Kind.ETCD, Kind.KAFKA, Kind.POSTGRES)
-# From the back to the front: whoever is asked first finds somebody to ask.
+# Start order: back ends first, so that each service finds the services it depends on.
 SERVICES: Final = (Kind.PROCESSING, Kind.TICKER, Kind.NOTIFICATION, Kind.REGISTRATION)
-# Each node's ports by name, with the number that it has on a host of its own.
+# The named ports of each kind of node, with their numbers on a dedicated host.
 PORT_NAMES: Final[Mapping[Kind, Mapping[str, int]]] = {
     Kind.ETCD: {"client": 2379, "peer": 2380},
     Kind.KAFKA: {"client": 9092, "controller": 9093},
@@ -52,7 +52,7 @@ class Node:
     ports: Mapping[str, int]
 
     def endpoint(self, port: str) -> str:
-        """Return where it listens, as host:port."""
+        """Return the address of the named port, as host:port."""
         return f"{self.address}:{self.ports[port]}"
 
 

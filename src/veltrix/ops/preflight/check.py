@@ -1,4 +1,4 @@
-"""Runs all preflight checks, with a time limit for engines that do not answer."""
+"""Runs all preflight checks, with a timeout for the engines (Kafka, PostgreSQL and etcd)."""
 
 from __future__ import annotations
 
@@ -42,19 +42,22 @@ async def examine(loaded: Loaded, *, processes: int | None = None) -> Verdict:
     ]
     if config.clustered:
         findings += await examine_engines(config, processes)
-    once = dict.fromkeys(findings)
-    return Verdict(tuple(sorted(once, key=lambda finding: _SEVERITY[finding.level])))
+    unique = dict.fromkeys(findings)
+    return Verdict(tuple(sorted(unique, key=lambda finding: _SEVERITY[finding.level])))
 
 
 def _open_files(config: Config) -> int:
-    """The limit of the platform that runs on this machine; -1 if there is none or it cannot be read, because
-    a service does not inherit this command's limit. For a cluster, only this command's is known."""
+    """Return the running platform's open-file limit, or -1 if it is unlimited or unknown.
+
+    A service does not inherit this command's limit, so that is used only for a cluster, where no other is
+    known.
+    """
     if config.clustered:
         limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         return -1 if limit == resource.RLIM_INFINITY else limit
     try:
-        process = int((config.data.directory / "lock").read_text("utf-8").split()[0])
-        lines = Path(f"/proc/{process}/limits").read_text("utf-8").splitlines()
+        pid = int((config.data.directory / "lock").read_text("utf-8").split()[0])
+        lines = Path(f"/proc/{pid}/limits").read_text("utf-8").splitlines()
         (hard_limit,) = [line.split()[4] for line in lines if line.startswith("Max open files")]
         return int(hard_limit)
     except (OSError, ValueError, IndexError):
@@ -123,8 +126,8 @@ async def _postgres(config: Config, processes: int | None) -> list[Finding]:
 
     def findings() -> Iterator[Finding]:
         yield from judge_postgres(platform, "ledger")
-        same = config.postgres.vault_hosts == config.postgres.hosts
-        yield from judge_postgres(vault, "vault", judged_already=same)
+        same_servers = config.postgres.vault_hosts == config.postgres.hosts
+        yield from judge_postgres(vault, "vault", judged_already=same_servers)
         yield from judge_pools(config, platform, vault, processes)
 
     return list(findings())
@@ -135,5 +138,5 @@ async def _etcd(config: Config) -> list[Finding]:
     from veltrix.app.engines import etcd_settings
     from veltrix.ops.preflight.etcd import judge_etcd, judge_patroni
 
-    found = await inspect_etcd(etcd_settings(config))
-    return [*judge_etcd(config, found), *judge_patroni(config, found)]
+    inspection = await inspect_etcd(etcd_settings(config))
+    return [*judge_etcd(config, inspection), *judge_patroni(config, inspection)]

@@ -31,7 +31,7 @@ SPARE_FILES: Final = 1_000
 
 def remote(endpoints: Iterable[str]) -> list[str]:
     """The "host:port" endpoints that are not on this machine."""
-    return [each for each in endpoints if not is_loopback(each.rpartition(":")[0] or each)]
+    return [endpoint for endpoint in endpoints if not is_loopback(endpoint.rpartition(":")[0] or endpoint)]
 
 
 def judge_configuration(config: Config) -> Iterator[Finding]:
@@ -94,9 +94,9 @@ def _web(config: Config) -> Iterator[Finding]:
             "links in pages and mails only work on this machine, or are unencrypted",
             "set it to the public https URL",
         )
-    believed = [ip_network(network) for network in http.trusted_proxies]
+    trusted = [ip_network(network) for network in http.trusted_proxies]
     local = [ip_address("127.0.0.1"), ip_address("::1")]
-    if secure and believed and is_loopback(http.host) and not any(a in n for a in local for n in believed):
+    if secure and trusted and is_loopback(http.host) and not any(a in n for a in local for n in trusted):
         yield danger(
             "trusted_proxies",
             "http.trusted_proxies",
@@ -162,11 +162,11 @@ def _mail(config: Config) -> Iterator[Finding]:
 
 def _in_clear(config: Config) -> Iterator[Finding]:
     kafka, postgres, etcd = config.kafka, config.postgres, config.etcd
-    if "tls" not in kafka.security and (far := remote(kafka.bootstrap_servers)):
+    if "tls" not in kafka.security and (exposed := remote(kafka.bootstrap_servers)):
         yield danger(
             "kafka_in_clear",
             "kafka.security",
-            f"{kafka.security} to {', '.join(far)}",
+            f"{kafka.security} to {', '.join(exposed)}",
             "commands can be read and changed on the network",
             'add TLS listeners to the brokers, and set it to "sasl+tls" (or "tls" with a certificate)',
         )
@@ -179,21 +179,21 @@ def _in_clear(config: Config) -> Iterator[Finding]:
             'set security = "sasl+tls" with username and password_file, or use a client certificate',
         )
     hosts = [*postgres.hosts, *(postgres.vault_hosts or ())]
-    if postgres.tls != "verify-full" and (far := remote(hosts)):
+    if postgres.tls != "verify-full" and (exposed := remote(hosts)):
         yield danger(
             "postgres_in_clear",
             "postgres.tls",
-            f"{postgres.tls} to {', '.join(dict.fromkeys(far))}",
+            f"{postgres.tls} to {', '.join(dict.fromkeys(exposed))}",
             "the ledger's data and the vault's keys can be read and changed on the network"
             if postgres.tls == "disable"
             else "the server's identity is not verified: a man-in-the-middle attack is possible",
             'set it to "verify-full", with ca_file',
         )
-    if etcd.ca_file is None and etcd.certificate_file is None and (far := remote(etcd.endpoints)):
+    if etcd.ca_file is None and etcd.certificate_file is None and (exposed := remote(etcd.endpoints)):
         yield danger(
             "etcd_in_clear",
             "etcd.ca_file",
-            f"not set, to {', '.join(far)}",
+            f"not set, to {', '.join(exposed)}",
             "partition ownership can be read and changed on the network",
             "add https listeners to the members, and set ca_file",
         )
@@ -209,17 +209,19 @@ def _in_clear(config: Config) -> Iterator[Finding]:
 
 def _one_of_each(config: Config) -> Iterator[Finding]:
     vault_hosts = config.postgres.vault_hosts or config.postgres.hosts
-    for key, given in (
+    for key, addresses in (
         ("kafka.bootstrap_servers", config.kafka.bootstrap_servers),
         ("postgres.hosts", config.postgres.hosts),
         ("postgres.vault_hosts", vault_hosts),
         ("etcd.endpoints", config.etcd.endpoints),
     ):
-        if len(given) < 2 and not (key == "postgres.vault_hosts" and vault_hosts == config.postgres.hosts):
+        if len(addresses) < 2 and not (
+            key == "postgres.vault_hosts" and vault_hosts == config.postgres.hosts
+        ):
             yield advice(
                 "one_address",
                 key,
-                ", ".join(given),
+                ", ".join(addresses),
                 "if this server is down, the others cannot be found",
                 "list all servers, unless a provider or a load balancer moves this address",
             )
@@ -315,7 +317,7 @@ def judge_open_files(config: Config, limit: int) -> Iterator[Finding]:
 
 
 def judge_backups(config: Config, now_s: float | None = None) -> Iterator[Finding]:
-    """Check that the data of one machine is backed up, and elsewhere than on its own disk."""
+    """Check that a single-machine deployment has a recent backup on another disk."""
     from veltrix.app.problems.storage import LATEST_BACKUP
 
     data = config.data.directory
@@ -323,19 +325,19 @@ def judge_backups(config: Config, now_s: float | None = None) -> Iterator[Findin
         return
     remedy = "run veltrix backup each night, as deploy/systemd/veltrix-backup.timer does"
     only_copy = config.replica.url and "the replica is the only current copy, and deletions reach it too"
-    lost = only_copy or "if the disk fails, all registrations are lost"
+    consequence = only_copy or "if the disk fails, all registrations are lost"
     try:
         age_s = (time.time() if now_s is None else now_s) - (data / LATEST_BACKUP).stat().st_mtime
         latest = Path((data / LATEST_BACKUP).read_text("utf-8").strip())
     except OSError:
-        yield danger("no_backup", "backups", "none is known", lost, remedy)
+        yield danger("no_backup", "backups", "none is known", consequence, remedy)
         return
     if not latest.is_dir():
-        yield danger("no_backup", "the latest backup", f"{latest} is gone", lost, remedy)
+        yield danger("no_backup", "the latest backup", f"{latest} is gone", consequence, remedy)
     elif age_s > limits.BACKUP_OLD_S:
         days = f"{age_s / 86_400:.0f} days old"
-        lost = only_copy or "what came since is lost if the disk fails"
-        yield danger("no_backup", "the latest backup", days, lost, remedy)
+        consequence = only_copy or "what came since is lost if the disk fails"
+        yield danger("no_backup", "the latest backup", days, consequence, remedy)
     elif latest.stat().st_dev == data.stat().st_dev and not config.replica.url:
         yield advice(
             "backup_beside_data",
@@ -375,39 +377,41 @@ _WITH_PASSWORDS: Final = ("smtp", "openid", *_WITH_KEYS)
 def judge_files(loaded: Loaded) -> Iterator[Finding]:
     """Check that only the owner can read and write files with secrets."""
     config = loaded.config
-    for path, what in _secret_files(loaded):
+    for path, description in _secret_files(loaded):
         try:
             mode = stat.S_IMODE(path.stat().st_mode)
         except OSError:
             continue  # reported by the code that needs the file
         if mode & _OTHERS and not _of_service(path, mode, config.data.directory):
-            right = "700" if path.is_dir() else "600"
+            safe_mode = "700" if path.is_dir() else "600"
             yield danger(
                 "readable_secret",
-                f"{path} ({what})",
+                f"{path} ({description})",
                 f"mode {mode:04o}",
                 "other users of this machine can read or replace it",
-                f"run chmod {right} {path}; the owner must be the user that Veltrix runs as",
+                f"run chmod {safe_mode} {path}; the owner must be the user that Veltrix runs as",
             )
 
 
 def _of_service(path: Path, mode: int, data: Path) -> bool:
-    """Whether it belongs to root, and only the group of the service may read it."""
+    """Whether the file belongs to root, and only the service's group may also read it."""
     try:
-        found, service = path.stat(), data.stat()
+        file_stat, data_stat = path.stat(), data.stat()
     except OSError:
         return False
     return (
-        found.st_uid == 0 and found.st_gid == service.st_gid != 0 and not mode & (stat.S_IWGRP | stat.S_IRWXO)
+        file_stat.st_uid == 0
+        and file_stat.st_gid == data_stat.st_gid != 0
+        and not mode & (stat.S_IWGRP | stat.S_IRWXO)
     )
 
 
 def _secret_files(loaded: Loaded) -> Iterator[tuple[Path, str]]:
     config = loaded.config
-    held = [key for key in _secret_keys(config) if loaded.origins[key].source is Source.FILE]
-    inside = [key for key in held if not _by_file(config, key)]
-    if loaded.file is not None and inside:
-        yield loaded.file, f"contains {', '.join(inside)}"
+    configured = [key for key in _secret_keys(config) if loaded.origins[key].source is Source.FILE]
+    inline_secrets = [key for key in configured if not _by_file(config, key)]
+    if loaded.file is not None and inline_secrets:
+        yield loaded.file, f"contains {', '.join(inline_secrets)}"
     for section in _WITH_PASSWORDS:
         path = getattr(config, section).password_file
         if path is not None:

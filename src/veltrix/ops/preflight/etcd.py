@@ -16,25 +16,25 @@ from veltrix.ops.preflight.configuration import remote
 TESTED: Final = (3, 4)
 
 
-def judge_etcd(config: Config, found: Inspection) -> Iterator[Finding]:
+def judge_etcd(config: Config, inspection: Inspection) -> Iterator[Finding]:
     """Check etcd's members."""
-    for server in found.servers:
+    for server in inspection.servers:
         yield from _server(server)
-    if found.error:
+    if inspection.error:
         yield unknown(
             "etcd_unreachable",
             "etcd",
-            found.error,
+            inspection.error,
             "its members cannot be checked",
             "start it, or correct etcd.endpoints and the login; then check again",
         )
         return
-    yield from _members(found)
-    if found.least_lease_s is not None and found.least_lease_s > config.etcd.lease_ttl_s:
+    yield from _members(inspection)
+    if inspection.least_lease_s is not None and inspection.least_lease_s > config.etcd.lease_ttl_s:
         yield danger(
             "lease_ttl",
             "the shortest lease that etcd grants, against etcd.lease_ttl",
-            f"{found.least_lease_s} s against {config.etcd.lease_ttl_s:g} s",
+            f"{inspection.least_lease_s} s against {config.etcd.lease_ttl_s:g} s",
             "a dead process is replaced only after this time; etcd derives it from its election timeout",
             "run the members with --heartbeat-interval=50 --election-timeout=500",
         )
@@ -83,8 +83,8 @@ def _version(text: str) -> tuple[int, int]:
         return (0, 0)
 
 
-def _members(found: Inspection) -> Iterator[Finding]:
-    voting = [member for member in found.members if not member.learner]
+def _members(inspection: Inspection) -> Iterator[Finding]:
+    voting = [member for member in inspection.members if not member.learner]
     if len(voting) < 3:
         yield danger(
             "etcd_members",
@@ -101,17 +101,17 @@ def _members(found: Inspection) -> Iterator[Finding]:
             "an even number survives no more failures than one member less",
             f"run {len(voting) - 1} or {len(voting) + 1}",
         )
-    plain = [
+    unencrypted = [
         url
-        for member in found.members
+        for member in inspection.members
         for url in (*member.client_urls, *member.peer_urls)
         if url.startswith("http://") and remote([urlsplit(url).netloc])
     ]
-    if plain:
+    if unencrypted:
         yield danger(
             "etcd_listener",
             "listeners of etcd's members",
-            ", ".join(plain),
+            ", ".join(unencrypted),
             "partition ownership can be read and changed on the network",
             "use https URLs for clients and peers",
         )
@@ -132,10 +132,10 @@ class Patroni:
     members: Mapping[str, Mapping[str, Any]]
 
 
-def patroni_of(found: Inspection, hosts: tuple[str, ...]) -> Patroni | None:
+def patroni_of(inspection: Inspection, hosts: tuple[str, ...]) -> Patroni | None:
     """The Patroni cluster of these hosts; None if etcd has none."""
     scopes: dict[str, dict[str, Any]] = {}
-    for key, value in (found.patroni or {}).items():
+    for key, value in (inspection.patroni or {}).items():
         _, _, rest = key.strip("/").partition("/")
         scope, _, name = rest.partition("/")
         try:
@@ -155,10 +155,10 @@ def patroni_of(found: Inspection, hosts: tuple[str, ...]) -> Patroni | None:
     return None
 
 
-def judge_patroni(config: Config, found: Inspection) -> Iterator[Finding]:
+def judge_patroni(config: Config, inspection: Inspection) -> Iterator[Finding]:
     """Check Patroni's configuration, if it is in this etcd."""
     for hosts in dict.fromkeys((config.postgres.hosts, config.postgres.vault_hosts)):
-        patroni = patroni_of(found, hosts)
+        patroni = patroni_of(inspection, hosts)
         if patroni is not None:
             yield from _patroni_mode(patroni)
             yield from _patroni_times(config, patroni)
@@ -166,8 +166,8 @@ def judge_patroni(config: Config, found: Inspection) -> Iterator[Finding]:
 
 
 def _patroni_mode(patroni: Patroni) -> Iterator[Finding]:
-    told, name = patroni.settings, f"of Patroni's {patroni.scope}"
-    mode = str(told.get("synchronous_mode", False)).lower()
+    settings, name = patroni.settings, f"of Patroni's {patroni.scope}"
+    mode = str(settings.get("synchronous_mode", False)).lower()
     if mode in ("false", "off"):
         yield danger(
             "asynchronous",
@@ -176,7 +176,7 @@ def _patroni_mode(patroni: Patroni) -> Iterator[Finding]:
             "a failover can lose committed registrations that people were notified of",
             f"{_EDIT}: synchronous_mode: quorum",
         )
-    elif not told.get("synchronous_mode_strict", False):
+    elif not settings.get("synchronous_mode_strict", False):
         yield danger(
             "asynchronous",
             f"synchronous_mode_strict {name}",
@@ -184,7 +184,7 @@ def _patroni_mode(patroni: Patroni) -> Iterator[Finding]:
             "without a standby, commits are acknowledged with one copy, and the next failure can lose them",
             f"{_EDIT}: synchronous_mode_strict: true",
         )
-    if not told.get("failsafe_mode", False):
+    if not settings.get("failsafe_mode", False):
         yield advice(
             "patroni_failsafe",
             f"failsafe_mode {name}",
@@ -195,9 +195,9 @@ def _patroni_mode(patroni: Patroni) -> Iterator[Finding]:
 
 
 def _patroni_times(config: Config, patroni: Patroni) -> Iterator[Finding]:
-    told, name = patroni.settings, f"of Patroni's {patroni.scope}"
-    ttl_s = float(told.get("ttl", 30))
-    loop_s, retry_s = float(told.get("loop_wait", 10)), float(told.get("retry_timeout", 10))
+    settings, name = patroni.settings, f"of Patroni's {patroni.scope}"
+    ttl_s = float(settings.get("ttl", 30))
+    loop_s, retry_s = float(settings.get("loop_wait", 10)), float(settings.get("retry_timeout", 10))
     if loop_s + 2 * retry_s > ttl_s:
         yield danger(
             "patroni_times",
@@ -214,7 +214,7 @@ def _patroni_times(config: Config, patroni: Patroni) -> Iterator[Finding]:
             "after the primary's machine fails, nothing is decided this long",
             f"{_EDIT}: ttl: 20",
         )
-    restart_s = float(told.get("primary_start_timeout", 300))
+    restart_s = float(settings.get("primary_start_timeout", 300))
     if restart_s > RESTART_MAX_S:
         yield advice(
             "patroni_times",

@@ -40,11 +40,11 @@ _SETTINGS: Final = {
 
 def judge_kafka(config: Config, settings: KafkaSettings, cluster: Cluster) -> Iterator[Finding]:
     """Check the brokers and the topics."""
-    for address, why in cluster.silent:
+    for address, reason in cluster.silent:
         yield danger(
             "kafka_unreachable",
             f"the bootstrap server {address}",
-            why,
+            reason,
             "this machine cannot use it",
             "start it, or correct kafka.bootstrap_servers",
         )
@@ -61,11 +61,11 @@ def judge_kafka(config: Config, settings: KafkaSettings, cluster: Cluster) -> It
     yield from _brokers(cluster)
     for node in cluster.nodes:
         yield from _node(config, node)
-    found = cluster.topics
+    topics = cluster.topics
     wanted = wanted_settings(settings, config.kafka.min_insync)
-    for topic in (found.commands, found.facts, found.replies):
-        yield from _topic(config, topic, wanted[topic.name], log=topic is found.commands)
-    yield from _counts(config, found.commands, found.facts, found.replies)
+    for topic in (topics.commands, topics.facts, topics.replies):
+        yield from _topic(config, topic, wanted[topic.name], log=topic is topics.commands)
+    yield from _counts(config, topics.commands, topics.facts, topics.replies)
 
 
 def _brokers(cluster: Cluster) -> Iterator[Finding]:
@@ -92,8 +92,8 @@ def _node(config: Config, node: Node) -> Iterator[Finding]:
             "start it, correct its advertised.listeners, or allow this user to describe configurations",
         )
         return
-    told = node.settings
-    if "inter.broker.protocol.version" in told or "zookeeper.connect" in told:
+    settings = node.settings
+    if "inter.broker.protocol.version" in settings or "zookeeper.connect" in settings:
         yield danger(
             "kafka_version",
             name,
@@ -101,7 +101,7 @@ def _node(config: Config, node: Node) -> Iterator[Finding]:
             "Veltrix supports Kafka 4 (KRaft) only",
             "upgrade it",
         )
-    if told.get("auto.create.topics.enable") == "true":
+    if settings.get("auto.create.topics.enable") == "true":
         yield danger(
             "auto_create",
             f"auto.create.topics.enable of {name}",
@@ -109,7 +109,7 @@ def _node(config: Config, node: Node) -> Iterator[Finding]:
             "a deleted or misspelt topic is created automatically, with settings that lose records",
             "set it to false, and restart the broker",
         )
-    if told.get("unclean.leader.election.enable") == "true":
+    if settings.get("unclean.leader.election.enable") == "true":
         yield danger(
             "unclean_election",
             f"unclean.leader.election.enable of {name}",
@@ -117,11 +117,11 @@ def _node(config: Config, node: Node) -> Iterator[Finding]:
             _SETTINGS["unclean.leader.election.enable"][1],
             "set it to false",
         )
-    if int(told.get("min.insync.replicas", "1")) < min(2, config.kafka.min_insync):
+    if int(settings.get("min.insync.replicas", "1")) < min(2, config.kafka.min_insync):
         yield advice(
             "min_insync_default",
             f"min.insync.replicas of {name}",
-            told.get("min.insync.replicas", "1"),
+            settings.get("min.insync.replicas", "1"),
             "a topic that is created without Veltrix gets this value and loses records if one broker fails",
             "set it to 2 on all brokers; the topics of Veltrix have their own value",
         )
@@ -152,26 +152,28 @@ def _failure_detection(config: Config, node: Node, name: str) -> Iterator[Findin
 
 def _access(node: Node, name: str) -> Iterator[Finding]:
     """Check for unencrypted listeners and missing authorization."""
-    told = node.settings
+    settings = node.settings
     protocols = dict(
-        entry.split(":", 1) for entry in told.get("listener.security.protocol.map", "").split(",") if entry
+        entry.split(":", 1)
+        for entry in settings.get("listener.security.protocol.map", "").split(",")
+        if entry
     )
-    plain = []
-    for listener in told.get("listeners", "").split(","):
-        protocol, _, where = listener.partition("://")
+    unencrypted = []
+    for listener in settings.get("listeners", "").split(","):
+        protocol, _, address = listener.partition("://")
         if "SSL" not in protocols.get(protocol, protocol).replace("SASL_SSL", "SSL") and (
-            remote([where]) or where.startswith(":")
+            remote([address]) or address.startswith(":")
         ):
-            plain.append(listener)
-    if plain:
+            unencrypted.append(listener)
+    if unencrypted:
         yield danger(
             "kafka_listener",
             f"listeners of {name}",
-            ", ".join(plain),
+            ", ".join(unencrypted),
             "commands can be read on the network",
             "use TLS (SSL or SASL_SSL), also for controllers, or listen on loopback only",
         )
-    if not told.get("authorizer.class.name") and remote([node.address]):
+    if not settings.get("authorizer.class.name") and remote([node.address]):
         yield danger(
             "kafka_authorizer",
             f"authorizer.class.name of {name}",
@@ -222,8 +224,8 @@ def _topic(config: Config, topic: Topic, wanted: dict[str, str], *, log: bool) -
         )
     for setting, value in unsafe_settings(topic, wanted).items():
         present = topic.settings.get(setting)
-        code, why = _SETTINGS[setting]
-        yield danger(code, f"{setting} of {topic.name}", f"{present}; should be {value}", why, PREPARE)
+        code, reason = _SETTINGS[setting]
+        yield danger(code, f"{setting} of {topic.name}", f"{present}; should be {value}", reason, PREPARE)
 
 
 def _counts(config: Config, commands: Topic, facts: Topic, replies: Topic) -> Iterator[Finding]:

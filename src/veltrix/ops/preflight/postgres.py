@@ -24,17 +24,18 @@ _WEAK_COMMITS: Final = {
 
 
 def judge_postgres(
-    servers: Sequence[Server], what: str, *, judged_already: bool = False
+    servers: Sequence[Server], database: str, *, judged_already: bool = False
 ) -> Iterator[Finding]:
-    """Check the servers of one database, which `what` names.
+    """Check the servers of one database.
 
-    With `judged_already`, the servers were checked for another database: only check what differs by database.
+    Pass `judged_already` if they were checked for another database, to skip replication and statement
+    timeouts.
     """
     for server in servers:
         if server.error:
             yield danger(
                 "postgres_unreachable",
-                f"PostgreSQL at {server.address} ({what})",
+                f"PostgreSQL at {server.address} ({database})",
                 server.error,
                 "this machine cannot use or check it",
                 "start it, or correct hosts, user, password and tls in [postgres]; if the role is missing, "
@@ -46,7 +47,7 @@ def judge_postgres(
     if not primaries:
         yield unknown(
             "postgres_primary",
-            f"the primary ({what})",
+            f"the primary ({database})",
             "none of the hosts is the primary",
             "nothing can be decided, and replication and roles cannot be checked",
             "check the cluster (patronictl list), and configure all of its hosts",
@@ -54,7 +55,7 @@ def judge_postgres(
     elif len(primaries) > 1:
         yield danger(
             "postgres_primary",
-            f"primaries ({what})",
+            f"primaries ({database})",
             ", ".join(server.address for server in primaries),
             "two servers accept writes: one lost its standbys, or the hosts belong to two clusters",
             "check the cluster (patronictl list), and stop the server that is not the leader",
@@ -63,15 +64,15 @@ def judge_postgres(
         if server.lacks_database:
             yield danger(
                 "database_missing",
-                f"the database ({what})",
+                f"the database ({database})",
                 "missing",
                 "no process can start without it",
                 "run veltrix cluster prepare",
             )
         if not judged_already:
-            yield from _replication(server, len(servers), what)
+            yield from _replication(server, len(servers), database)
             yield from _statement_timeouts(server)
-        yield from _roles(server, what)
+        yield from _roles(server, database)
 
 
 def _server(server: Server) -> Iterator[Finding]:
@@ -144,13 +145,13 @@ def _timeouts(server: Server, name: str) -> Iterator[Finding]:
         )
 
 
-def _replication(server: Server, hosts: int, what: str) -> Iterator[Finding]:
-    name = f"the primary {server.address} ({what})"
+def _replication(server: Server, hosts: int, database: str) -> Iterator[Finding]:
+    name = f"the primary {server.address} ({database})"
     names = server.settings.get("synchronous_standby_names", "")
     if hosts < 2 and not server.standbys:
         yield danger(
             "single_replica",
-            f"servers of PostgreSQL ({what})",
+            f"servers of PostgreSQL ({database})",
             hosts,
             "if the disk fails, the ledger is lost; while the server is down, nothing is decided",
             "run three with Patroni",
@@ -190,41 +191,41 @@ def _synchronous(server: Server, names: str, name: str) -> Iterator[Finding]:
     assert match is not None, "the last alternative matches everything"
     needed = int(match[1] or 1)
     listed = [part.strip().strip('"').lower() for part in (match[2] or match[3] or "").split(",")]
-    there = [each for each in server.standbys if "*" in listed or each.lower() in listed]
-    if len(there) < needed:
+    connected = [standby for standby in server.standbys if "*" in listed or standby.lower() in listed]
+    if len(connected) < needed:
         yield danger(
             "sync_standbys",
             f"synchronous standbys of {name}",
-            f"{len(there)} of the {needed} that {names} asks for",
+            f"{len(connected)} of the {needed} that {names} asks for",
             "commits wait: nothing is decided until a standby is back",
             "restart the standbys (patronictl list)",
         )
-    elif len(there) == needed:
+    elif len(connected) == needed:
         yield advice(
             "sync_standbys",
             f"synchronous standbys of {name}",
-            f"{len(there)}, and {needed} must acknowledge",
+            f"{len(connected)}, and {needed} must acknowledge",
             "if one fails, commits wait until it is back",
             "run one more",
         )
 
 
 def _commit_levels(server: Server) -> Iterator[tuple[str, str]]:
-    general = server.settings.get("synchronous_commit", "on")
-    yield "everybody", general
+    default = server.settings.get("synchronous_commit", "on")
+    yield "everybody", default
     for role in service_roles():
-        own = server.of_roles.get(role, {}).get("synchronous_commit")
-        if own is not None and own != general:
-            yield role, own
+        override = server.of_roles.get(role, {}).get("synchronous_commit")
+        if override is not None and override != default:
+            yield role, override
 
 
-def _roles(server: Server, what: str) -> Iterator[Finding]:
+def _roles(server: Server, database: str) -> Iterator[Finding]:
     role = server.role
     if role.superuser or role.owns or role.powers:
         power = "superuser" if role.superuser else "owner" if role.owns else ", ".join(role.powers)
         yield danger(
             "powerful_role",
-            f"the role {role.name} ({what})",
+            f"the role {role.name} ({database})",
             power,
             "an attacker in a service could change decisions and remove constraints",
             "remove postgres.user from the configuration of services: each then uses its own role. Only "
@@ -233,7 +234,7 @@ def _roles(server: Server, what: str) -> Iterator[Finding]:
     for user in sorted({user for _, user, powerful in server.sessions if powerful} - {role.name}):
         yield danger(
             "powerful_role",
-            f"sessions of Veltrix ({what})",
+            f"sessions of Veltrix ({database})",
             f"as {user}, a superuser",
             "an attacker in that process could change decisions",
             "remove postgres.user from its configuration, or set it to a role such as veltrix_registration",
@@ -242,11 +243,11 @@ def _roles(server: Server, what: str) -> Iterator[Finding]:
 
 def _statement_timeouts(server: Server) -> Iterator[Finding]:
     """Check for roles without a statement timeout."""
-    general = server.settings.get("statement_timeout", "0")
+    default = server.settings.get("statement_timeout", "0")
     unlimited = [
-        each
-        for each in service_roles()
-        if server.of_roles.get(each, {}).get("statement_timeout", general) == "0"
+        role
+        for role in service_roles()
+        if server.of_roles.get(role, {}).get("statement_timeout", default) == "0"
     ]
     if unlimited:
         yield advice(
@@ -278,15 +279,15 @@ def judge_pools(
                 primaries[server.address] = server
     for address, demand in demands.items():
         server = primaries[address]
-        most = server.number("max_connections")
+        limit = server.number("max_connections")
         reserved = server.number("superuser_reserved_connections") + server.number("reserved_connections")
-        if demand > most - reserved:
+        if demand > limit - reserved:
             pools = demand // (count * config.postgres.pool_max)
             yield danger(
                 "pools",
                 f"max_connections of PostgreSQL at {address}, against all pools",
-                f"{most} less {reserved} reserved, against {demand} ({count} processes × {pools} databases × "
-                f"postgres.pool_max {config.postgres.pool_max})",
+                f"{limit} less {reserved} reserved, against {demand} ({count} processes × "
+                f"{pools} databases × postgres.pool_max {config.postgres.pool_max})",
                 "under load, connections are refused and clients get 503",
                 f"set max_connections above {demand + reserved}, or lower postgres.pool_max",
             )

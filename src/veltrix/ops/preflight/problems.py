@@ -27,7 +27,7 @@ from veltrix.ops.stores import opened_paths
 from veltrix.ports.errors import PortError
 
 _PASSED: Final = {ProblemKind.DATABASE: "all pages were read, and their structure is intact"}
-"""Finding no problem of the other kinds proves nothing: there may be no backup, replica or mail."""
+"""Success messages by kind. Other kinds have none: there may be no backup, replica or mail to check."""
 
 
 async def examine_problems(config: Config) -> list[CheckResult]:
@@ -47,7 +47,7 @@ async def examine_problems(config: Config) -> list[CheckResult]:
 
 
 def _replica_without_problem(config: Config) -> CheckResult:
-    """An error fails the check at once, although an alert waits until the replica is behind."""
+    """Check the replica's status. Any error fails the check, whereas an alert waits for replica lag."""
     status = Status.load(config.data.directory)
     if status is None or config.replica.url not in status.urls:
         return failed(ProblemKind.REPLICA, "replica.url is not in use yet", "restart Veltrix")
@@ -63,13 +63,13 @@ async def _examine(config: Config, storage: Checks) -> list[CheckResult]:
     )
     results = []
     for kind, check in checks.items():
-        result = warning if kind is ProblemKind.BACKUP_OLD else failed
+        make_result = warning if kind is ProblemKind.BACKUP_OLD else failed
         try:
-            found = [result(kind, problem.problem, problem.remedy) async for problem in check()]
+            failures = [make_result(kind, problem.problem, problem.remedy) async for problem in check()]
         except (PortError, OSError) as error:
-            found = [skipped(kind, str(error), "fix the data or PostgreSQL first")]
-        results += found
-        if not found and kind in _PASSED:
+            failures = [skipped(kind, str(error), "fix the data or PostgreSQL first")]
+        results += failures
+        if not failures and kind in _PASSED:
             results.append(ok(kind, _PASSED[kind]))
     return results
 

@@ -1,1 +1,1 @@
-"""`veltrix restore`: puts data back, reconciles the stores, and lists what is left to people."""
+"""`veltrix restore`: restores data, reconciles the stores, and lists what needs manual attention."""

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 async def recover_bookings(session: RestoreSession) -> None:
-    """Only stores records. The services finish what is left to do."""
+    """Recreate the lost records and jobs. The services complete any remaining work after they start."""
     features, bookings = session.features, defaultdict[tuple[str, str], dict[str, str]](dict)
     passes, tickets = list[tuple[str, Registration]](), dict[str, Registration]()
     with suppress(DecryptionError):  # after `--new-keys`, which the open items report

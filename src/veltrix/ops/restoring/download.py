@@ -29,7 +29,10 @@ from veltrix.ports.errors import Mismatch, Unavailable
 
 
 def download(data: DataDirectory, replica: Replica, at: str, key: bytes, step: Step) -> None:
-    """`at` is a time in RFC 3339, or empty for the latest state. Raises `Mismatch` with the remedy."""
+    """Download the replica as of `at`, an RFC 3339 time or empty for the latest state.
+
+    Raises `Mismatch` with the remedy.
+    """
     with DataDirectoryLock(data.path), staging_directory(data) as staging:
         state = data.restoring
         is_repeated = state is not None and state.backup == REPLICA
@@ -67,7 +70,7 @@ def download(data: DataDirectory, replica: Replica, at: str, key: bytes, step: S
 
 @contextmanager
 def staging_directory(data: DataDirectory) -> Iterator[Path]:
-    """Has a fixed name, so that the next run removes what a killed one leaves."""
+    """Yield a temporary directory. Its name is fixed, so that the next run cleans up after a killed one."""
     staging = data.path / "download"
     shutil.rmtree(staging, ignore_errors=True)
     staging.mkdir(mode=0o700)
@@ -84,7 +87,10 @@ def restorable_sessions(replica: Replica) -> list[Session]:
 
 
 def _download_earlier_log(replica: Replica, sessions: list[Session], at: str, staging: Path) -> Litestream:
-    """Returns the session of that time. A time during a session's first copy belongs to the previous one."""
+    """Download the log as of `at`, and return the Litestream of the replication session that has it.
+
+    A time during a session's initial copy belongs to the previous session.
+    """
     moment = datetime.fromisoformat(at)
     for session in reversed(sessions):
         if session.started_ms < moment.timestamp() * 1000:
@@ -102,7 +108,7 @@ def _download_earlier_log(replica: Replica, sessions: list[Session], at: str, st
 
 
 def download_uploads(replica: Replica, directory: Path, step: Step) -> None:
-    """The repair names the files that the replica lacks."""
+    """Download missing uploaded files. The repair later reports those that the replica lacks."""
 
     def fetch(name: str) -> None:
         write_durably(directory / FILES / name, replica.storage.read(f"{FILES}/{name}"))
@@ -122,7 +128,10 @@ def download_latest(litestream: Litestream, name: str, directory: Path) -> None:
 
 
 def _refuse_damaged(data: DataDirectory, staging: Path) -> None:
-    """The daily full copy includes pages that were damaged on the machine. A damaged ledger is rebuilt."""
+    """Raise `Mismatch` if a downloaded database is damaged, except the ledger, which can be rebuilt.
+
+    Local corruption reaches the replica through the daily full copy.
+    """
     for name in (LOG, VAULT, *SIDE_DATABASES):
         try:
             check_file(staging / name)
@@ -141,8 +150,11 @@ def _manifest(staging: Path) -> Manifest:
 
 
 def _download_others(litestream: Litestream, staging: Path, step: Step) -> None:
-    """Compaction merges transactions. Then the vault, which needs the keys of the whole log, takes the next
-    state, and other files the previous one."""
+    """Download the other databases at the transactions listed in the log's manifest.
+
+    If compaction has merged that transaction away, the vault uses the next state, because it needs the keys
+    for the whole log. Other databases use the previous state.
+    """
     manifest = _manifest(staging)
 
     def fetch(name: str) -> None:

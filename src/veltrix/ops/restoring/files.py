@@ -28,8 +28,8 @@ from veltrix.ports.errors import Mismatch
 
 
 async def replace_files(config: Config) -> dict[str, str]:
-    """Returns what was done with each file. Replaced files are kept under another name."""
-    data, done = DataDirectory.of(config), {}
+    """Replace unusable databases, and return the action taken per file. Old files are renamed."""
+    data, actions = DataDirectory.of(config), {}
     refuse_retired(data)
     data.refuse_unusable()
     data.refuse_lost_files()
@@ -47,19 +47,19 @@ async def replace_files(config: Config) -> dict[str, str]:
                     )
                 data.mark(data.restoring or Restoring())
                 set_aside(data.path / name)
-                done[name] = f"was damaged, and is {'rebuilt' if name in rebuilt else 'now empty'}"
+                actions[name] = f"was damaged, and is {'rebuilt' if name in rebuilt else 'now empty'}"
         if is_copy:
             if is_replayable and is_ledger_ahead(data.path):
                 set_aside(data.path / "ledger.db")
-                done["ledger.db"] = "was newer than the log, and is rebuilt"
-            return done
+                actions["ledger.db"] = "was newer than the log, and is rebuilt"
+            return actions
         data.refuse_short_log()
         for name in outdated_databases(data.path):
             data.mark(data.restoring or Restoring())
             with staging_directory(data) as staging:
-                done[name] = await _replace(data, name, _copies(config, name, staging))
+                actions[name] = await _replace(data, name, _copies(config, name, staging))
         _fetch_uploads(config)
-    return done
+    return actions
 
 
 def _fetch_uploads(config: Config) -> None:
@@ -93,7 +93,7 @@ async def _replace(data: DataDirectory, name: str, copies: Iterator[tuple[str, P
 
 
 def _copies(config: Config, name: str, staging: Path) -> Iterator[tuple[str, Path]]:
-    """Where each copy is from, and its file; the newest first."""
+    """Yield the origin and path of each available copy of a database, newest first."""
     if config.replica.url:
         with suppress(Mismatch), closing(replica_of(config)) as replica:
             download_latest(replica.litestream(restorable_sessions(replica)[-1]), name, staging)

@@ -33,7 +33,7 @@ _END_ID: Final = 2**63 - 1
 
 
 def later_erasures(restored_log: Path, latest_log: Path) -> tuple[bytes, ...]:
-    """The records of the erasures that only the latest log has."""
+    """Return the erasure records that are in the latest log but not in the restored one."""
     known = _erasures(restored_log)
     try:
         latest = _erasures(latest_log)
@@ -43,7 +43,7 @@ def later_erasures(restored_log: Path, latest_log: Path) -> tuple[bytes, ...]:
 
 
 def _appended_erasures(restored_log: Path, damaged_log: Path) -> dict[str, bytes]:
-    """Reads only the ranges of ids that the restored log lacks, and so skips old damaged pages."""
+    """Read erasures from a damaged log, avoiding old pages: only ids that the restored log lacks."""
     spans = "SELECT min(id), max(id) FROM records GROUP BY partition ORDER BY 1"
     records, after = dict[str, bytes](), -1
     try:
@@ -71,7 +71,7 @@ def _erasures(path: Path, after: int = -1, before: int = _END_ID) -> dict[str, b
 
 
 async def repeat_later_erasures(records: Sequence[bytes], session: RestoreSession) -> None:
-    """Each command is appended even if its event is lost, so that a further restore finds it."""
+    """Apply the erasures again. Each is appended even if its event is lost, for future restores."""
     from veltrix.server.wiring.personal_data import erasure_operations  # loads all features
 
     base, by_event = session.base, defaultdict[str, list[Envelope]](list)
@@ -90,7 +90,7 @@ async def repeat_later_erasures(records: Sequence[bytes], session: RestoreSessio
 
 
 async def find_erased(erasures: Sequence[Envelope], session: RestoreSession) -> list[DataSubject]:
-    """The people of erasures that are about to be decided again, while their addresses can still be read."""
+    """Identify the people whose erasures are about to be replayed, while their addresses are readable."""
     from veltrix.server.wiring.personal_data import erasure_operations
 
     operations, subjects = erasure_operations(session.base, session.features), list["DataSubject"]()
@@ -107,7 +107,7 @@ async def find_erased(erasures: Sequence[Envelope], session: RestoreSession) -> 
 
 
 async def erase_records(subjects: Sequence[DataSubject], session: RestoreSession) -> None:
-    """Deciding an erasure destroys keys. This deletes what is stored without them, such as invitations."""
+    """Delete these people's data that destroying their keys does not erase, such as invitations."""
     from veltrix.server.wiring.personal_data import erasure_operations
 
     operations = erasure_operations(session.base, session.features)
@@ -118,11 +118,11 @@ async def erase_records(subjects: Sequence[DataSubject], session: RestoreSession
 async def _addresses(session: RestoreSession, event: Event) -> AsyncIterator[str]:
     ports = session.base.ports
     async for page in registration_pages(ports.queries, Filter(event.id), limits.PAGE_MAX_ROWS):
-        boxes = [box for registration in page for box, owner in payloads_of(registration) if owner]
-        for person in filter(None, await decrypt_payloads(ports.vault, event.id, boxes)):
-            for named in (person, *person.attendees):
-                if named is not None and named.email:
-                    yield named.email
+        payloads = [payload for registration in page for payload, owner in payloads_of(registration) if owner]
+        for person in filter(None, await decrypt_payloads(ports.vault, event.id, payloads)):
+            for individual in (person, *person.attendees):
+                if individual is not None and individual.email:
+                    yield individual.email
     async for block in session.base.stores.invitations.blocks(event.organizer, event.id):
         for invitation in block.invitations:
             yield invitation.email

@@ -1,4 +1,4 @@
-"""Names what a restore could not recover: data whose keys are newer than the vault, and the lost period."""
+"""Reports what a restore could not recover: data whose keys the vault lacks, and the lost period."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Names the orders that a restore leaves in need of attention."""
+"""Lists the orders that need manual attention after a restore."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""The step of `veltrix restore` that makes sales and draws wait for their organizers.
+"""The step of `veltrix restore` that pauses sales and draws until their organizers resume them.
 
-A lost order's seats look free, and a repeated draw can have other winners.
+The seats of a lost order appear free, and a repeated draw can have different winners.
 """
 
 from __future__ import annotations
@@ -30,7 +30,10 @@ _SAID: Final = {
 
 
 async def pause_events(session: RestoreSession, *, all_sales: bool) -> None:
-    """Follows the comparison with payment providers."""
+    """Pause overdue draws, and the sales of events with unknown payments (of all events if `all_sales`).
+
+    Must run after the comparison with payment providers.
+    """
     base, restores = session.base, session.base.stores.restores
     queries, restore = base.ports.queries, await restores.last()
     assert restore is not None, "the precautions come first"

@@ -1,4 +1,6 @@
-"""The step of `veltrix restore` that takes over online payments and refunds, and the items that it leaves."""
+"""The step of `veltrix restore` that recovers online payments and refunds from the payment providers, and
+lists those that remain unaccounted for.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +51,7 @@ _COMPARED_LATER: Final = (
 
 
 async def take_over_payments(session: RestoreSession) -> None:
-    """Store the comparisons, and work on them for a limited time."""
+    """Start a comparison with each provider account, and run them for a limited time."""
     takeover, store = session.features.payment_takeover, session.base.stores.unaccounted
     try:
         await takeover.request()
@@ -96,15 +98,15 @@ async def unaccounted_payments(stores: ReadOnlyStores) -> list[OpenItem]:
 
 def _comparison_item(record: Record[Comparison]) -> OpenItem:
     problem = record.value.problem
-    said = f"The comparison with {record.id.capitalize()} is not complete" + (
+    message = f"The comparison with {record.id.capitalize()} is not complete" + (
         f": {problem}" if problem else ""
     )
     details = {"provider": record.id, "problem": problem}
-    return OpenItem("not_compared", record.document.organizer, said, _COMPARED_LATER, details)
+    return OpenItem("not_compared", record.document.organizer, message, _COMPARED_LATER, details)
 
 
 def _said(item: UnaccountedOut) -> str:
     person = " ".join(filter(None, (item.name, item.email and f"<{item.email}>"))) or "Somebody"
-    said = _SAID[item.kind].format(amount=amount(item.amount_minor, item.currency, "en"))
-    about = filter(None, (item.provider_id, item.at, item.title, item.registration))
-    return printable(f"{person} {said} ({', '.join(about)})")
+    message = _SAID[item.kind].format(amount=amount(item.amount_minor, item.currency, "en"))
+    details = filter(None, (item.provider_id, item.at, item.title, item.registration))
+    return printable(f"{person} {message} ({', '.join(details)})")

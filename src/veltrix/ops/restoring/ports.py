@@ -33,8 +33,11 @@ from veltrix.web.meters import NoMeters
 async def opened_session(
     config: Config, log: Log, queries: Queries, vault: Vault, replies: Replies, progress: Step
 ) -> AsyncIterator[RestoreSession]:
-    """The caller runs processing with these `replies`. A cluster's stores are opened again, because only the
-    role of registration may write records and read keys."""
+    """Open a restore session. The caller must run the processing service with the same `replies`.
+
+    A cluster's stores are reopened, because only the registration service's database role may write records
+    and read keys.
+    """
     async with AsyncExitStack() as stack:
         journal: JournalStore
         if config.clustered:

@@ -1,6 +1,6 @@
-"""What `veltrix restore` does about invoices, tickets and bank transfers that a backup does not know.
+"""Precautions of `veltrix restore` for invoices, tickets and bank transfers newer than the backup.
 
-Events get a new range of invoice numbers and skip seat numbers and holder versions
+Events get a new range of invoice numbers and skip ticket numbers and holder versions
 (`domain/rules/restores.py`). Seats that wait for a bank transfer stay held until the organizer can have
 recorded it again. Refunds by bank transfer become unconfirmed (`payments/bank/unconfirmed_refunds.py`).
 """
@@ -60,9 +60,10 @@ async def run(session: RestoreSession) -> None:
 
 
 async def take_precautions(base: Foundation, rules_version: int) -> None:
-    """Must come before any other command. `rules_version` is the newest that partitions may adopt.
+    """Start new number ranges and extend holds. Must run before any other command.
 
-    Every run begins a range that replaces the last one: it cannot know whether that was used after a backup.
+    `rules_version` is the newest version that partitions may adopt. Every run starts a new range, because the
+    previous one may have been used after the backup.
     """
     restore = await _save_restore(base)
     if rules_version >= Since.RESTORE_PRECAUTIONS:
@@ -79,7 +80,7 @@ async def take_precautions(base: Foundation, rules_version: int) -> None:
 
 
 async def extend_lost_period(outdated_since_ms: list[int], session: RestoreSession) -> None:
-    """Outdated databases have lost more than the log. 0 is an unknown time."""
+    """Move the start of the lost period back to the oldest outdated database. A time of 0 is unknown."""
     restores = session.base.stores.restores
     if restore := await restores.last():
         since_ms = min(filter(None, [restore.backup_ms, *outdated_since_ms]))
@@ -87,14 +88,14 @@ async def extend_lost_period(outdated_since_ms: list[int], session: RestoreSessi
 
 
 async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
-    """Events without a new range, and transfers that may have arrived or been sent, or are unclear."""
+    """List events without a new number range, and bank transfers that may be unrecorded or are unmatched."""
     documents, queries, entropy = stores.documents, stores.queries, SystemEntropy()
     restores = RestoreStore(documents)
     if (restore := await restores.last()) is None:
         return []
     files = RefundFileStore(documents, stores.signer, entropy)
     refunds = UnconfirmedRefunds(documents, queries, stores.signer, entropy, restores, files)
-    upload = (
+    upload_remedy = (
         f"The organizer uploads the bank statements since {format_timestamp(restore.backup_ms)} again. The "
         f"seats are held until {format_timestamp(restore.holds_until_ms)} at least."
     )
@@ -109,60 +110,64 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
                 items.append(event_item("repeated_numbers", event, "numbers may be given twice", _UNPIN))
             count = await _count_awaited(queries, event, restore)
             if count and not await restores.has_statement(event, restore):
-                said = f"{count} registration(s) wait for a bank transfer that may have arrived"
-                items.append(event_item("bank_transfers", event, said, upload, registrations=count))
+                message = f"{count} registration(s) wait for a bank transfer that may have arrived"
+                items.append(event_item("bank_transfers", event, message, upload_remedy, registrations=count))
             orders = await _orders(queries, await refunds.registrations(event)) - counted_orders
             counted_orders |= orders
             if count := len(orders):
-                said = f"{count} refund(s) by bank transfer may have been sent"
-                items.append(event_item("bank_refunds", event, said, _CONFIRM, registrations=count))
+                message = f"{count} refund(s) by bank transfer may have been sent"
+                items.append(event_item("bank_refunds", event, message, _CONFIRM, registrations=count))
     return await _unclear_transfers(stores, restore, events_by_organizer) + items
 
 
 async def _orders(queries: Queries, registration_ids: set[str]) -> set[str]:
-    registrations = [await queries.registration(identity) for identity in sorted(registration_ids)]
+    registrations = [
+        await queries.registration(registration_id) for registration_id in sorted(registration_ids)
+    ]
     return {order_of(registration) for registration in registrations if registration is not None}
 
 
-def _is_between(question: Record[UnmatchedPayment], from_ms: int, until_ms: int) -> bool:
-    """Whether it was imported after the first time, and arrived before the second."""
-    created_ms, last_day = question.document.created_ms, local_day(until_ms, "UTC").isoformat()
-    return from_ms < created_ms and (created_ms < until_ms or "" < question.value.day <= last_day)
+def _is_between(payment: Record[UnmatchedPayment], from_ms: int, until_ms: int) -> bool:
+    """Whether the payment was imported after `from_ms` and arrived before `until_ms`."""
+    created_ms, last_day = payment.document.created_ms, local_day(until_ms, "UTC").isoformat()
+    return from_ms < created_ms and (created_ms < until_ms or "" < payment.value.day <= last_day)
 
 
 async def _unclear_transfers(
     stores: ReadOnlyStores, restore: Restore, events_by_organizer: dict[str, list[str]]
 ) -> list[OpenItem]:
-    """Those that arrived before the restore, and those with the reference of a lost registration, which can
-    still be paid for some days."""
+    """Report unmatched transfers that arrived before the restore or have a lost registration's reference.
+
+    A lost registration can still be paid for some days after the restore.
+    """
     store = UnmatchedPaymentStore(
         stores.documents, stores.queries, stores.vault, stores.signer, SystemEntropy()
     )
     items = []
     for organizer in await stores.queries.organizers(limits.ORGANIZERS_CHECKED_MAX):
-        questions = [
-            question
-            for question in one_for_each_payment(await store.list_open(organizer))
-            if _is_between(question, restore.backup_ms, restore.holds_until_ms)
+        payments = [
+            payment
+            for payment in one_for_each_payment(await store.list_open(organizer))
+            if _is_between(payment, restore.backup_ms, restore.holds_until_ms)
         ]
         events = events_by_organizer.get(organizer, [])
         count = sum(
-            _is_between(question, restore.backup_ms, restore.restored_ms)
+            _is_between(payment, restore.backup_ms, restore.restored_ms)
             or (
-                question.value.reason is Reason.NO_REFERENCE
+                payment.value.reason is Reason.NO_REFERENCE
                 and payer is not None
                 and any(find_payment_references(payer.text, event) for event in events)
             )
-            for question, payer in zip(questions, await store.payers(questions), strict=True)
+            for payment, payer in zip(payments, await store.payers(payments), strict=True)
         )
         if count:
-            said = f"{count} bank transfer(s) are unclear"
-            items.append(OpenItem("unclear_transfers", organizer, said, _DECIDE, {"transfers": count}))
+            message = f"{count} bank transfer(s) are unclear"
+            items.append(OpenItem("unclear_transfers", organizer, message, _DECIDE, {"transfers": count}))
     return items
 
 
-def event_item(kind: str, event: Event, said: str, remedy: str, **details: int | str) -> OpenItem:
-    line = printable(f"{event.spec.title.best('')} ({event.spec.slug}): {said}")
+def event_item(kind: str, event: Event, message: str, remedy: str, **details: int | str) -> OpenItem:
+    line = printable(f"{event.spec.title.best('')} ({event.spec.slug}): {message}")
     return OpenItem(kind, event.organizer, line, remedy, {"event": event.id, **details})
 
 
@@ -208,7 +213,10 @@ async def _extend_holds(base: Foundation, event: Event, restore: Restore) -> Non
 
 
 async def submit(base: Foundation, event: Event, command: Command, subject: str, restore: Restore) -> None:
-    """Needs none of the event's keys, which are gone after its retention period or with a lost vault."""
+    """Append a command and wait for its decision, without using the event's keys.
+
+    The keys are gone after the event's retention period, or if the vault was lost.
+    """
     identity = named_command_id(event, subject, f"restore {restore.restored_ms}")
     envelope = Envelope(
         identity, event.organizer, event.id, command, Actor.SYSTEM, base.ports.clock.now_ms(), ""

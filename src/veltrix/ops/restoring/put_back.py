@@ -32,33 +32,33 @@ from veltrix.ports.errors import Mismatch, Unavailable
 
 
 class _About(msgspec.Struct):
-    """What `backup.json` says. Version 0.1.0 did not list the files with their sizes."""
+    """The content of `backup.json`. Version 0.1.0 did not list the files with their sizes."""
 
     files: dict[str, int] = msgspec.field(default_factory=lambda: {"log.db": 0})
 
 
 @dataclass(frozen=True, slots=True)
 class _Backup:
-    """A backup, and where its keys are."""
+    """The directories of a backup and of its keys."""
 
     place: Path
     keys: Path
 
     @property
     def state(self) -> Restoring:
-        """How the data directory names it."""
+        """The marker that identifies this backup in the data directory."""
         return Restoring(str(self.place), "" if self.keys == self.place else str(self.keys))
 
     def check(self) -> None:
-        """Raise `Mismatch` unless it is complete."""
+        """Raise `Mismatch` unless the backup is complete."""
         if not self.place.is_dir():
             raise Mismatch(
                 f"there is no backup {self.place}; check the path, and whether its disk is mounted"
             )
         finished = self.place / FINISHED
         if self.place.name.endswith(INCOMPLETE) or not finished.is_file():
-            inside = sorted(each.parent.name for each in self.place.glob(f"*/{FINISHED}"))
-            choice = f"choose one of those in it, such as {inside[-1]}" if inside else "choose another"
+            nested = sorted(manifest.parent.name for manifest in self.place.glob(f"*/{FINISHED}"))
+            choice = f"choose one of those in it, such as {nested[-1]}" if nested else "choose another"
             raise Mismatch(f"{self.place} is not a complete backup: it has no {FINISHED}; {choice}")
         try:
             sizes = msgspec.json.decode(finished.read_bytes(), type=_About).files
@@ -69,27 +69,27 @@ class _Backup:
                 raise Mismatch(f"{self.keys / name} is missing; name the directory that has it with --keys")
         for name, size in sizes.items():
             file = (self.keys if name == VAULT else self.place) / name
-            found = file.stat().st_size if file.is_file() else -1
-            if found < size:
-                what = f"has {found:,} of {size:,} bytes" if found >= 0 else "is missing"
-                raise Mismatch(f"{file} {what}: copy the backup here again, or choose another")
+            actual_size = file.stat().st_size if file.is_file() else -1
+            if actual_size < size:
+                problem = f"has {actual_size:,} of {size:,} bytes" if actual_size >= 0 else "is missing"
+                raise Mismatch(f"{file} {problem}: copy the backup here again, or choose another")
 
     def files(self) -> list[Path]:
-        """What makes up the data, in order. A backup that was opened as a data directory may have a WAL."""
+        """Return the files to copy, in order. A backup that was opened as a data directory may have a WAL."""
         databases = in_order(file for file in self.place.glob("*.db") if file.name != VAULT)
-        found = [*databases, self.keys / VAULT]
+        paths = [*databases, self.keys / VAULT]
         return [
-            file for each in found for file in (each, each.with_name(f"{each.name}-wal")) if file.is_file()
+            file for path in paths for file in (path, path.with_name(f"{path.name}-wal")) if file.is_file()
         ]
 
 
-def put_back(data: DataDirectory, place: Path, keys: Path | None, step: Step) -> None:
-    """Copy a backup into the empty data directory, or complete such a copy. `restore` does the rest.
+def put_back(data: DataDirectory, directory: Path, keys: Path | None, step: Step) -> None:
+    """Copy a backup into the empty data directory, or finish an interrupted copy.
 
-    Raises `Mismatch` with the remedy, and then has written nothing, if the backup is incomplete or there is
-    data already.
+    Raises `Mismatch` with the remedy, before writing anything, if the backup is incomplete or the directory
+    has data.
     """
-    backup = _Backup(place.absolute(), (keys or place).absolute())
+    backup = _Backup(directory.absolute(), (keys or directory).absolute())
     if _copied(data, backup):
         return
     backup.check()
@@ -134,9 +134,9 @@ def _check_target(data: DataDirectory, backup: _Backup) -> None:
     if state is not None and (state.backup or _interrupted_before(data, backup)) and not state.copied:
         return
     if any(data.path.glob("*.db")):
-        end = f". To complete its restore, run: {data.command('restore')}" if state is not None else ""
+        hint = f". To complete its restore, run: {data.command('restore')}" if state is not None else ""
         raise Mismatch(
-            f"{data.path} has data already; move it away, or choose another directory with --data{end}"
+            f"{data.path} has data already; move it away, or choose another directory with --data{hint}"
         )
     if data.key_file.exists() and not cmp(data.key_file, backup.keys / MASTER_KEY, shallow=False):
         raise Mismatch(f"{data.key_file} is another key than the backup's; move it away")
@@ -145,7 +145,7 @@ def _check_target(data: DataDirectory, backup: _Backup) -> None:
 def _interrupted_before(data: DataDirectory, backup: _Backup) -> bool:
     """Whether version 0.1.0 was interrupted while it copied this backup, and left no other data.
 
-    It marked repairs in the same way, of data that must not be replaced.
+    That version used the same marker for repairs, whose data must not be replaced.
     """
     names = {file.name for file in backup.files()}
     return all(

@@ -1,5 +1,8 @@
-"""The part of `veltrix restore` that needs only ports, so that the simulator can run it too. `restore.py`
-opens the stores, and says what is done to them."""
+"""Repairs restored stores: replays missing commands, repeats erasures and holds notices.
+
+This module depends only on ports, so that the simulator can run it too. `restore.py` opens the real stores
+and describes the whole procedure.
+"""
 
 from __future__ import annotations
 
@@ -76,7 +79,7 @@ async def no_published_facts(partition: int, after_seq: int) -> dict[int, bytes]
 
 @dataclass(frozen=True, slots=True)
 class LostPeriod:
-    """The time that a restored PostgreSQL may lack, and what organizers must `repeat` of it."""
+    """The period whose changes a restored PostgreSQL may lack. `repeat` lists what organizers must redo."""
 
     since: str
     until: str
@@ -85,9 +88,12 @@ class LostPeriod:
 
 @dataclass(slots=True)
 class RestoreReport:
-    """The results, and what is left to an operator. `decided` is by partition. `unplanned` facts have no
-    notices yet; these will be held when they are created. `reason` says why log and ledger do not match.
-    `counts` are those of the steps. `files` says what was done with single databases."""
+    """The result of a restore, with the items left to an operator.
+
+    `decided` counts commands by partition. `unplanned` counts facts whose notices will be held once they are
+    created. `reason` says why log and ledger do not match. `counts` has the steps' counters, and `files` the
+    action taken per database.
+    """
 
     decided: dict[int, int] = field(default_factory=dict)
     compared: int = 0
@@ -111,7 +117,7 @@ class RestoreReport:
         return self.can_start and not self.open_items
 
     def to_json(self) -> dict[str, Any]:
-        """For `--json`."""
+        """Return the report as `--json` prints it."""
         verdict = "PASS" if self.passed else "OPEN" if self.can_start else "FAIL"
         return {"verdict": verdict, "can_start": self.can_start, **asdict(self)}
 
@@ -127,28 +133,26 @@ class ComparingFeed:
     _tails: dict[int, int] = field(default_factory=dict)
 
     async def publish(self, partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:
-        """Compare or publish."""
         known = self.published.get(partition, {})
         tail = self._tails.setdefault(partition, max(known, default=0))
         for fact in facts:
-            theirs = known.get(fact.seq)
-            if theirs is not None and theirs != encode_fact(fact):
+            published_fact = known.get(fact.seq)
+            if published_fact is not None and published_fact != encode_fact(fact):
                 self.wrong = (
                     f"fact {fact.seq} of partition {partition} differs from the published one: the log, the "
                     "ledger or the rules are not the original ones"
                 )
                 raise Unavailable(self.wrong)
-            self.compared += theirs is not None
+            self.compared += published_fact is not None
         new = [fact for fact in facts if fact.seq > tail]
         if new:
             await self.feed.publish(partition, new, next_offset)
 
     async def last_seq(self, partition: int) -> int:
-        """0, so that everything is published again."""
+        """Return 0, so that all facts are passed to `publish` again."""
         return 0
 
     def subscribe(self) -> AsyncIterator[Published]:
-        """Not used."""
         raise NotImplementedError
 
 
@@ -158,29 +162,31 @@ async def repair(stores: Stores, step: Step, *, older_notices: bool = False) -> 
     report = RestoreReport(generation=stores.log.identity.generation)
     before = {partition: await stores.ledger.head(partition) for partition in stores.partitions}
     planned = {partition: await stores.notices.position(partition) for partition in stores.partitions}
-    last = {partition: head.next_seq - 1 if head else 0 for partition, head in before.items()}
-    tails = {partition: await stores.feed.last_seq(partition) for partition in stores.partitions}
+    ledger_seqs = {partition: head.next_seq - 1 if head else 0 for partition, head in before.items()}
+    feed_seqs = {partition: await stores.feed.last_seq(partition) for partition in stores.partitions}
     # Notices that are newer than the ledger were not restored, and record what was sent.
     older = [
-        partition for partition in stores.partitions if older_notices or planned[partition] <= last[partition]
+        partition
+        for partition in stores.partitions
+        if older_notices or planned[partition] <= ledger_seqs[partition]
     ]
     for partition in older:
-        report.held += await stores.notices.hold(partition, max(last[partition], tails[partition]))
+        report.held += await stores.notices.hold(partition, max(ledger_seqs[partition], feed_seqs[partition]))
     published = {
-        partition: await stores.published(partition, last[partition])
+        partition: await stores.published(partition, ledger_seqs[partition])
         for partition in stores.partitions
-        if tails[partition] > last[partition]
+        if feed_seqs[partition] > ledger_seqs[partition]
     }
     feed = ComparingFeed(stores.feed, published)
     async with _processing(stores, log, feed, MemoryReplies()) as service:
         after = await _until_decided(service, step, lambda: feed.wrong)
     report.compared = feed.compared
     for partition, head in after.items():
-        was = before[partition]
-        report.decided[partition] = head.next_offset - (was.next_offset if was else 0)
-        if head.next_seq <= tails[partition]:
+        previous_head = before[partition]
+        report.decided[partition] = head.next_offset - (previous_head.next_offset if previous_head else 0)
+        if head.next_seq <= feed_seqs[partition]:
             report.reason = (
-                f"fact {tails[partition]} of partition {partition} was published, but the log ends at "
+                f"fact {feed_seqs[partition]} of partition {partition} was published, but the log ends at "
                 f"fact {head.next_seq - 1}: the log is too old. Restore a newer one"
             )
         if partition in older:
@@ -241,7 +247,7 @@ async def _until_decided(
     """Wait until each partition is decided to its present end."""
     log, clock = service.log, service.clock
     ends = {partition: (await log.bounds(partition))[1] for partition in range(log.identity.partitions)}
-    reached, total, since_s = -1, sum(ends.values()), clock.monotonic_s()
+    last_position, total, since_s = -1, sum(ends.values()), clock.monotonic_s()
     while True:
         heads = {partition: await service.ledger.head(partition) for partition in ends}
         done = {partition: head for partition, head in heads.items() if head and _settled(head, ends)}
@@ -249,9 +255,9 @@ async def _until_decided(
             raise Mismatch(mismatch() or next(iter(service.failed.values())))
         if len(done) == len(ends):
             return done
-        now = sum(head.next_offset + head.relayed_seq for head in heads.values() if head is not None)
-        if now != reached:
-            reached, since_s = now, clock.monotonic_s()
+        position = sum(head.next_offset + head.relayed_seq for head in heads.values() if head is not None)
+        if position != last_position:
+            last_position, since_s = position, clock.monotonic_s()
         elif clock.monotonic_s() - since_s > _SILENT_S:
             raise Unavailable(
                 "processing makes no progress; check that all engines answer and that no service runs"
@@ -281,9 +287,9 @@ async def acquire_partition(stores: Stores, partition: int) -> Grant:
 async def repeat_erasures(stores: Stores, step: Step) -> int:
     """Destroy the keys of all erased people."""
     erasures, keys = 0, list[str]()
-    async for theirs in erased_keys(stores.ledger, stores.partitions):
+    async for person_keys in erased_keys(stores.ledger, stores.partitions):
         erasures += 1
-        keys += theirs
+        keys += person_keys
         if len(keys) >= _KEYS:
             await stores.vault.destroy(keys)
             keys = []
@@ -294,6 +300,6 @@ async def repeat_erasures(stores: Stores, step: Step) -> int:
 
 
 async def audit_stores(stores: Stores, report: RestoreReport, step: Step) -> None:
-    found = await audit(renumbered(stores.log), stores.ledger, step)
-    report.audit = "PASS" if found.passed else "FAIL"
-    report.reason = report.reason or found.reason
+    audit_report = await audit(renumbered(stores.log), stores.ledger, step)
+    report.audit = "PASS" if audit_report.passed else "FAIL"
+    report.reason = report.reason or audit_report.reason

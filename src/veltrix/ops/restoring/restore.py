@@ -138,10 +138,10 @@ async def _cluster(config: Config, stack: AsyncExitStack, new_log: bool) -> Stor
     from veltrix.app.saved_settings import SavedSettings
 
     etcd = await engines.opened_etcd(config, stack)
-    living = await etcd.run(etcd.list, Names(etcd.prefix).members)
-    if living.entries:
+    running = await etcd.run(etcd.list, Names(etcd.prefix).members)
+    if running.entries:
         raise Mismatch(
-            f"{len(living.entries)} process(es) of the cluster are running; stop them first, of every kind"
+            f"{len(running.entries)} process(es) of the cluster are running; stop them first, of every kind"
         )
     settings = engines.kafka_settings(config, CLIENT_NAME)
     ledger = await engines.opened_postgres(config, CLIENT_NAME, "veltrix_processing", stack)
@@ -232,7 +232,10 @@ async def _finish(
 
 
 async def _restore_directory(config: Config, step: Step, pause_sales: bool) -> RestoreReport:
-    """The stamps change last, so that a repeated run finds the same outdated files."""
+    """Restore a single machine's data directory.
+
+    The databases' stamps are updated last, so that a repeated run finds the same outdated files.
+    """
     data, files = DataDirectory.of(config), await replace_files(config)
     outdated = {*files, *outdated_databases(data.path)}
     async with opened(config) as stores:
@@ -265,7 +268,7 @@ def _steps(pause_sales: bool) -> list[RestoreStep]:
 
 
 async def _complete(data: DataDirectory) -> None:
-    await (await MembersFile.open(data.path / "members.db")).close()  # no step has created a lost one
+    await (await MembersFile.open(data.path / "members.db")).close()  # creates the file if it was lost
     stamp_all(data.path)
     data.marker.unlink(missing_ok=True)
 
@@ -276,20 +279,20 @@ async def adopt_log(config: Config, step: Step, *, pause_sales: bool = False) ->
     Raises `Mismatch` if the log is the ledger's own. Can be run again.
     """
     async with opened(config, new_log=True) as stores:
-        found = [await stores.ledger.head(partition) for partition in stores.partitions]
-        heads = [head for head in found if head is not None]
+        all_heads = [await stores.ledger.head(partition) for partition in stores.partitions]
+        heads = [head for head in all_heads if head is not None]
         if not heads:
             raise Mismatch("the ledger is empty: it needs no replacement log")
         identity = stores.log.identity
-        known = {head.topic_id for head in heads}
-        if known == {identity.topic_id} and len(heads) == identity.partitions:
+        topic_ids = {head.topic_id for head in heads}
+        if topic_ids == {identity.topic_id} and len(heads) == identity.partitions:
             raise Mismatch(
                 "the log belongs to this ledger. If it is shorter than the ledger, remove it (Kafka: "
                 "delete the topic and run veltrix cluster prepare) and run this again; otherwise run: "
                 "veltrix restore"
             )
         highest = max(generation_of(head.next_offset) for head in heads)
-        at_least = highest if identity.topic_id in known else highest + 1
+        at_least = highest if identity.topic_id in topic_ids else highest + 1
         bound = LogIdentity(identity.topic_id, identity.partitions, max(at_least, identity.generation))
         if not config.clustered:
             set_generation(config.data.directory / "log.db", bound.generation)
@@ -313,7 +316,7 @@ async def adopt_log(config: Config, step: Step, *, pause_sales: bool = False) ->
 
 
 async def adopt_keys(config: Config) -> None:
-    """Make a vault and a master key in place of lost ones, and accept a key that is there."""
+    """Replace a lost vault or master key with a new one. An existing key file is accepted."""
     data = DataDirectory.of(config)
     data.refuse_unusable()
     data.refuse_lost_files(new_keys=True)
@@ -328,7 +331,7 @@ async def adopt_keys(config: Config) -> None:
 
 
 def unfinished(config: Config) -> bool:
-    """Whether services must not start yet."""
+    """Whether a restore is incomplete, so that the services must not start yet."""
     return not config.clustered and DataDirectory.of(config).restoring is not None
 
 

@@ -1,5 +1,6 @@
-"""What the steps of `veltrix restore` work with: the features of the registration service on the restored
-stores, without its HTTP server and background tasks."""
+"""The context for the steps of `veltrix restore`: the registration service's features on the restored
+stores, without its HTTP server and background tasks.
+"""
 
 from __future__ import annotations
 
@@ -18,9 +19,11 @@ from veltrix.server.wiring.foundation import Externals, Foundation
 
 @dataclass(frozen=True, slots=True)
 class RestoreSession:
-    """`base.system_commands` appends commands and waits for their decisions, and `base.stores` and
-    `base.ports.documents` have the records. No ticker runs, so no hold expires and every partition keeps the
-    rules version of the backup, until the first step adopts `rules_version`, the newest that is allowed."""
+    """The services and stores available to a restore step.
+
+    No ticker runs, so no hold expires. Every partition keeps the backup's rules version until the first step
+    adopts `rules_version`, the newest allowed.
+    """
 
     base: Foundation
     features: Features

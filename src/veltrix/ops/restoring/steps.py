@@ -1,8 +1,8 @@
-"""What `veltrix restore` does about things that have left the platform since the backup, such as money.
+"""The steps of `veltrix restore` that handle external effects since the backup, such as payments.
 
-A step runs once log and ledger match. It runs again with every repetition of the restore, and must store what
-it cannot finish, so that the services do that. A source lists what is still open: while there is an item, the
-verdict is not PASS, and `veltrix doctor` warns.
+`STEPS` run once log and ledger match, and again whenever the restore is repeated. A step must store
+unfinished work for the services to complete. `SOURCES` list the open items: while any exist, the verdict is
+not PASS and `veltrix doctor` warns.
 """
 
 from __future__ import annotations
@@ -36,10 +36,12 @@ SOURCES: Final[Sequence[Callable[[ReadOnlyStores], Awaitable[list[OpenItem]]]]] 
 
 
 async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
-    """By organizer."""
+    """Return the open items of all sources, sorted by organizer."""
     try:
         items = [item for source in SOURCES for item in await source(stores)]
     except DecryptionError:
-        said = "Payments cannot be compared, because they were stored under another master key"
-        return [OpenItem("unreadable", "all organizers", said, "put back the original master key if you can")]
+        message = "Payments cannot be compared, because they were stored under another master key"
+        return [
+            OpenItem("unreadable", "all organizers", message, "put back the original master key if you can")
+        ]
     return sorted(items, key=lambda item: (item.organizer, item.remedy))

@@ -27,7 +27,7 @@ _REMEDY: Final = f"install Litestream {RELEASE} in /usr/local/bin yourself, and 
 
 
 def install_litestream(target: Path) -> None:
-    """Raises `Unavailable`, and then has written nothing."""
+    """Download and verify Litestream, and write it to `target`. Raises `Unavailable` before writing."""
     if platform.machine() not in ARCHIVES:
         raise Unavailable(f"no Litestream is pinned for {platform.machine()}; {_REMEDY}")
     architecture, checksum = ARCHIVES[platform.machine()]

@@ -1,4 +1,4 @@
-"""Lists what a machine lacks to be a server. Finished steps are left out, so a run can be repeated."""
+"""Plans the steps of `veltrix setup`. Completed steps are omitted, so the setup can be run again."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _CADDYFILE: Final = Path("/etc/caddy/Caddyfile")
 
 
 class Step(NamedTuple):
-    """A step without an action tells the operator what is left to them. Actions raise `PortError`."""
+    """A setup step. Without an action, it is an instruction for the operator. Actions raise `PortError`."""
 
     description: str
     action: Callable[[], object] | None = None
@@ -116,7 +116,7 @@ def _system(settings: SettingsChange) -> Iterator[Step]:
 
 
 def _proxy(config: Config) -> Iterator[Step]:
-    """Only the example that Debian's package brings is replaced."""
+    """Yield the steps that configure Caddy. A Caddyfile that the operator has edited is never replaced."""
     domain = urlsplit(config.http.url()).netloc
     text = (_SHARED / "proxies/Caddyfile").read_text("utf-8").replace("tickets.example.org", domain)
     text = text.replace("127.0.0.1:8080", urlsplit(config.http.local_url()).netloc)
@@ -151,7 +151,7 @@ def _write_password(path: Path, ask: Callable[[], str]) -> None:
 
 
 def _write(path: Path, text: str, group: str = "") -> None:
-    """With a `group`, nobody else may read the file."""
+    """Write a file that is readable by its owner and `group`, or by everybody if no group is given."""
     path.parent.mkdir(parents=True, exist_ok=True)
     write_durably(path.resolve(), text.encode())
     shutil.chown(path, group=group or "root")
@@ -171,6 +171,6 @@ def _command(words: str, *arguments: str | Path) -> Step:
 
 
 def _package_status(name: str) -> str:
-    """The status includes the checksums of the package's own configuration files."""
+    """Return the output of `dpkg --status`, which includes the checksums of configuration files."""
     command = ["dpkg", "--status", name]
     return subprocess.run(command, capture_output=True, text=True, check=False).stdout  # noqa: S603 - our own arguments

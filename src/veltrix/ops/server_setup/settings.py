@@ -1,4 +1,4 @@
-"""Adds the settings that a server lacks to its configuration file, and changes none that the file has."""
+"""Adds missing settings to a server's configuration file, without changing existing ones."""
 
 from __future__ import annotations
 
@@ -24,8 +24,11 @@ _LOGINS: Final = ("smtp", "replica", "vault_replica")
 
 @dataclass(frozen=True, slots=True)
 class SettingsChange:
-    """`kept` are requested settings that the file sets differently. `passwords` has the files to create, by
-    section. `config` is the result, with placeholders for these passwords."""
+    """A planned change to the configuration file.
+
+    `kept` lists requested settings that keep a different existing value. `passwords` has the password files
+    to create, by section. `config` is the result, with placeholders for those passwords.
+    """
 
     added: dict[str, str]
     kept: list[str]
@@ -35,7 +38,7 @@ class SettingsChange:
 
 
 def plan_settings(file: Path, domain: str, email: str, options: Mapping[str, str]) -> SettingsChange:
-    """Writes nothing. Raises `ConfigError` if the result would be invalid."""
+    """Compute the change without writing it. Raises `ConfigError` if the result would be invalid."""
     sections = read_sections(file) if file.exists() else {}
     existing = {
         f"{section}.{name}": value for section in sections for name, value in sections[section].items()

@@ -152,14 +152,19 @@ class _RegistrationPlan(msgspec.Struct, array_like=True):
 
 
 class ActionParams(ActionBody):
-    """The request, and the choice of `JobRunner.begin`, which actions ignore."""
+    """A bulk action's job parameters: the request, plus `quiet`, which `JobRunner.begin` sets and actions
+    ignore.
+    """
 
     quiet: bool | UnsetType = UNSET
 
 
 class ActionProgress(DiscontinuationProgress):
-    """`selection` names the stored list of the preview's registrations, and the amounts are its sums, as in
-    `JobOut`. `started`: the preview's report was cleared. `plan` has the requests of the next step."""
+    """The stored progress of a bulk action.
+
+    `selection` identifies the stored list of selected registrations, and the amounts are its totals, as in
+    `JobOut`. `started` is set once the preview's report is cleared. `plan` has the requests of the next step.
+    """
 
     selection: str = msgspec.field(default="", name="chosen")
     refund_minor: int | UnsetType = msgspec.field(default=UNSET, name="give_back")
@@ -432,7 +437,11 @@ class BulkActions:
     async def _refunds_to_repeat(
         self, params: ActionParams, event: Event, registration: Registration
     ) -> Mapping[str, int]:
-        """Only after a preview, whose version fixes the amounts, and only if nothing is left to decide."""
+        """Return the failed refunds to retry, as amounts by payment id.
+
+        They are retried only after a preview, whose registration version fixes the amounts, and only if no
+        new refund would be granted.
+        """
         if params.action is not Action.RETURN_MONEY or params.at_once or params.from_day or params.unused:
             return {}
         amounts = await self._refund_problems.repeatable_refunds(event, registration)
@@ -498,14 +507,14 @@ class BulkActions:
         elif action is Action.CONFIRM:
             plan.requests = [(f"{path}/confirm", {})]
         else:
-            ticket, day = self._signer.ticket, event.spec.current_day(self._ports.clock.now_ms())
+            sign_ticket, day = self._signer.ticket, event.spec.current_day(self._ports.clock.now_ms())
             plan.requests = [
                 (
                     f"/v1/events/{registration.event}/check-ins",
-                    {"ticket": ticket(registration.event, seat.number, seat.holder)},
+                    {"ticket": sign_ticket(registration.event, ticket.number, ticket.holder)},
                 )
-                for seat in registration.tickets()
-                if seat.admits and not seat.is_checked_in(day) and seat.passed_on is UNSET
+                for ticket in registration.tickets()
+                if ticket.admits and not ticket.is_checked_in(day) and ticket.passed_on is UNSET
             ]
         return plan
 
@@ -518,13 +527,15 @@ class BulkActions:
                     scan = {**body, "scan_id": f"{context.id}-{plan.registration}-{number}"}
                     await self._requests.send(context, "POST", path, scan)
                 else:
-                    first = not number  # the first request changes the version
-                    key = plan.registration if first else f"{plan.registration}-{number}"
-                    version = plan.version if first and not _ignores_version(context.params) else None
-                    answer = await self._requests.send(context, "POST", path, body, key=key, version=version)
+                    is_first = not number  # the first request changes the version
+                    key = plan.registration if is_first else f"{plan.registration}-{number}"
+                    version = plan.version if is_first and not _ignores_version(context.params) else None
+                    response = await self._requests.send(
+                        context, "POST", path, body, key=key, version=version
+                    )
                     if (
                         context.params.action is Action.APPROVE
-                        and answer["registration"]["status"] == WAITLISTED
+                        and response["registration"]["status"] == WAITLISTED
                     ):
                         result.result = WAITLISTED
         except Problem as problem:
@@ -577,7 +588,7 @@ def _ignores_version(params: ActionParams) -> bool:
 
 
 def _due_minor(event: Event, registration: Registration) -> int:
-    """Without payment terms, prices are only information."""
+    """Return the amount due. It is 0 without payment terms, where prices are only informational."""
     return 0 if registration.payment is UNSET else statement_of(event, registration).due_minor
 
 

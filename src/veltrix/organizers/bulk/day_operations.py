@@ -1,7 +1,7 @@
-"""Moves or cancels one day of an event, and lowers everybody's price for a cancelled one in a background job.
+"""Moves or cancels one day of a multi-day event. A background job lowers the prices for a cancelled day.
 
-The job is stored before the day is cancelled, and sends that command too. So no crash leaves a refund
-undone. The decider lowers each price only once, however many jobs ask.
+The job is stored before the day is cancelled and also submits the cancellation, so a crash cannot lose a
+refund. The decider lowers each price only once, even if several jobs request it.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ class DayRefundParams(msgspec.Struct):
 
 
 class DayRefundProgress(msgspec.Struct, omit_defaults=True):
-    """`after` is the arrival number of the last registration that is done."""
+    """The progress of a day's refund. `after` is the last processed registration's arrival number."""
 
     cancelled: bool = False
     after: int = -1
@@ -256,8 +256,10 @@ class DayOperations:
 
 
 def _has_own_seats(spec: EventSpec, day: str) -> bool:
-    """Whether a job must cancel the day's slots or day tickets. Its commands also promote whoever has waited
-    only for the day's pool."""
+    """Whether the day has slots, day tickets or a pool of its own, which a job must process.
+
+    The job's commands also promote people who were waitlisted only for the day's pool.
+    """
     return (
         any(row.day == day for row in spec.slot_rows)
         or any(day in (ticket_type.valid_days or ()) for ticket_type in spec.categories)

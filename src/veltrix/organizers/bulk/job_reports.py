@@ -166,7 +166,7 @@ class JobReports:
     async def results(
         self, record: Record[Job], first: int = 0
     ) -> AsyncGenerator[tuple[int, ItemResult], None]:
-        """Results with their numbers, from `first` on."""
+        """Yield the job's results with their indexes, starting at index `first`."""
         progress, number = msgspec.convert(record.value.state, ReportProgress), 0
         for index in range(progress.report_parts or 0):
             part = await self._parts.get(record.document.organizer, _part_id(record.id, progress, index))
@@ -256,7 +256,7 @@ class JobReports:
     async def _rows(
         self, record: Record[Job], result_filter: frozenset[str]
     ) -> AsyncGenerator[list[list[Any]], None]:
-        """The cells of a file, in pages."""
+        """Yield the rows of a downloadable report, page by page."""
         page: list[ItemResult] = []
         async for _, result in self.results(record):
             if not result_filter or result.result in result_filter:

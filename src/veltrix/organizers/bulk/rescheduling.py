@@ -1,6 +1,6 @@
-"""Reschedules an event, previews what follows, and lets its orders follow in a background job.
+"""Reschedules an event, previews the effects, and updates its orders in a background job.
 
-The job is stored before the event changes and waits for that change, so no crash leaves an order behind.
+The job is stored before the event changes and waits for that change, so a crash cannot leave orders outdated.
 """
 
 from __future__ import annotations
@@ -61,13 +61,13 @@ _PROBLEMS: Final = ("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDE
 
 
 class RescheduleParams(msgspec.Struct):
-    """`previous_ms` is the event's last rescheduling before the one that the job waits for."""
+    """The job's parameters. `previous_ms` is when the event was last rescheduled before this change."""
 
     previous_ms: int
 
 
 class RescheduleProgress(msgspec.Struct, omit_defaults=True):
-    """`after` is the arrival number of the last registration that is done."""
+    """The job's progress. `after` is the last processed registration's arrival number."""
 
     waits: int = 0
     after: int = -1
@@ -148,7 +148,7 @@ class RescheduleOperations:
         return response
 
     async def _new_spec(self, event: Event, body: RescheduleBody) -> EventSpec:
-        """Raises `Problem`, for the preview as for the change."""
+        """Return the rescheduled event's spec, for both the preview and the change. Raises `Problem`."""
         old, now_ms = event.spec, self._clock.now_ms()
         if event.status is EventStatus.CANCELLED:
             raise Problem(Refusal.EVENT_CANCELLED)
@@ -258,9 +258,9 @@ class RescheduleOperations:
 
 
 def _validated(old: EventSpec, body: RescheduleBody, now_ms: int) -> EventSpec:
-    """The event at the body's time. Raises `Problem`."""
-    typed = Day("", body.starts_at, body.ends_at or body.starts_at)
-    faults = check_period("", typed, old.time_zone)
+    """Validate the requested times, and return the spec with them. Raises `Problem`."""
+    requested = Day("", body.starts_at, body.ends_at or body.starts_at)
+    faults = check_period("", requested, old.time_zone)
     _refuse_first(fault for fault in faults if body.ends_at or fault.field == "starts_local")
     try:
         _, usual_end = shifted_times(old, time_between(old.starts_local, body.starts_at), old.time_zone)
@@ -272,7 +272,7 @@ def _validated(old: EventSpec, body: RescheduleBody, now_ms: int) -> EventSpec:
         raise invalid_body(FieldFault("/ends_at", "follows_days"))
     if spec.ends_ms() <= now_ms:
         raise invalid_body(FieldFault("/ends_at" if body.ends_at else "/starts_at", "past"))
-    for pointer, local in ("/starts_at", typed.starts_local), ("/ends_at", typed.ends_local):
+    for pointer, local in ("/starts_at", requested.starts_local), ("/ends_at", requested.ends_local):
         if is_skipped_time(local, old.time_zone):
             raise invalid_body(FieldFault(pointer, "skipped_time"))
     return spec
@@ -285,7 +285,7 @@ def _refuse_first(faults: Iterable[Fault]) -> None:
 
 
 def _concerns_tickets(old: EventSpec, new: EventSpec) -> bool:
-    """Longer hours are no news to people who come only for their slots."""
+    """Whether the change affects ticket holders. If all tickets are for slots, only moved slots count."""
     has_new_time = (old.starts_local, old.ends_local) != (new.starts_local, new.ends_local)
     return bool(moved_rows(old, new)) if has_only_slots(new) else has_new_time
 

@@ -41,19 +41,19 @@ from veltrix.web.signatures import Query
 
 _PATH: Final = "/v1/events/{event}/slots"
 _ITEM: Final = QueryParam("item", "Only the slots of the programme item with this key.", {"type": "string"})
-_SEAT_NUMBERS: Final = 2**32  # a cursor combines an arrival number and a seat number
+_SEAT_NUMBERS: Final = 2**32  # a cursor combines an arrival number and a ticket number
 _PAGE: Final = 100  # small, because other requests wait meanwhile
 
 
 class SlotCancellationParams(msgspec.Struct):
-    """Either `slots`, or the cancellation of the `day` that has them."""
+    """What the job cancels: either the listed `slots`, or a whole `day` with its slots."""
 
     slots: list[str]
     day: CancelDay | None
 
 
 class SlotCancellationProgress(msgspec.Struct, omit_defaults=True):
-    """`after` is the arrival number of the last registration that is done."""
+    """The job's progress. `after` is the last processed registration's arrival number."""
 
     closed: bool = False
     after: int = -1
@@ -92,13 +92,13 @@ class SlotOperations:
     async def bookings(self, query: Query, event: Event) -> SlotBookingPage:
         limit = page_size(query)
         after = parse_cursor(query, "slots", event.id, int) or 0
-        found = await self._queries.registrations(
+        registrations = await self._queries.registrations(
             Filter(event.id, ACTIVE), after // _SEAT_NUMBERS - 1, limit + 1
         )
         prefix = f"{query['item']}/" if query.get("item") else ""
         orders = [
             order
-            for order in found[:limit]
+            for order in registrations[:limit]
             if any(ticket.slot and ticket.slot.startswith(prefix) for ticket in order.seats)
         ]
         people = await decrypt_registrations(self._vault, orders)
@@ -109,7 +109,7 @@ class SlotOperations:
             if row.slot.startswith(prefix) and (position := order.arrival * _SEAT_NUMBERS + row.seat) > after
         }
         page = sorted(rows)[:limit]
-        last = found[limit].arrival * _SEAT_NUMBERS if len(found) > limit else None
+        last = registrations[limit].arrival * _SEAT_NUMBERS if len(registrations) > limit else None
         if len(rows) > limit:
             last = page[-1]
         return SlotBookingPage(
@@ -157,7 +157,7 @@ class SlotOperations:
         return view
 
     async def _close(self, event_id: str, keys: Collection[str]) -> bool:
-        """False if another change of the event came first."""
+        """Take the slots off sale. Returns False if the event was changed concurrently."""
         event = (await self._view(event_id)).event
         spec = replace(event.spec, programme=tuple(_closed(item, set(keys)) for item in event.spec.programme))
         if spec == event.spec or finished_refusal(event):
@@ -187,7 +187,7 @@ class SlotOperations:
             if decided is None or decided.decision.refusal is not None:
                 raise Problem("unavailable")
             context.count("done", 1)
-        if not due:  # otherwise the page is read again, for further seats of the same registrations
+        if not due:  # otherwise the page is read again, for further tickets of the same registrations
             progress.after = page[-1].arrival
         return 0
 
@@ -219,16 +219,16 @@ def _bookings(event: Event, registration: Registration, people: PersonalData) ->
         )
         timed = [(ticket, slot) for ticket in tickets if (slot := find_slot(event.spec, ticket.slot))]
         visited = {visits.list_key for visits in ticket.visits or ()}
-        for seat, slot in timed:
+        for booked, slot in timed:
             yield SlotBooking(
                 slot.key,
                 registration.id,
-                seat.number,
+                booked.number,
                 attendee.name if attendee else None,
-                waiting=not seat.has_place or registration.status not in SEATED,
-                checked_in=slot.row.key in visited if seat.addon else ticket.checked_in_ms is not None,
-                overlaps=[other.key for other in overlapping_slots(event.spec, registration, seat)],
-                refund_minor=_paid_minor(registration, [seat] if seat.addon else tickets),
+                waiting=not booked.has_place or registration.status not in SEATED,
+                checked_in=slot.row.key in visited if booked.addon else ticket.checked_in_ms is not None,
+                overlaps=[other.key for other in overlapping_slots(event.spec, registration, booked)],
+                refund_minor=_paid_minor(registration, [booked] if booked.addon else tickets),
             )
 
 

@@ -1,7 +1,8 @@
-"""The bulk actions that discontinue a ticket or add-on category, such as a workshop that does not take place.
+"""The bulk actions that discontinue a ticket type or add-on (`category` in the API), such as a cancelled
+workshop.
 
-The category is taken off sale, and its holders get the organizer's message if there is one. Then `actions`
-cancels its seats or moves them to another category: waitlisted ones first, so that nobody is promoted to a
+The type is taken off sale, and its holders get the organizer's message if there is one. Then `actions`
+cancels its tickets or moves them to another type: waitlisted ones first, so that nobody is promoted to a
 freed seat.
 """
 
@@ -31,13 +32,12 @@ _FINAL_MESSAGE_STATUSES: Final = ("sent", "stopped")
 _ATTEMPTS: Final = 5
 
 
-def validate_discontinuation(spec: EventSpec, category: str, to: str | None) -> None:
-    """Raise `Problem` unless the category exists and `to` is a valid target. `to` is None if the seats are
-    cancelled."""
+def validate_discontinuation(spec: EventSpec, type_key: str, to: str | None) -> None:
+    """Raise `Problem` unless the ticket type exists and `to` is a valid target, or None to cancel."""
     kinds = {candidate.key: (candidate.addon_to is None, candidate.admits) for candidate in spec.categories}
-    if category not in kinds:
-        raise _unknown_category("/category", category, kinds)
-    others = [key for key, kind in kinds.items() if kind == kinds[category] and key != category]
+    if type_key not in kinds:
+        raise _unknown_category("/category", type_key, kinds)
+    others = [key for key, kind in kinds.items() if kind == kinds[type_key] and key != type_key]
     if to is not None and to not in others:
         raise _unknown_category("/to", to, others)
 
@@ -46,39 +46,41 @@ def _unknown_category(field: str, value: str, expected: Iterable[str]) -> Proble
     return invalid_body(FieldFault(field, "no_category", {"given": value, "expected": ", ".join(expected)}))
 
 
-def has_category(registration: Registration, category: str) -> bool:
-    """Whether a registration has, or is waitlisted for, a seat of this category."""
+def has_category(registration: Registration, type_key: str) -> bool:
+    """Whether a registration has, or is waitlisted for, a ticket of this type."""
     return registration.status in ACTIVE and any(
-        ticket.category == category for ticket in registration.active_seats()
+        ticket.category == type_key for ticket in registration.active_seats()
     )
 
 
-def discontinuation_requests(registration: Registration, category: str, to: str) -> list[tuple[str, Any]]:
-    """The requests that cancel a registration's seats of this category, or move them to the category `to`."""
+def discontinuation_requests(registration: Registration, type_key: str, to: str) -> list[tuple[str, Any]]:
+    """Return the requests that cancel a registration's tickets of this type, or move them to type `to`."""
     path = f"/v1/registrations/{registration.id}"
-    seats = [
+    numbers = [
         ticket.number
         for ticket in registration.active_seats()
-        if ticket.category == category and not ticket.part_of
+        if ticket.category == type_key and not ticket.part_of
     ]
     if to:
-        return [(f"{path}/move", {"seat": number, "category": to}) for number in seats]
-    return [(f"{path}/cancel", {"seat": number}) for number in seats]
+        return [(f"{path}/move", {"seat": number, "category": to}) for number in numbers]
+    return [(f"{path}/cancel", {"seat": number}) for number in numbers]
 
 
-def discontinuation_refund_minor(event: Event, registration: Registration, category: str, to: str) -> int:
+def discontinuation_refund_minor(event: Event, registration: Registration, type_key: str, to: str) -> int:
     """By how much the discontinuation increases the refund due to this registration."""
     before = statement_of(event, registration)
     if not before.paid_minor:
         return 0
     target = event.spec.category(to)
-    discontinued = {ticket.number for ticket in registration.active_seats() if ticket.category == category}
+    discontinued = {ticket.number for ticket in registration.active_seats() if ticket.category == type_key}
 
-    def change(seat: Ticket) -> Ticket:
-        if seat.number in discontinued and target is not None:
-            return repriced(event, registration, seat, target, None)
-        ends = seat.number in discontinued or (seat.addon is not UNSET and seat.addon.ticket in discontinued)
-        return replace(seat, active=False) if ends else seat
+    def change(ticket: Ticket) -> Ticket:
+        if ticket.number in discontinued and target is not None:
+            return repriced(event, registration, ticket, target, None)
+        ends = ticket.number in discontinued or (
+            ticket.addon is not UNSET and ticket.addon.ticket in discontinued
+        )
+        return replace(ticket, active=False) if ends else ticket
 
     after = statement_of(event, if_changed(event, registration, change))
     return max(0, after.refundable_minor - before.refundable_minor)
@@ -92,7 +94,7 @@ class DiscontinuationProgress(ReportProgress):
 
 
 class TicketDiscontinuation:
-    """The idempotent preparations before the first seat is cancelled or moved."""
+    """The idempotent preparations before the first ticket is cancelled or moved."""
 
     def __init__(self, clock: Clock, requests: JobApiClient) -> None:
         self._clock = clock
@@ -101,15 +103,17 @@ class TicketDiscontinuation:
     async def prepare(
         self,
         context: JobContext[object, DiscontinuationProgress],
-        category: str,
+        type_key: str,
         people: Mapping[str, str],
         texts: Texts | None,
     ) -> int | None:
-        """Take the category off sale and send the message. Returns when to poll again; None once the seats
-        can be processed."""
+        """Take the ticket type off sale and send the message.
+
+        Returns when to poll again, or None once the tickets can be processed.
+        """
         progress = context.progress
         if not progress.off_sale:
-            await self._take_off_sale(context, category)
+            await self._take_off_sale(context, type_key)
             progress.off_sale = True
         if not texts or progress.message_sent:
             return None
@@ -124,20 +128,20 @@ class TicketDiscontinuation:
         progress.message_sent = True
         return None
 
-    async def _take_off_sale(self, context: AnyJobContext, category: str) -> None:
-        """End the category's sale now, unless it has already ended."""
+    async def _take_off_sale(self, context: AnyJobContext, type_key: str) -> None:
+        """End the ticket type's sale now, unless it has already ended."""
         path, now_ms = f"/v1/events/{context.event}", self._clock.now_ms()
         for attempt in range(_ATTEMPTS):
             event = await self._requests.send(context, "GET", path)
-            categories = event["categories"]
-            (category_body,) = (candidate for candidate in categories if candidate["key"] == category)
-            if category_body.get("closes_at") and category_body["closes_at"] <= format_timestamp(now_ms):
+            ticket_types = event["categories"]
+            (ticket_type,) = (candidate for candidate in ticket_types if candidate["key"] == type_key)
+            if ticket_type.get("closes_at") and ticket_type["closes_at"] <= format_timestamp(now_ms):
                 return
-            category_body["closes_at"] = format_timestamp(now_ms)
-            if category_body.get("opens_at") and category_body["opens_at"] >= category_body["closes_at"]:
-                category_body["opens_at"] = None
+            ticket_type["closes_at"] = format_timestamp(now_ms)
+            if ticket_type.get("opens_at") and ticket_type["opens_at"] >= ticket_type["closes_at"]:
+                ticket_type["opens_at"] = None
             version, key = event["version"], f"off-sale-{attempt}-{event['version']}"
-            body = {"categories": categories}
+            body = {"categories": ticket_types}
             try:
                 await self._requests.send(context, "PATCH", path, body, key=key, version=version)
             except Problem as problem:

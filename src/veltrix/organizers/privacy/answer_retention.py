@@ -3,7 +3,7 @@ are kept as proof. Every registration process polls for such events and starts a
 
 The log is immutable, so the job re-encrypts each registration without answers under a new key, and then
 destroys the old keys by erasing a fictitious person. Log, ledger and audit stay valid, and a restored vault
-is cleaned again. Notes and tags end with the old keys, and bank details move to the new ones.
+is cleaned again. Notes and tags become unreadable, and bank details move to the new keys.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ _KEYS_PER_COMMAND: Final = 12
 
 
 class AnswerDeletionParams(msgspec.Struct):
-    """Empty: the job needs only its event."""
+    """The deletion job's parameters. There are none, because it needs only its event."""
 
 
 class AnswerDeletionProgress(msgspec.Struct, omit_defaults=True):
@@ -71,19 +71,19 @@ def answers_expire_ms(event: Event) -> int | None:
 def without_answers(person: Person, form: Form) -> Person:
     """A person's data without answers and imported metadata. Consents and permissions are kept."""
     consent_keys = {question.key for question in form.questions if question.kind in _CONSENT_KINDS}
-    seats = [
+    kept_answers = [
         {key: answers[key] for key in answers or {} if key in consent_keys}
         for answers in person.seat_answers
         if answers
     ]
-    seat_consents = [
+    ticket_consents = [
         None if answers is None else {key: answers[key] for key in answers if key in consent_keys} or None
         for answers in person.seat_answers
     ]
     return msgspec.structs.replace(
         person,
         answers={key: answer for key, answer in person.answers.items() if key in consent_keys},
-        seat_answers=seat_consents if any(seats) else [],
+        seat_answers=ticket_consents if any(kept_answers) else [],
         metadata={},
     )
 
@@ -206,16 +206,20 @@ class AnswerRetention:
         return True
 
     async def _reencrypt_command(
-        self, entry: CachedEvent, registration: Registration, data: Person, seat: int | None
+        self, entry: CachedEvent, registration: Registration, data: Person, ticket_number: int | None
     ) -> RemoveAttendee:
-        """Build the command that replaces the data of a registration or of one seat, under a new key."""
+        """Build the command that replaces the data of a registration or of one ticket, under a new key."""
         box, person = registration.box, registration.person
-        if seat is not None:
-            (guest_seat,) = (candidate for candidate in registration.seats if candidate.number == seat)
-            assert guest_seat.box is not None, "its data was read"
-            box, person = guest_seat.box, person if guest_seat.person is UNSET else guest_seat.person
+        if ticket_number is not None:
+            (guest_ticket,) = (
+                candidate for candidate in registration.seats if candidate.number == ticket_number
+            )
+            assert guest_ticket.box is not None, "its data was read"
+            box, person = guest_ticket.box, person if guest_ticket.person is UNSET else guest_ticket.person
         encrypted = await self._encrypt(entry, registration, data, box)
-        return RemoveAttendee(registration.id, person, encrypted, UNSET if seat is None else seat)
+        return RemoveAttendee(
+            registration.id, person, encrypted, UNSET if ticket_number is None else ticket_number
+        )
 
     async def _encrypt(
         self, entry: CachedEvent, registration: Registration, data: Person, replaced: EncryptedPayload

@@ -163,8 +163,11 @@ class PersonalDataExportOperations:
     async def _other_occurrences(
         self, access: RegistrationAccess, email: str
     ) -> AsyncIterator[tuple[Registration, str, str]]:
-        """Registration, order and person's hash of the order's other occurrences, also of rebooked and
-        transferred ones. An address correction reaches them one at a time, so the address must match."""
+        """Yield (registration, order, person hash) for the order's other occurrences, including rebooked and
+        transferred ones.
+
+        The address must match, because a correction updates them one at a time.
+        """
         own, organizer = access.registration, access.entry.event.organizer
         held = [] if access.former_holder else await self._bookings.occurrences_of(own)
         orders = {occurrence.registration.id: order_of(occurrence.registration) for occurrence in held}
@@ -184,7 +187,7 @@ class PersonalDataExportOperations:
     async def _export_order(
         self, registration: Registration, order: str, person: str
     ) -> tuple[KeptEvent, Presence]:
-        """What one registration stores about an order's buyer, who may have transferred it."""
+        """Export what one registration stores about an order's buyer, who may have transferred it."""
         entry = await self._event_cache.find(registration.event)
         presence = await find_presence(self._queries, entry, person, registration.id)
         presence.orders = {order}
@@ -228,7 +231,7 @@ class PersonalDataExportOperations:
                 continue  # the event's hash key is destroyed, so nobody can be found in it
 
     async def _export_address(self, entry: CachedEvent, email: str) -> tuple[KeptEvent, list[Presence]]:
-        """What an event stores about an address, whether it is a contact's or an attendee's."""
+        """Export what an event stores about an address, whether it is a contact's or an attendee's."""
         matches = email_matcher(email)
         presence = await find_presence(self._queries, entry, entry.hashes.person(email))
         export, presences = await self._export_person(presence, presence.held, by_link=False), [presence]
@@ -254,11 +257,11 @@ class PersonalDataExportOperations:
         return export, presences
 
     async def _export_ticket(
-        self, subject: RegistrationAccess, decrypted: PersonalData
+        self, access: RegistrationAccess, decrypted: PersonalData
     ) -> tuple[KeptEvent, Presence]:
-        """What is stored about the attendee of a single ticket."""
-        entry, registration = subject.entry, subject.registration
-        holder, person = decrypted.seats.get(subject.seat or 0), subject.person
+        """Export what is stored about the attendee of a single ticket."""
+        entry, registration = access.entry, access.registration
+        holder, person = decrypted.seats.get(access.seat or 0), access.person
         if holder is not None:  # before rules version 4, only this data named them
             person = entry.hashes.person(canonical_email(holder.email) or "")
         decisions = [
@@ -266,12 +269,12 @@ class PersonalDataExportOperations:
             for decision, fact in (
                 await find_presence(self._queries, entry, person, registration.id)
             ).decisions
-            if fact is not None and fact.fact.seat == subject.seat
+            if fact is not None and fact.fact.seat == access.seat
         ]
-        seat_numbers = [
+        ticket_numbers = [
             ticket.number
             for ticket in registration.seats
-            if subject.seat == (ticket.number if ticket.addon is UNSET else ticket.addon.ticket)
+            if access.seat == (ticket.number if ticket.addon is UNSET else ticket.addon.ticket)
         ]
         export = KeptEvent(
             entry.event.id,
@@ -280,35 +283,35 @@ class PersonalDataExportOperations:
             [],
             await self._decisions(entry.event.id, decisions),
             await self._notices(registration.id, person, decisions),
-            list(self._seats(registration, decrypted, seat_numbers)),
+            list(self._seats(registration, decrypted, ticket_numbers)),
         )
-        own_seats = tuple(ticket for ticket in registration.seats if ticket.number in seat_numbers)
-        return export, Presence(entry, person, [], guest_in=[replace(registration, seats=own_seats)])
+        own_tickets = tuple(ticket for ticket in registration.seats if ticket.number in ticket_numbers)
+        return export, Presence(entry, person, [], guest_in=[replace(registration, seats=own_tickets)])
 
     def _seats(
         self, registration: Registration, decrypted: PersonalData, numbers: list[int]
     ) -> Iterator[KeptSeat]:
-        """The seats with these numbers, without data of the contact or of other attendees."""
+        """Yield the tickets with these numbers, without data of the contact or of other attendees."""
         confirmed = registration.status is RegistrationStatus.CONFIRMED
         signer = self._signer
         body = add_details(registration_out(registration, None), registration)
         add_attendees(body, decrypted)
-        for seat, seat_out in zip(registration.seats, body.seats, strict=True):
-            if seat.number in numbers and seat_out.attendee:
-                ticket = signer.ticket(registration.event, seat.number, seat.holder)
+        for ticket, ticket_out in zip(registration.seats, body.seats, strict=True):
+            if ticket.number in numbers and ticket_out.attendee:
+                code = signer.ticket(registration.event, ticket.number, ticket.holder)
                 yield KeptSeat(
                     registration.id,
                     registration.status.value,
-                    seat.number,
-                    seat.category,
-                    seat_out.price,
-                    seat_out.status,
-                    ticket if confirmed and seat.active and seat.admits else None,
-                    seat_out.checked_in_at or None,
-                    seat_out.attendee.name,
-                    seat_out.attendee.email,
-                    seat_out.answers or {},
-                    seat_out.spot,
+                    ticket.number,
+                    ticket.category,
+                    ticket_out.price,
+                    ticket_out.status,
+                    code if confirmed and ticket.active and ticket.admits else None,
+                    ticket_out.checked_in_at or None,
+                    ticket_out.attendee.name,
+                    ticket_out.attendee.email,
+                    ticket_out.answers or {},
+                    ticket_out.spot,
                 )
 
     async def _export_person(

@@ -1,4 +1,4 @@
-"""The person whose data is exported or erased, with the ids by which the stores of personal data find it."""
+"""Identifies the person whose data is exported or erased, and finds their registrations, orders and keys."""
 
 from __future__ import annotations
 
@@ -27,10 +27,11 @@ Decided = tuple[Decision, NumberedFact | None]
 
 @dataclass(slots=True)
 class Presence:
-    """A person in one event. `person` is the keyed hash of their address there.
+    """A person's data in one event. `person` is the event's keyed hash of their address.
 
     `registrations` are those that they hold or held, and those with tickets that they transferred. `orders`
-    are theirs as buyer and payer. `guest_in` are other people's registrations in which they have a ticket.
+    are the orders that they bought and pay for. `guest_in` are other people's registrations in which they
+    have a ticket.
     """
 
     entry: CachedEvent
@@ -40,7 +41,7 @@ class Presence:
     orders: set[str] = field(default_factory=set)
     guest_in: list[Registration] = field(default_factory=list)
     all_keys: list[str] = field(default_factory=list)
-    """What their erasure destroys: `keys`, and the keys that were attributed to them."""
+    """The keys that erasing the person destroys: `keys`, and the keys attributed to the person."""
 
     @property
     def held(self) -> list[Registration]:
@@ -48,7 +49,7 @@ class Presence:
 
     @property
     def keys(self) -> set[str]:
-        """The ids of the keys of all data that they submitted."""
+        """The ids of the keys of all data that the person submitted."""
         return {key for decision, _ in self.decisions for key in split_keys(decision.key_id)}
 
     def versions(self) -> list[Registration]:
@@ -58,8 +59,10 @@ class Presence:
         return [*self.held, *(snapshot for snapshot in snapshots if snapshot.person == self.person)]
 
     def holder_versions(self, registration: Registration) -> set[int]:
-        """The holder versions with which they had a registration. If its address was corrected to another
-        one, they only received somebody else's mail."""
+        """Return the holder versions during which the person held the registration.
+
+        Versions ended by an address correction are excluded: the person only received somebody else's mail.
+        """
         holders = {version.holder for version in self.versions() if version.id == registration.id}
         return {holder for holder in holders if holder + 1 not in (registration.corrected or ())}
 
@@ -67,7 +70,7 @@ class Presence:
         return orders_statement(self.orders, [(self.entry.event, registration)])
 
     def refunds_due(self) -> list[NotReturned]:
-        """Their refunds that have not been sent. One that is being sent may still need their account."""
+        """Return the person's unsent refunds, including those in progress, which may need their account."""
         refunds = []
         for registration in self.registrations:
             statement = self.statement(registration)
@@ -78,10 +81,11 @@ class Presence:
 
 @dataclass(slots=True)
 class DataSubject:
-    """A person in some events of an organizer. `email` is None if they were erased or gave none.
+    """A person across several events of an organizer. `email` is None if it was erased or never given.
 
-    `by_link`: they are known only by the link of a registration. Anybody can register with any address, so
-    nothing may be looked up by it. `earlier_emails` were corrected to theirs; only an erasure looks for them.
+    If `by_link`, the person is identified only by a registration link. Anybody can register with any address,
+    so nothing may then be looked up by address. `earlier_emails` were later corrected to `email`; only
+    erasures use them.
     """
 
     organizer: str
@@ -94,7 +98,7 @@ class DataSubject:
 
 
 async def find_presence(queries: Queries, entry: CachedEvent, person: str, only: str = "") -> Presence:
-    """A person in an event; with `only`, in that registration alone."""
+    """Find a person's data in an event, or just in the registration whose id is `only`."""
     event = entry.event.id
     history = [decided async for decided in history_of(queries, event, person)]
     decisions = [

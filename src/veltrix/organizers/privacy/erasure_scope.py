@@ -1,5 +1,8 @@
-"""Finds the events that an erasure covers: the one that was named, and those with the rest of the person's
-orders there. These are the other occurrences of a booking, rebookings, and a pass with its visits."""
+"""Finds the events that an erasure covers: the requested event, and the others that the person's orders
+extend to through multi-date bookings, rebookings and passes.
+
+A `Presence` is the person's data in one event.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registration
 
 
 class RelatedPurchases(Protocol):
-    """Implemented by `RelatedRegistrations` in `series/bookings`."""
+    """Finds the registrations of one purchase. Implemented by `RelatedRegistrations` in `series/bookings`."""
 
     async def of(self, buyer: BuyerContact) -> list[BuyerContact]:
         """The other registrations of the same purchase, each with its holder or with this buyer."""
@@ -28,8 +31,11 @@ class RelatedPurchases(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class ErasureScope:
-    """The first presence of `subject` is in the named event. `readable` are the other events that still have
-    data of theirs, and `inaccessible` counts those that the caller may not see."""
+    """The person and events that an erasure covers. The subject's first presence is the requested event.
+
+    `readable` lists the other events that still have the person's data. `inaccessible` counts such events
+    that the caller may not see.
+    """
 
     subject: DataSubject
     readable: list[CachedEvent]
@@ -54,7 +60,9 @@ class ErasureScopes:
         return await self._scope(key, email, *await self._presences(entry, email))
 
     async def find_without_address(self, key: ApiKey, entry: CachedEvent, sale: Registration) -> ErasureScope:
-        """A buyer at the box office has another hash in each registration that they were moved to."""
+        """Find the scope for a box-office buyer without an address, whose hash differs in each
+        registration.
+        """
         presences = [await find_presence(self._queries, entry, sale.person)]
         buyer = buyer_in(sale, order_of(sale))
         for contact in await self._related.of(buyer) if buyer else ():
@@ -65,9 +73,9 @@ class ErasureScopes:
         return await self._scope(key, None, *presences)
 
     async def _scope(
-        self, key: ApiKey, email: str | None, named: Presence, *others: Presence
+        self, key: ApiKey, email: str | None, requested: Presence, *others: Presence
     ) -> ErasureScope:
-        visible, readable, inaccessible = [named], list[CachedEvent](), 0
+        visible, readable, inaccessible = [requested], list[CachedEvent](), 0
         for presence in others:
             is_readable = bool(presence.guest_in or await self._vault.keys(presence.all_keys))
             if not key.sees(presence.entry.event.id):
@@ -77,18 +85,18 @@ class ErasureScopes:
             if is_readable:
                 readable.append(presence.entry)
         earlier = {address for presence in visible for address in await self._earlier_emails(presence)}
-        subject = DataSubject(named.entry.event.organizer, email, visible, earlier_emails=sorted(earlier))
+        subject = DataSubject(requested.entry.event.organizer, email, visible, earlier_emails=sorted(earlier))
         return ErasureScope(subject, readable, inaccessible)
 
     async def _presences(self, entry: CachedEvent, email: str) -> list[Presence]:
         matches, event = email_matcher(email), entry.event.id
-        named = await find_presence(self._queries, entry, entry.hashes.person(email))
+        requested = await find_presence(self._queries, entry, entry.hashes.person(email))
         async for registration, _, _ in find_registrations(
             self._queries, self._vault, Filter(event), matches
         ):
-            if registration.person != named.person:
-                named.guest_in.append(registration)
-        presences, queue, followed = {event: named}, list(_purchases(named)), set[tuple[str, str]]()
+            if registration.person != requested.person:
+                requested.guest_in.append(registration)
+        presences, queue, followed = {event: requested}, list(_purchases(requested)), set[tuple[str, str]]()
         for buyer in queue:
             if (buyer.registration.id, buyer.order) in followed:
                 continue
@@ -107,7 +115,7 @@ class ErasureScopes:
         return [
             presence
             for presence in presences.values()
-            if presence is named or presence.decisions or presence.guest_in
+            if presence is requested or presence.decisions or presence.guest_in
         ]
 
     async def _earlier_emails(self, presence: Presence) -> list[str]:

@@ -211,7 +211,7 @@ class ErasureOperations:
     async def _erase_without_address(
         self, request: HttpRequest, key: ApiKey, entry: CachedEvent, sale_id: str
     ) -> JsonResponse[Erased]:
-        """Nobody else's data can name such a buyer, so the log is not searched."""
+        """Erase a buyer who gave no address. No other data can mention them, so the log is not searched."""
         if not sale_id:
             raise invalid_body(FieldFault("/email", "missing"))
         await self._ports.queries.barrier()
@@ -274,10 +274,10 @@ class ErasureOperations:
     async def subjects_of(
         self, entry: CachedEvent, erasure: Envelope, addresses: Iterable[str]
     ) -> dict[str, DataSubject]:
-        """The person of an erasure that a restore has undone, by address, if it is among `addresses`."""
-        everything = ApiKey("", entry.event.organizer, frozenset(), "", 0)
+        """Identify the person of an erasure among `addresses`, after a restore. The result is by address."""
+        unrestricted_key = ApiKey("", entry.event.organizer, frozenset(), "", 0)
         return {
-            email: (await self._scopes.find(everything, entry, email)).subject
+            email: (await self._scopes.find(unrestricted_key, entry, email)).subject
             for email in {canonical_email(address) or address for address in addresses}
             if erasure.person in _KeySearch(entry, email).hashes
         }
@@ -332,9 +332,10 @@ class ErasureOperations:
     async def _attribute(
         self, entry: CachedEvent, search: _KeySearch, first: int, trace: str, rotations: AsyncExitStack
     ) -> str:
-        """The same for one event, whose log was searched up to the offset `first`.
+        """Attribute the keys in one event, whose log was searched up to `first`, and return the hash to
+        erase.
 
-        If the person was registered by a contact, the contact's data is first encrypted again without them.
+        If the person was registered by a contact, the contact's data is first re-encrypted without them.
         """
         for _ in range(_ATTEMPTS):
             _, end = await self._ports.log.bounds(entry.partition)

@@ -1,6 +1,7 @@
-"""Moves records to their owner's current key, before an older key is destroyed although its owner stays.
+"""Re-encrypts records under their owner's current key before an older key is destroyed.
 
-That happens when answers are deleted, and when an attendee in a contact's data is erased.
+Keys of people who are not being erased are destroyed when answers are deleted, and when an attendee in a
+contact's data is erased.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from veltrix.records.store import Record
 
 @dataclass(slots=True)
 class _OldKeys:
-    """By key id: the commands that introduced the keys, their secrets, and the successors found so far."""
+    """The keys being replaced. Maps each key id to its originating command, its secret and its successor."""
 
     entry: CachedEvent
     commands: Mapping[str, str]
@@ -37,7 +38,7 @@ class _OldKeys:
 
 @dataclass(frozen=True, slots=True)
 class KeyRotation:
-    """`kinds` are the records to keep. Notes are not among them: they are deleted with the old key."""
+    """Rotates the keys of the record types in `kinds`. Notes are excluded, so they end with the old key."""
 
     ports: Ports
     submitter: CommandSubmitter
@@ -46,10 +47,10 @@ class KeyRotation:
 
     @asynccontextmanager
     async def replacing(self, entry: CachedEvent, old_keys: Mapping[str, str]) -> AsyncIterator[None]:
-        """Surrounds the erasure of `old_keys`, which maps key ids to the commands that introduced them.
+        """Re-encrypt records around a block that destroys `old_keys` (key id to originating command id).
 
-        Records move before it, so that a crash loses none. A concurrent request can write with an old key
-        for as long as the vault has it, so they move again afterwards, with a copy of the keys in memory.
+        The first pass runs before the block, so that a crash loses no record. A concurrent request can write
+        with an old key while the vault has it, so a second pass follows, using a copy of the keys in memory.
         """
         secrets = await self.ports.vault.keys(list(old_keys)) if old_keys else {}
         if not secrets:
@@ -65,7 +66,7 @@ class KeyRotation:
         await self._move_records(old)
 
     async def _move_records(self, old: _OldKeys) -> None:
-        """Bank accounts follow their money to other events, so all of the organizer's records are read."""
+        """Re-encrypt affected records in all the organizer's events: bank accounts move with their money."""
         for kind in self.kinds:
             async for record in kind.store.scan(old.entry.event.organizer):
                 await self._move(kind, record, old)
@@ -93,27 +94,29 @@ class KeyRotation:
             old.successors[key_id] = current or await self._new_key(old.entry, decided[0])
         return old.successors[key_id]
 
-    async def _new_key(self, entry: CachedEvent, stored: Decision) -> str | None:
-        """A key for somebody whose data no registration has, as after a transfer under rules 10. None if
-        they were erased meanwhile, because an erasure destroys only the keys from before it."""
-        if stored.person is None:
+    async def _new_key(self, entry: CachedEvent, origin: Decision) -> str | None:
+        """Create a key for a person whose data is in no registration, as after a transfer under rules 10.
+
+        Returns None if the person was erased meanwhile, because an erasure destroys only earlier keys.
+        """
+        if origin.person is None:
             return None
         key_id, _ = await self.submitter.reserve.take()
-        if not await self.commands.submit_one(entry, AttributeKey(stored.person, key_id, stored.subject)):
+        if not await self.commands.submit_one(entry, AttributeKey(origin.person, key_id, origin.subject)):
             return None
         await self.ports.queries.barrier()
-        async for decision, _fact in history_of(self.ports.queries, entry.event.id, stored.person):
-            if decision.kind == KIND_OF[ErasePerson] and decision.offset > stored.offset:
+        async for decision, _fact in history_of(self.ports.queries, entry.event.id, origin.person):
+            if decision.kind == KIND_OF[ErasePerson] and decision.offset > origin.offset:
                 return None
         return key_id
 
-    async def _current_key(self, stored: Decision) -> str | None:
+    async def _current_key(self, origin: Decision) -> str | None:
         """The key of the holder whose data the command stored, also after a transfer or an address
         correction. None if the registration no longer has their data."""
         queries = self.ports.queries
-        if (registration := await queries.registration(stored.subject)) is None:
+        if (registration := await queries.registration(origin.subject)) is None:
             return None
-        owner = stored.person
+        owner = origin.person
         holders: list[Registration | FormerHolder] = [registration, *(registration.former_holders or ())]
         for holder in holders:
             if holder.person == owner:

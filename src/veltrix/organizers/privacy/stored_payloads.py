@@ -24,7 +24,10 @@ from veltrix.web.problems import Problem
 
 
 class StoredPayload(NamedTuple):
-    """`person` is the keyed hash of the owner's address. No decision lists the key of a guest."""
+    """An encrypted payload (`box`) and the keyed hash of its owner's address (`person`).
+
+    `is_guest` marks the data of a single ticket's attendee, whose key no decision lists.
+    """
 
     event: str
     box: EncryptedPayload
@@ -41,14 +44,14 @@ async def stored_payloads(
         async for payloads in _in_facts(ports, partition, events, log_start):
             yield payloads
         offset = log_start
-    names_event = re.compile("|".join(events).encode()).search
+    mentions_event = re.compile("|".join(events).encode()).search
     while offset < end:
         batch_size = min(limits.READ_BATCH_MAX, end - offset)
         records = await ports.log.read(partition, offset, batch_size, limits.READ_WAIT_S)
         if not records:
             raise Problem("unavailable").retry_after(1)
         offset = records[-1].offset + 1
-        for batch in small_batches([record.value for record in records if names_event(record.value)]):
+        for batch in small_batches([record.value for record in records if mentions_event(record.value)]):
             yield [payload for record in batch for payload in _in_record(record) if payload.event in events]
             await asyncio.sleep(0)
 
@@ -68,7 +71,7 @@ def _in_record(record: bytes) -> Iterator[StoredPayload]:
 async def _in_facts(
     ports: Ports, partition: int, events: Collection[str], end: int
 ) -> AsyncIterator[list[StoredPayload]]:
-    """Later facts repeat a payload. The first one has the owner that its command named."""
+    """Yield each payload from the first fact that contains it, because that fact has its original owner."""
     seen_keys = set[str]()
     async for page in read_pages(partial(ports.queries.facts, partition), 0, lambda numbered: numbered.seq):
         if page[0].offset >= end:

@@ -1,6 +1,6 @@
-"""The interface of a store of personal data beside the ledger, and the stores of the packages below this one.
+"""Export and erasure for stores outside the ledger: the interface, and notes, files, messages and mails.
 
-`server/wiring/personal_data.py` lists all of them once, for both export and erasure. A test fails for every
+`server/wiring/personal_data.py` lists all stores once, for both export and erasure. A test fails for every
 kind of record and every table that is neither in that list nor declared free of attendees' data.
 """
 
@@ -28,7 +28,7 @@ from veltrix.schemas.registration_responses import Erased, format_timestamp
 
 class PersonalDataStore(ABC):
     kinds: ClassVar[tuple[str, ...]]
-    """The kinds of records, or the tables, that it answers for."""
+    """The record kinds or tables that this store is responsible for."""
 
     @abstractmethod
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
@@ -43,7 +43,7 @@ class PersonalDataStore(ABC):
         """
 
     def report_retained(self, subject: DataSubject, erased: Erased) -> None:  # noqa: B027 - few retain anything
-        """Name what stays after the erasure."""
+        """Add to `erased` the data that is retained despite the erasure."""
 
 
 class NoteData(PersonalDataStore):
@@ -63,7 +63,7 @@ class NoteData(PersonalDataStore):
             ]
 
     async def erase(self, subject: DataSubject) -> None:
-        """Notes are encrypted with the contact's key, but may also be about a guest."""
+        """Move notes that may mention the guest from the contact's key to the key that will be destroyed."""
         for presence in subject.presences:
             for registration in presence.guest_in:
                 for ticket in registration.seats:
@@ -78,7 +78,7 @@ class TemporaryFileData(PersonalDataStore):
         self._files = files
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        """Uploads and exports are copies of other people's data too, and are kept only for a day."""
+        """Export nothing: these files also contain other people's data, and are kept for only a day."""
 
     async def erase(self, subject: DataSubject) -> None:
         for presence in subject.presences:
@@ -96,7 +96,7 @@ class MessageData(PersonalDataStore):
         self._notification = notification
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        """The texts that the person received are exported with their notices."""
+        """Export nothing: the texts that the person received are exported with their notices."""
 
     async def erase(self, subject: DataSubject) -> None:
         documents, entropy = self._ports.documents, self._ports.entropy

@@ -25,8 +25,10 @@ class BookingTransferAllocator:
         self._actions = actions
 
     async def order(self, key: ApiKey, registration: Registration, payer: str = "") -> OrderOccurrences:
-        """What a payment for this registration is split among; only itself if the key is limited to some of
-        the occurrences. Without `payer`, it is from the present holder."""
+        """Return the occurrences among which a payment from `payer` (default: the holder) is split.
+
+        If the API key cannot see all of them, only this registration is returned.
+        """
         order = await self._actions.dates.order_occurrences(registration, payer)
         if all(key.sees(booked.event.id) for booked in (*order.held, *order.transferred)):
             return order
@@ -36,8 +38,11 @@ class BookingTransferAllocator:
     async def record(
         self, key: ApiKey, registration: Registration, command: RecordPayment, identity: str
     ) -> bool:
-        """Split a payment among the booking; False if it concerns only this registration. The decision for
-        this one has the id `identity`, so that the payment is not recorded again. Raises `Problem`."""
+        """Split a payment among the booking, or return False if it concerns only this registration.
+
+        `identity` is the command id for this registration's share, which prevents duplicates. Raises
+        `Problem`.
+        """
         order = await self.order(key, registration, command.payer or "")
         if all(booked.registration.id == registration.id for booked in (*order.held, *order.transferred)):
             return False
@@ -56,8 +61,10 @@ class BookingTransferAllocator:
 
 
 def payable_amounts(order: OrderOccurrences, registration: Registration) -> dict[str, int]:
-    """What a payment for this registration could be used for, by registration. A previous holder is not
-    asked for what its present one owes, as long as they owe something themselves."""
+    """Return the amounts that a payment for this registration could settle, by registration id.
+
+    The current holder's debt is excluded if the payer is a previous holder with debts of their own.
+    """
     due = _due_elsewhere(order, registration)
     if due and order.order != order_of(registration):
         return due | order.transferred_due()
@@ -83,7 +90,7 @@ def _due_elsewhere(order: OrderOccurrences, registration: Registration) -> dict[
 
 
 def _is_by_hand(line: PaymentLine) -> bool:
-    """Whether the money is still there, and came neither online nor from a bank statement."""
+    """Whether the payment still holds money, and came neither from a provider nor from a bank statement."""
     is_imported = (
         line.payment.source in (MoneySource.TRANSFER, MoneySource.PROVIDER) and line.payment.reference
     )

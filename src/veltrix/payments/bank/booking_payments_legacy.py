@@ -13,7 +13,7 @@ _SHARES_APART_MS: Final = 60_000
 
 
 def possible_amounts(shares: Iterable[PaymentLine]) -> set[int]:
-    """The sums of all runs of shares that were recorded without a pause."""
+    """Return the sum of every run of consecutive shares that were recorded at most a minute apart."""
     runs, last_ms = list[list[int]](), 0
     for share in sorted(shares, key=lambda share: share.payment.at_ms):
         if not runs or share.payment.at_ms - last_ms > _SHARES_APART_MS:

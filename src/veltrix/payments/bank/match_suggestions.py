@@ -18,8 +18,10 @@ _NUMBER: Final = re.compile(r"[0-9]{4,}")
 
 
 class MatchSuggestion(NamedTuple):
-    """The registrations that a payment is probably for, found `by` reference, name or amount. `event` is that
-    of the first."""
+    """The registrations that a payment is probably for, matched `by` reference, name or amount.
+
+    `event` is the first registration's event.
+    """
 
     parts: tuple[Part, ...] = ()
     by: str = ""
@@ -48,8 +50,10 @@ def split_amount(amount_minor: int, due: Iterable[tuple[str, int]]) -> tuple[Par
 
 
 def still_suggested(by: str, parts: Sequence[Part], debts: Mapping[str, int]) -> list[Part]:
-    """A suggestion as long as it holds. A guess ends when the amount is no longer due: `debts` has that by
-    registration."""
+    """Return the suggested parts if they still apply, given the amounts due by registration in `debts`.
+
+    A match by name or amount lapses when the amount is no longer due.
+    """
     due = [debts[part.registration] for part in parts]
     if by == "amount" and due != [part.amount_minor for part in parts]:
         return []
@@ -74,8 +78,9 @@ class DebtorIndex:
         self._pairs: dict[int, list[Debtor]] = {}
 
     def suggest(self, amount_minor: int, text: str) -> MatchSuggestion:
-        """The debtors whose invoice number or name is in the text, or else the only one, or the only two,
-        with exactly this amount due."""
+        """Suggest the debtors whose invoice number or name is in the text, or else the only debtor or pair
+        of debtors that owes exactly this amount.
+        """
         if invoiced := self._invoiced(text):
             return _suggestion(amount_minor, invoiced, "name")
         words = set(phonetic_key(text).split())
@@ -85,15 +90,17 @@ class DebtorIndex:
             exact = [debtor for debtor in named if debtor.owes_minor == amount_minor]
             return _suggestion(amount_minor, exact or named, "name")
         if amount_minor in self._by_amount:
-            alone = self._by_amount[amount_minor]
-            return _suggestion(amount_minor, alone if len(alone) == 1 else [], "amount")
+            same_amount = self._by_amount[amount_minor]
+            return _suggestion(amount_minor, same_amount if len(same_amount) == 1 else [], "amount")
         if amount_minor not in self._pairs:
             self._pairs[amount_minor] = self._pair(amount_minor)
         return _suggestion(amount_minor, self._pairs[amount_minor], "amount")
 
     def _invoiced(self, text: str) -> list[Debtor]:
-        """The debtors whose invoices a text names. Banks and people drop or change the signs in a number, and
-        its prefix may end with digits."""
+        """Return the debtors whose invoice numbers are in the text.
+
+        Banks and payers drop or change punctuation, and a number's prefix may end with digits.
+        """
         debtors = dict[str, Debtor]()
         for match in _NUMBER.finditer(text) if self._by_invoice else ():
             before, digits = _plain(text[: match.start()]), match[0]

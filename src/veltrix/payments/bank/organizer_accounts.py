@@ -1,4 +1,4 @@
-"""The organizer's own bank accounts: those of all their events."""
+"""Looks up the bank accounts that an organizer uses for their events."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def organizer_iban(event: Event) -> str:
 
 
 class OrganizerAccounts:
-    """Cached, because it reads all events, and attendees' pages need it."""
+    """A cache of each organizer's IBANs. Attendees' pages need them, and loading them reads all events."""
 
     def __init__(self, queries: Queries, clock: Clock) -> None:
         self._queries = queries
@@ -26,7 +26,10 @@ class OrganizerAccounts:
         self._cache = OrderedDict[str, tuple[float, frozenset[str]]]()
 
     async def ibans(self, event: Event) -> frozenset[str]:
-        """Those of other events are at most `limits.OWN_ACCOUNTS_FRESH_S` old."""
+        """Return the organizer's IBANs.
+
+        Those of other events are cached for `limits.OWN_ACCOUNTS_FRESH_S`.
+        """
         until_s, ibans = self._cache.get(event.organizer, (0.0, frozenset[str]()))
         if not ibans or until_s <= self._clock.monotonic_s():
             ibans = await self.refresh(event.organizer)

@@ -1,10 +1,11 @@
-"""Decides who gets a refund by bank transfer, and on which account.
+"""Decides who gets a refund by bank transfer, and to which account.
 
-The money of a payment is refunded to its payer: on the account that they entered, else on the one that it
-came from, else on another one that they paid from. Rules 10 and earlier did not record who transferred a
-ticket. There the money goes to the account that paid; only if that is unknown, the present holder takes the
-payer's place. An account from which the bank has returned a refund counts as unknown until somebody enters it
-again. So does an account of the organizer, which earlier releases took for the payer's in some statements.
+A payment is refunded to its payer: to the account that they entered, else the account that paid, else another
+account that they have paid from. Rules version 10 and earlier did not record who transferred a ticket. Such
+money goes to the account that paid, or to the current holder if that account is unknown.
+
+An account from which a refund was returned is ignored until it is entered again. So is an organizer's own
+account, which earlier releases sometimes mistook for the payer's.
 """
 
 from __future__ import annotations
@@ -42,9 +43,11 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 
 
 class Payer(NamedTuple):
-    """`person` is None if they were erased; then no account is known. `paid_from` is the account in the
-    record of their registration, which does not say which payment came from it. `returned` are the IBANs from
-    which refunds came back."""
+    """A payer and their known bank accounts. If they were erased, `person` and the accounts are None.
+
+    `paid_from` is the account stored with their registration, which is not tied to a payment. `returned` has
+    the IBANs from which refunds were returned.
+    """
 
     contact: BuyerContact
     person: Person | None
@@ -88,8 +91,11 @@ class RefundRoute(NamedTuple):
 
 
 class RefundDestination(NamedTuple):
-    """An amount for one account. `paid_from` are the accounts that paid it, if they are other ones. `file` is
-    the id of the refund file that has it, and `is_outdated` says that its account no longer applies."""
+    """The part of a refund that goes to one account.
+
+    `paid_from` lists any other accounts that paid it. `file` is the id of the refund file that contains it,
+    and `is_outdated` means that the account in that file no longer applies.
+    """
 
     account: BankAccount | None
     amount_minor: int
@@ -100,11 +106,11 @@ class RefundDestination(NamedTuple):
 
 
 class RefundAccountView(NamedTuple):
-    """Where a payer's money goes, what is in files first. `account` is that of the first destination.
+    """The destinations of a payer's refunds, those in refund files first. `account` is the first one's.
 
-    `is_needed`: some of the money is refundable, and the destinations are only for that. `is_fixed`: all of
-    that is in a file for the bank, so the account cannot be changed. `refunds_others`: money that is listed
-    under this buyer goes to a previous holder's account; the view leaves it out.
+    `is_needed` means that money is refundable; the destinations then cover only that money. `is_fixed` means
+    that all of it is in a file, so the account cannot be changed. `refunds_others` means that further money,
+    omitted here, goes to a previous holder's account.
     """
 
     account: BankAccount | None
@@ -137,8 +143,10 @@ class RefundAccounts:
         self.own = OrganizerAccounts(queries, clock)
 
     async def view(self, registration: Registration, order: str = "") -> RefundAccountView:
-        """The account of the buyer of `order`, by default of the present holder. It covers the occurrences
-        whose refunds are shown as one sum. Raises `Problem` not_found for an unknown order."""
+        """Return the refund destinations for the buyer of `order` (default: the current holder).
+
+        Covers all occurrences whose refunds are shown as one sum. Raises `Problem` for an unknown order.
+        """
         contact = await self._buyer(registration, order)
         occurrences = await self._summed(registration, contact)
         routes = await self._routes_of(contact, registration, occurrences)
@@ -160,14 +168,14 @@ class RefundAccounts:
             held = _by_account((route, route.line.held_minor) for route in routes)
             return RefundAccountView(held[0].account, held, False, False)
         pending = await self._files.pending_entries(occurrences)
-        free = _by_account(
+        outside_files = _by_account(
             (route, route.line.refundable_minor - route.line.sending_minor)
             for route in refundable
             if not _is_in_file(route, pending[route.line.registration])
         )
-        destinations = [*await self._in_files(refundable, pending), *free]
+        destinations = [*await self._in_files(refundable, pending), *outside_files]
         return RefundAccountView(
-            destinations[0].account if destinations else None, destinations, True, not free
+            destinations[0].account if destinations else None, destinations, True, not outside_files
         )
 
     async def _in_files(
@@ -200,7 +208,7 @@ class RefundAccounts:
         if not entry.account.entered:
             return False
         registration = await self._queries.registration(entry.registration, deleted=True)
-        assert registration is not None, "registrations stay"
+        assert registration is not None, "registrations are never removed"
         payer = await self.payer_of(registration, entry.payer)
         if not payer.is_holder:
             return payer.person != entry.person
@@ -239,11 +247,11 @@ class RefundAccounts:
             raise Problem("refund_in_file")
 
     async def owner_of(self, registration: Registration, account: BankAccount) -> str | None:
-        """The order of the present or previous holder whose account this is: they have paid from it, or else
-        it is in their name. None if it is nobody's, or if the tickets have had only one holder.
+        """Identify the payer of a transfer by its account, for references that identify no holder.
 
-        It is for payments whose reference names nobody. Of several such people the earliest counts, because a
-        new holder can take any name.
+        Returns the order of the holder who has paid from the account, or else whose name it has. The earliest
+        holder wins, because a new one can enter any name. Returns None without a match, or if there was only
+        one holder.
         """
         if registration.account is UNSET or not registration.account.buyers:
             return None
@@ -367,7 +375,7 @@ class RefundAccounts:
             for other, _ in occurrences
         }
         routes = await self.routes(occurrences)
-        if any(route.account is None for route in routes):  # they may have paid another occurrence from one
+        if any(route.account is None for route in routes):  # another occurrence's payment may have one
             booking = await self._bookings.occurrences_of(registration)
             if others := [other for other in booking if other.registration.id not in orders]:
                 routes = await self.routes([*occurrences, *others])
@@ -424,7 +432,7 @@ def transfer_lines(occurrence: BookedOccurrence) -> list[PaymentLine]:
 
 
 def entries_with(line: PaymentLine, pending: Iterable[PendingEntry]) -> list[PendingEntry]:
-    """Those of a registration's entries that refund this payment."""
+    """Return the refund file entries that include this payment."""
     return [item for item in pending if not item.entry.payments or line.payment.id in item.entry.payments]
 
 

@@ -458,7 +458,7 @@ class RefundFileOperations:
         return False
 
     async def _sepa_transfers(self, record: Record[RefundFile], title: str) -> list[SepaCreditTransfer]:
-        """Raises `Problem` if one of them must not be sent any more."""
+        """Return the file's SEPA transfers. Raises `Problem` if any of them is outdated."""
         transfers, uses = [], Counter[str]()
         for transfer, entries in zip(await self._transfers(record), record.value.transfers(), strict=True):
             if (account := transfer.account) is None or transfer.outdated:
@@ -485,23 +485,23 @@ class RefundFileOperations:
 
     async def _registration(self, registration_id: str) -> Registration:
         registration = await self._queries.registration(registration_id, deleted=True)
-        assert registration is not None, "registrations stay"
+        assert registration is not None, "registrations are never removed"
         return registration
 
 
 def account_of(holder: str, iban: str) -> BankAccount:
     """Validate an account as it was typed. Raises `Problem`."""
-    plain = parse_iban(iban) or ""
+    parsed_iban = parse_iban(iban) or ""
     faults = list(check_line("/account_holder", holder))
     if not faults and not is_sepa_name(holder):
         faults.append(FieldFault("/account_holder", "no_account_holder"))
-    if not plain:
+    if not parsed_iban:
         faults.append(FieldFault("/iban", "no_iban"))
-    elif not is_sepa(plain):
+    elif not is_sepa(parsed_iban):
         faults.append(FieldFault("/iban", "no_sepa_iban"))
     if faults:
         raise invalid_body(*faults)
-    return BankAccount(holder.strip(), plain)
+    return BankAccount(holder.strip(), parsed_iban)
 
 
 def _debtor_account(event: Event, address: PostalAddress | None = None) -> SepaDebtorAccount:

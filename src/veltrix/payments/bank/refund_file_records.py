@@ -34,14 +34,15 @@ class FileState(StrEnum):
 
 
 class RefundFileEntry(msgspec.Struct):
-    """The money of one registration in one bank transfer.
+    """One registration's share of one bank transfer.
 
-    The entries of a transfer have the same number `transfer`, and are `listed` with the same registration.
-    `event` is the entry's own. `payer` is the order that is refunded, `person` the keyed hash of its buyer's
-    address, and `payments` the ids of what is refunded; entries of release 0.7.0 lack these three. `money` is
-    the reference of the payment that rules 10 take it from first. `reserved`: the decider has set the money
-    aside. `refused`: it could not be recorded, because it had been refunded in another way.
-    `returned`: the bank has sent it back.
+    The entries of a transfer share the number `transfer` and the registration that it is `listed` under.
+    `payer` is the refunded order, `person` the keyed hash of its buyer's address, and `payments` the refunded
+    payments' ids; release 0.7.0 did not store these three. `money` is the reference of the payment that rules
+    version 10 refunds first.
+
+    An entry is `reserved` once the decider has set its amount aside, `refused` if it could not be recorded
+    because it was refunded in another way, and `returned` if the bank sent it back.
     """
 
     registration: str
@@ -64,8 +65,10 @@ class RefundFileEntry(msgspec.Struct):
 
 
 class RefundFile(msgspec.Struct):
-    """A file, by the id that the bank sees. A `draft` cannot have been downloaded, so it may still lose
-    entries."""
+    """A refund file, stored under the id that the bank sees.
+
+    A `draft` cannot be downloaded yet, so entries may still be removed from it.
+    """
 
     entries: list[RefundFileEntry]
     state: FileState = FileState.OPEN
@@ -97,7 +100,10 @@ class RefundFileStore:
         self.personal = PersonalRecords(self.records, _map_accounts)
 
     async def of_event(self, event: Event) -> list[Record[RefundFile]]:
-        """The files that were not discarded, the newest first. There are few: each is for many people."""
+        """Return the event's files except discarded ones, newest first.
+
+        They are few, so one page suffices.
+        """
         records = await self.records.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
         return [record for record in records if record.value.state is not FileState.DISCARDED]
 

@@ -1,8 +1,9 @@
-"""The life cycle of refund files: making one, marking it as sent, and discarding it.
+"""Creates refund files (SEPA batches for the bank), marks them as sent, and discards them.
 
-Each step first stores the file's new state as due, and then submits one command for each entry, under an id
-derived from the file's. So any process can finish a step that a crash interrupted. An open file has its money
-set aside with `BeginRefund`. Rules 10 cannot do that, so their files catch up once the journal is adopted.
+Each step stores the file's new state with a due time, then submits one command per entry under an id derived
+from the file's, so any process can finish it after a crash. An open file's amounts are reserved with
+`BeginRefund`. Rules version 10 lacks that command, so its files are reserved once the partition adopts the
+rules with the journal.
 """
 
 from __future__ import annotations
@@ -78,17 +79,19 @@ class RefundFiles:
         """How many partitions had the journal at the last search for files of the old rules."""
 
     async def make(
-        self, event: Event, sees: Callable[[str], bool], random_id: bytes
+        self, event: Event, can_see: Callable[[str], bool], random_id: bytes
     ) -> Record[RefundFile] | None:
-        """A file with all that is owed and has no obstacle; None if there is nothing. The same `random_id`
-        gives the same file. Raises `Problem`."""
+        """Create a file with all owed refunds that can be sent, or return None if there are none.
+
+        Idempotent for the same `random_id`. Raises `Problem`.
+        """
         file_id = _PREFIX + random_id.hex()
         if (earlier := await self._store.records.get(event.organizer, file_id)) is not None:
             earlier = await self.resume(earlier)
             return earlier if earlier.value.entries else None
         async with self._lock(event.organizer) as has_lock:
             refunds, has_unconfirmed = list[BankRefund](), False
-            async for refund in self._refunds.outside_files(event, sees):
+            async for refund in self._refunds.outside_files(event, can_see):
                 has_unconfirmed = has_unconfirmed or refund.is_unconfirmed
                 if refund.obstacle is None and not refund.is_unconfirmed:
                     refunds.append(refund)
@@ -110,14 +113,19 @@ class RefundFiles:
             return record if record.value.entries else None
 
     async def confirm(
-        self, event: Event, sees: Callable[[str], bool], covers: Callable[[BankRefund], bool], *, sent: bool
+        self,
+        event: Event,
+        can_see: Callable[[str], bool],
+        covers: Callable[[BankRefund], bool],
+        *,
+        sent: bool,
     ) -> None:
         """Record unconfirmed refunds as sent before the restore, or allow them into files. Raises
         `Problem`."""
         async with self._lock(event.organizer):
             parts = [
                 part
-                async for refund in self._refunds.outside_files(event, sees)
+                async for refund in self._refunds.outside_files(event, can_see)
                 if refund.is_unconfirmed and covers(refund)
                 for part in refund.parts
             ]
@@ -132,12 +140,11 @@ class RefundFiles:
         return await self._close(record, FileState.SENDING, FileState.SENT)
 
     async def discard(self, record: Record[RefundFile]) -> None:
-        """Make the money of a file owed again. Raises `Problem`."""
+        """Discard a file, so that its refunds are owed again. Raises `Problem`."""
         await self._close(record, FileState.DISCARDED, FileState.DISCARDED)
 
     async def mark_returned(self, record: Record[RefundFile], number: int) -> Record[RefundFile]:
-        """Make the money of a sent file's bank transfer owed again, once. Transfers are numbered from 1.
-        Raises `Problem`."""
+        """Mark transfer `number` (from 1) as returned, so it is owed again. Idempotent. Raises `Problem`."""
         async with self._lock(record.document.organizer):
             record = await self._finish(await self._reload(record))
             file = deepcopy(record.value)
@@ -150,7 +157,7 @@ class RefundFiles:
             return await self._save(record, file, 0)
 
     async def resume(self, record: Record[RefundFile]) -> Record[RefundFile]:
-        """Finish an interrupted step, and set aside what can be. Raises `Problem`."""
+        """Finish an interrupted step, and reserve the entries that can be reserved. Raises `Problem`."""
         async with self._lock(record.document.organizer):
             return await self._finish(await self._reload(record))
 
@@ -181,7 +188,7 @@ class RefundFiles:
         await self.work.run(self.schedule_old_files, _POLL_S)
 
     async def schedule_old_files(self) -> None:
-        """When partitions have adopted the journal, make the open files due that have set nothing aside."""
+        """Schedule files with unreserved entries for processing when more partitions have the journal."""
         partitions = range(self._ports.log.identity.partitions)
         adopted = sum([await self._gateway.has_journal(partition) for partition in partitions])
         if adopted <= self._searched_partitions:
@@ -196,7 +203,10 @@ class RefundFiles:
 
     @asynccontextmanager
     async def _lock(self, organizer: str) -> AsyncIterator[Callable[[], bool]]:
-        """One lock for all events, because they share bookings. Yields a test whether it is still held."""
+        """Hold the organizer's refund lock, and yield a function that tells whether it is still held.
+
+        One lock covers all events, because bookings span events.
+        """
         async with self._locks.hold(organizer, "refunds") as lock:
             if lock.lost:
                 raise Problem("unavailable").retry_after(1)
@@ -266,7 +276,7 @@ class RefundFiles:
         return await self._save(record, file, 0)
 
     async def _reserve(self, file: str, entry: RefundFileEntry) -> None:
-        """Set an entry's money aside, if it is still there. That of release 0.7.0 may be undecided."""
+        """Reserve an entry's amount if it is still available. Entries from 0.7.0 may use undecided money."""
         registration, event = occurrence = await self._occurrence(entry)
         if not await self._has_journal(event.id):
             return
@@ -367,7 +377,7 @@ class RefundFiles:
             )
 
     async def _submit(self, occurrence: BookedOccurrence, step: str, name: str, command: Command) -> bool:
-        """Returns whether the command was accepted. Raises `Problem` if it is not decided in time."""
+        """Submit a command, and return whether it was accepted. Raises `Problem` on a timeout."""
         registration, event = occurrence
         identity = command_id((event.organizer, step, event.id, registration.id, name))
         now_ms, partition = self._ports.clock.now_ms(), (await self._event_cache.find(event.id)).partition
@@ -379,7 +389,7 @@ class RefundFiles:
 
     async def _occurrence(self, entry: RefundFileEntry) -> BookedOccurrence:
         registration = await self._ports.queries.registration(entry.registration, deleted=True)
-        assert registration is not None, "registrations stay"
+        assert registration is not None, "registrations are never removed"
         return BookedOccurrence(registration, (await self._event_cache.find(registration.event)).event)
 
     async def _has_journal(self, event: str) -> bool:
@@ -400,7 +410,7 @@ def is_file_id(text: str) -> bool:
 
 
 def _name(file: str, entry: RefundFileEntry) -> str:
-    """What distinguishes an entry from the others of its registration."""
+    """Return a key that is unique among the entries of one registration."""
     return f"{file}/{entry.transfer}" if entry.transfer else file
 
 

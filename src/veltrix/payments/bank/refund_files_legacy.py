@@ -1,7 +1,7 @@
-"""Limits a refund file to what rules 10 and release 0.7.0 can record.
+"""Limits a refund file to what rules version 10 and release 0.7.0 can record.
 
-They know one entry for each registration, and one bank transfer for each that is listed. An entry names at
-most one payment. What does not fit is left for the next file.
+They support only one entry and one bank transfer per registration, and an entry can refer to at most one
+payment. The remaining refunds are left for the next file.
 """
 
 from __future__ import annotations

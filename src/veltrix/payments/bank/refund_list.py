@@ -1,7 +1,7 @@
 """Lists the refunds that an organizer sends by bank transfer: one for each payer and account.
 
-It has the money that is owed, and that which is in a file for the bank, but none that is undecided. The
-occurrences of a booking share one bank transfer, which is listed with each of them.
+The list covers refunds that are owed or already in a refund file, but not those that await the organizer's
+decision. The occurrences (dates) of a booking share one bank transfer, which is listed under each of them.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from veltrix.records.refund_accounts import BankAccount
 
 class OrganizerAddresses(Protocol):
     async def postal_address(self, organizer: str) -> PostalAddress | None:
-        """None unless street, town and country are known."""
+        """Return the organizer's address, or None unless street, town and country are known."""
         ...
 
 
@@ -56,7 +56,7 @@ class RefundObstacle(StrEnum):
 def find_obstacle(
     event: Event, account: BankAccount | None, address: PostalAddress | None
 ) -> RefundObstacle | None:
-    """`address` is the organizer's."""
+    """Return the reason why a refund cannot go into a file, if any. `address` is the organizer's."""
     if account is None:
         return RefundObstacle.NO_ACCOUNT
     if account.iban == organizer_iban(event):
@@ -69,8 +69,10 @@ def find_obstacle(
 
 
 class RefundPart(NamedTuple):
-    """The money of one registration in one bank transfer. `pending` is set once it is in a file.
-    `is_unconfirmed`: it may have been sent before a restore."""
+    """One registration's share of a bank transfer.
+
+    `pending` is set once it is in a file, and `is_unconfirmed` if it may have been sent before a restore.
+    """
 
     occurrence: BookedOccurrence
     routes: list[RefundRoute]
@@ -89,7 +91,7 @@ class RefundPart(NamedTuple):
 
     @property
     def transfer(self) -> tuple[str, str, str]:
-        """What the parts of one bank transfer have in common: payer, account and file."""
+        """The key that groups parts into one bank transfer: payer, account and file."""
         return (
             self.payer.contact.order if self.is_for_previous_holder else "",
             "" if self.account is None else self.account.iban,
@@ -149,44 +151,49 @@ class BankRefundList:
         self._unconfirmed = unconfirmed
         self.addresses = addresses
 
-    async def outside_files(self, event: Event, sees: Callable[[str], bool]) -> AsyncIterator[BankRefund]:
+    async def outside_files(self, event: Event, can_see: Callable[[str], bool]) -> AsyncIterator[BankRefund]:
         """All refunds that are in no file."""
         await self._accounts.own.refresh(event.organizer)
         after: int | None = -1
         while after is not None:
-            page, after = await self.page(event, sees, after, limits.PAGE_MAX_ROWS)
+            page, after = await self.page(event, can_see, after, limits.PAGE_MAX_ROWS)
             for refund in page:
                 if not refund.parts[0].pending:
                     yield refund
 
     async def page(
-        self, event: Event, sees: Callable[[str], bool], after: int, limit: int
+        self, event: Event, can_see: Callable[[str], bool], after: int, limit: int
     ) -> tuple[list[BankRefund], int | None]:
-        """The refunds of up to `limit` registrations after the arrival number `after`, and the number after
-        which the next page begins. They include other occurrences if the reader `sees` their events."""
+        """Return the refunds of up to `limit` registrations after the arrival number `after`, and the next
+        page's cursor.
+
+        Other occurrences are included if the caller may see their events.
+        """
         filters = [Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))]
         if not await self._series_reader.is_sold_individually(event):
             # This occurrence may have retained all its money as the fee of the course.
             filters.append(Filter(event.id, frozenset({RegistrationStatus.CANCELLED})))
         by_arrival = {
             registration.arrival: registration
-            for wanted in filters
-            for registration in await self._registrations(wanted, after, limit)
+            for criteria in filters
+            for registration in await self._registrations(criteria, after, limit)
         }
         page = [by_arrival[arrival] for arrival in sorted(by_arrival)[:limit]]
-        bookings = {registration.id: await self._booking(event, registration, sees) for registration in page}
+        bookings = {
+            registration.id: await self._booking(event, registration, can_see) for registration in page
+        }
         earlier = {
             registration.id: [
                 other
                 for other, _ in bookings[registration.id]
                 if other.event == event.id
                 and other.arrival < registration.arrival
-                and any(wanted.matches(other) for wanted in filters)
+                and any(criteria.matches(other) for criteria in filters)
             ]
             for registration in page
         }
         for other in (other for others in earlier.values() for other in others):
-            bookings[other.id] = bookings.get(other.id) or await self._booking(event, other, sees)
+            bookings[other.id] = bookings.get(other.id) or await self._booking(event, other, can_see)
         parts = await self._parts(
             {item.registration.id: item for booking in bookings.values() for item in booking}
         )
@@ -210,32 +217,32 @@ class BankRefundList:
                     )
         return refunds, page[-1].arrival if len(page) == limit else None
 
-    async def _registrations(self, wanted: Filter, after: int, limit: int) -> list[Registration]:
-        """To find a few, the ledger would decode all orders of the event, so the search index is asked."""
+    async def _registrations(self, criteria: Filter, after: int, limit: int) -> list[Registration]:
+        """Load matching registrations, preferring the search index: the ledger would decode every order."""
         with suppress(Unavailable):
-            found = await self._people.find(PeopleQuery(wanted, limit=limit))
-            if found.complete and found.total <= limit:
-                loaded = [await self._queries.registration(key) for key in found.registrations]
+            result = await self._people.find(PeopleQuery(criteria, limit=limit))
+            if result.complete and result.total <= limit:
+                loaded = [await self._queries.registration(key) for key in result.registrations]
                 return [
-                    order for order in loaded if order and order.arrival > after and wanted.matches(order)
+                    order for order in loaded if order and order.arrival > after and criteria.matches(order)
                 ]
-        return await self._queries.registrations(wanted, after, limit)
+        return await self._queries.registrations(criteria, after, limit)
 
     async def _booking(
-        self, event: Event, registration: Registration, sees: Callable[[str], bool]
+        self, event: Event, registration: Registration, can_see: Callable[[str], bool]
     ) -> list[BookedOccurrence]:
         """The registration, and then its other occurrences that were paid to the same account."""
         others = [
             other
             for other in await self._bookings.occurrences_of(registration)
             if other.registration.id != registration.id
-            and sees(other.event.id)
+            and can_see(other.event.id)
             and organizer_iban(other.event) == organizer_iban(event)
         ]
         return [BookedOccurrence(registration, event), *others]
 
     async def _parts(self, occurrences: Mapping[str, BookedOccurrence]) -> dict[str, list[RefundPart]]:
-        """What is owed or in a file, by the id of its registration."""
+        """Return the refund parts that are owed or in a file, by registration id."""
         routes = dict[str, list[RefundRoute]]()
         for route in await self._accounts.routes(list(occurrences.values())):
             if route.line.refundable_minor:
@@ -278,7 +285,7 @@ def _owed_parts(
 def _transfers(
     booking: Sequence[BookedOccurrence], parts: Mapping[str, list[RefundPart]]
 ) -> list[list[RefundPart]]:
-    """The bank transfers with money of the booking's first registration. If it has none, all others."""
+    """Group a booking's parts into transfers. If its first registration is in any, return only those."""
     transfers = dict[tuple[str, str, str], list[RefundPart]]()
     for registration, _ in booking:
         for part in parts[registration.id]:

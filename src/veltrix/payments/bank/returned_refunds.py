@@ -1,4 +1,4 @@
-"""Recognizes the credits of a bank statement that are refunds of a sent file, which the bank has returned."""
+"""Recognizes incoming payments on a bank statement that are refunds returned by the bank."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from veltrix.web.problems import Problem
 
 
 class _Transfer(NamedTuple):
-    """`earliest_day` is the day before its file was made, which allows for any time zone."""
+    """A sent refund. `earliest_day` is the day before its file was created, to allow for time zones."""
 
     refund: SentRefund
     iban: str
@@ -38,11 +38,10 @@ class ReturnedRefunds:
         self._files = files
 
     async def recognize(self, scope: EventScope, plans: Sequence[Plan], questions: QuestionIndex) -> None:
-        """Set `refund` in each plan whose payment has the amount of a sent transfer, and its reference or, if
-        it has none, its account.
+        """Set `plan.refund` where a payment matches a sent refund by amount and reference, or else account.
 
-        A transfer comes back once. Of several, one to that account counts, else the oldest: a later one may
-        be the same refund, sent again.
+        Each refund is matched only once. Among several candidates, one sent to that account is preferred, and
+        otherwise the oldest, because a later one may be the same refund sent again.
         """
         taken = {record.value.refund for record in questions.open.values()}
         taken |= {answer.refund for answer in questions.answers.values()}
@@ -51,13 +50,13 @@ class ReturnedRefunds:
             for plan in plans
             if plan.payment.currency == SEPA_CURRENCY and not plan.partial and not plan.doubtful
         ]
-        by_clue = await self._sent(scope.organizer, {plan.payment.amount_minor for plan in plans})
+        index = await self._sent(scope.organizer, {plan.payment.amount_minor for plan in plans})
         for plan in sorted(plans, key=lambda plan: not plan.matches):
             payment, iban = plan.payment, iban_of(plan.payment)
             candidates = [
                 transfer
-                for clue in [match.named.id for match in plan.matches] or [iban]
-                for transfer in by_clue.get((payment.amount_minor, clue), ())
+                for lookup_key in [match.named.id for match in plan.matches] or [iban]
+                for transfer in index.get((payment.amount_minor, lookup_key), ())
                 if transfer.refund not in taken
                 and (not payment.day or payment.day >= transfer.earliest_day)
                 and (plan.matches or scope.includes(transfer.refund.event))
@@ -67,7 +66,7 @@ class ReturnedRefunds:
                 taken.add(plan.refund)
 
     async def mark_returned(self, scope: EventScope, refund: SentRefund) -> None:
-        """Raises `Problem`."""
+        """Mark the refund as returned in its file. Raises `Problem` if it is unknown or inaccessible."""
         record = await self._store.records.get(scope.organizer, refund.file)
         if record is None or not all(
             scope.key.sees(entry.event or record.document.event)
@@ -77,8 +76,8 @@ class ReturnedRefunds:
         await self._files.mark_returned(record, refund.transfer)
 
     async def _sent(self, organizer: str, amounts: set[int]) -> dict[tuple[int, str], list[_Transfer]]:
-        """The transfers of these amounts, the oldest first, by amount and registration or IBAN."""
-        by_clue = defaultdict[tuple[int, str], list[_Transfer]](list)
+        """Index the sent transfers by (amount, registration) and (amount, IBAN), oldest first."""
+        index = defaultdict[tuple[int, str], list[_Transfer]](list)
         for record in reversed([file async for file in self._store.files(organizer, (FileState.SENT,))]):
             transfers = [
                 (number, entries, amount_minor)
@@ -92,6 +91,6 @@ class ReturnedRefunds:
             for (number, entries, amount_minor), account in zip(transfers, accounts, strict=True):
                 listed, iban = entries[0].transfer_key[0], "" if account is None else account.iban
                 transfer = _Transfer(SentRefund(record.id, number, record.document.event, listed), iban, day)
-                for clue in {listed, iban, *(entry.registration for entry in entries)} - {""}:
-                    by_clue[amount_minor, clue].append(transfer)
-        return by_clue
+                for lookup_key in {listed, iban, *(entry.registration for entry in entries)} - {""}:
+                    index[amount_minor, lookup_key].append(transfer)
+        return index

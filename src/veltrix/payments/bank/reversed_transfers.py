@@ -1,4 +1,6 @@
-"""Makes a bank transfer an open question again when the organizer reverses it as a mistake."""
+"""Turns a bank transfer that the organizer reverses as a mistake back into an unmatched payment (a
+"question" in the API), so that it can be assigned again.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ class ReversedTransfers:
         self._questions = questions
 
     async def reopen(self, event: Event, line: PaymentLine, amount_minor: int, command: str) -> None:
-        """Of a transfer that a release up to 0.7.0 recorded, only amount and day are known."""
+        """Store the transfer as unmatched. If release 0.7.0 or older recorded it, the sender is unknown."""
         payment, now_ms, identity = line.payment, self._clock.now_ms(), question_id(event.id, command)
         transfers = await self._accounts.transfers(event.organizer, [payment.reference])
         transfer = transfers.get(payment.reference, ImportedTransfer("", ""))
@@ -40,5 +42,5 @@ class ReversedTransfers:
             orders=[payment.payer],
         )
         payer = BankPayerDetails(transfer.text, transfer.holder, transfer.iban)
-        await self._questions.remove(event.organizer, identity)  # of an attempt that submitted nothing
+        await self._questions.remove(event.organizer, identity)  # left by an interrupted attempt
         await self._questions.add(event.organizer, event.id, identity, question, payer, [], now_ms)

@@ -57,21 +57,20 @@ def needs_address(debtor_iban: str, creditor_iban: str) -> bool:
 
 
 def is_sepa_name(name: str) -> bool:
-    """Whether enough is left of a name in the characters that banks take."""
-    spelled = sepa_text(name, _NAME_CHARS)
-    return any(map(str.isalnum, spelled)) and spelled != _UNKNOWN
+    """Whether a name is still usable after conversion to the SEPA character set."""
+    transliterated = sepa_text(name, _NAME_CHARS)
+    return any(map(str.isalnum, transliterated)) and transliterated != _UNKNOWN
 
 
 def credit_transfers(
-    identity: str, sender: SepaDebtorAccount, transfers: Sequence[SepaCreditTransfer], created: datetime
+    message_id: str, sender: SepaDebtorAccount, transfers: Sequence[SepaCreditTransfer], created: datetime
 ) -> bytes:
-    """The file. Banks carry it out on the day when it is `created`, and refuse a second one with the same
-    identity."""
+    """Return the XML file. Banks execute it on the day `created`, and reject a repeated `message_id`."""
     root = ElementTree.Element("Document", xmlns=_NAMESPACE)
     top = ElementTree.SubElement(root, "CstmrCdtTrfInitn")
     sums = {"NbOfTxs": str(len(transfers)), "CtrlSum": _euros(sum(transfer.cents for transfer in transfers))}
     name = {"Nm": sepa_text(sender.name, _NAME_CHARS) or _UNKNOWN}
-    head = {"MsgId": identity, "CreDtTm": created.replace(tzinfo=None).isoformat(timespec="seconds")}
+    head = {"MsgId": message_id, "CreDtTm": created.replace(tzinfo=None).isoformat(timespec="seconds")}
     _add(top, "GrpHdr", head | sums | {"InitgPty": name})
     agent = {"BICFI": sender.bic} if sender.bic else {"Othr": {"Id": _UNKNOWN}}
     debtor: dict[str, object] = dict(name)
@@ -80,7 +79,7 @@ def credit_transfers(
     group = _add(
         top,
         "PmtInf",
-        {"PmtInfId": identity, "PmtMtd": "TRF"}
+        {"PmtInfId": message_id, "PmtMtd": "TRF"}
         | sums
         | {
             "PmtTpInf": {"SvcLvl": {"Cd": "SEPA"}},
@@ -98,19 +97,19 @@ def credit_transfers(
         _add(element, "Cdtr", {"Nm": sepa_text(transfer.name, _NAME_CHARS) or _UNKNOWN})
         _add(element, "CdtrAcct", {"Id": {"IBAN": transfer.iban}})
         _add(element, "RmtInf", {"Ustrd": sepa_text(transfer.text, _TEXT_CHARS) or transfer.reference})
-    written: bytes = ElementTree.tostring(root, "utf-8", xml_declaration=True)
-    return written
+    xml: bytes = ElementTree.tostring(root, "utf-8", xml_declaration=True)
+    return xml
 
 
-def sepa_text(text: str, most: int) -> str:
-    """A text in the characters that all banks take, and not longer than this."""
+def sepa_text(text: str, max_chars: int) -> str:
+    """Convert a text to the SEPA character set, and truncate it."""
     without_emoji = "".join(" " if unicodedata.category(char) in ("So", "Sk") else char for char in text)
     plain = transliterate(without_emoji).translate(_SIGNS)
-    return _TWICE.sub(r"\1", _REFUSED.sub(" ", plain)).strip(" /")[:most].strip(" /")
+    return _TWICE.sub(r"\1", _REFUSED.sub(" ", plain)).strip(" /")[:max_chars].strip(" /")
 
 
 def _structured(address: PostalAddress) -> dict[str, str]:
-    """A building number that cannot be told from the street stays in its name."""
+    """Return an address's XML elements. An unrecognized building number stays in the street name."""
     street = sepa_text(address.street, _NAME_CHARS)
     parts = _NUMBER_LAST.fullmatch(street) or _NUMBER_FIRST.fullmatch(street)
     elements = {
@@ -125,7 +124,7 @@ def _structured(address: PostalAddress) -> dict[str, str]:
 
 
 def _add(parent: ElementTree.Element, name: str, content: dict[str, object]) -> ElementTree.Element:
-    """Add an element with others inside, or texts."""
+    """Append an element whose children are built from a nested dict."""
     element = ElementTree.SubElement(parent, name)
     for key, value in content.items():
         if isinstance(value, dict):

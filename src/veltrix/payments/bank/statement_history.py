@@ -1,7 +1,7 @@
-"""Remembers the payments of imported bank statements, to recognize identical and similar ones in later files.
+"""Stores the payments of imported bank statements, to detect identical and similar ones in later files.
 
-Of names, accounts and texts only digests of three bytes are stored: they tell two payers apart, but identify
-nobody.
+Names, accounts and texts are stored only as three-byte digests, which distinguish payers without identifying
+them.
 """
 
 from __future__ import annotations
@@ -30,10 +30,10 @@ _ANY_DAY: Final = "any"
 
 
 class SeenPayment(msgspec.Struct, omit_defaults=True):
-    """A payment of a statement, stored under its key before anything is done about it.
+    """A payment from a statement, stored under its key before it is processed.
 
-    `command` is the id of the command that records it, and `questions` are the ids of the unmatched payments
-    about it. What became of it follows from these.
+    `command` is the id of the command that records it, and `questions` are the ids of its unmatched-payment
+    records. Its outcome is derived from these.
     """
 
     amount_minor: int
@@ -58,7 +58,7 @@ class SeenPayment(msgspec.Struct, omit_defaults=True):
         """Whether both name and account differ. One is not enough: formats shorten names, and some have the
         organizer's own account."""
         pairs = ((self.name, other.name), (self.iban, other.iban))
-        return all(ours and theirs and ours != theirs for ours, theirs in pairs)
+        return all(left and right and left != right for left, right in pairs)
 
 
 def iban_of(payment: StatementPayment) -> str:
@@ -87,21 +87,26 @@ class SimilarPayments:
 
     def add(self, key: str, payment: SeenPayment) -> None:
         for day in (unordered_day(payment.day), _ANY_DAY):
-            for clue in (*payment.references, (payment.sender, bool(payment.references))):
-                self._index[payment.amount_minor, payment.currency, day, clue][key] = payment
+            for match_key in (*payment.references, (payment.sender, bool(payment.references))):
+                self._index[payment.amount_minor, payment.currency, day, match_key][key] = payment
 
     def has_similar(self, payment: SeenPayment, same_file: Container[str]) -> bool:
-        """`same_file` has the keys of its file: two rows of one file are always two transfers."""
+        """Whether another file has a similar payment.
+
+        The keys in `same_file` are ignored, because two rows of one file are always two transfers.
+        """
         return any(
             key not in same_file and not payment.has_other_payer(other)
             for key, other in self._candidates(payment)
         )
 
     def _candidates(self, payment: SeenPayment) -> Iterator[tuple[str, SeenPayment]]:
-        clues = [*(payment.references or [(payment.sender, True)]), (payment.sender, False)]
+        match_keys = [*(payment.references or [(payment.sender, True)]), (payment.sender, False)]
         for day in (unordered_day(payment.day), ()) if payment.day else (_ANY_DAY,):
-            for clue in clues:
-                yield from self._index.get((payment.amount_minor, payment.currency, day, clue), {}).items()
+            for match_key in match_keys:
+                yield from self._index.get(
+                    (payment.amount_minor, payment.currency, day, match_key), {}
+                ).items()
 
 
 class SeenPaymentStore:
@@ -113,7 +118,7 @@ class SeenPaymentStore:
         return None if record is None else record.value
 
     async def around(self, organizer: str, days: Iterable[str]) -> dict[str, Record[SeenPayment]]:
-        """All that may be identical or similar to a payment of one of these days, by key."""
+        """Load, by key, the stored payments that could duplicate a payment on one of these days."""
         subjects, undated = set(map(_subject, days)), _subject("")
         records: dict[str, Record[SeenPayment]] = {}
         for about in [""] if undated in subjects else sorted({*subjects, undated}):
@@ -127,7 +132,7 @@ class SeenPaymentStore:
         stored: Mapping[str, Record[SeenPayment]],
         now_ms: int,
     ) -> None:
-        """Store those that differ from `stored`. Raises `Problem` unavailable after a concurrent change."""
+        """Store the payments that differ from `stored`. Raises `Problem` after a concurrent change."""
         expires_ms = now_ms + limits.PAYMENT_QUESTION_DAYS * limits.DAY_MS
         new_keys, written = [key for key in payments if key not in stored], list[bool]()
         for start in range(0, len(new_keys), _ADDED_AT_ONCE):

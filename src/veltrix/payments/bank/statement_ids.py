@@ -1,9 +1,9 @@
-"""The ids under which the payments of a bank statement are recorded, or kept as questions.
+"""Allocates the ids under which statement payments are recorded or stored as unmatched ("questions").
 
-Releases up to 0.7.0 derive them from an event, the payment's references (or else its sender), amount and day,
-and its position among the payments of a file that have these in common. A payment gets the first position
-that is free, so these releases recognize it after a rollback. Which payment has which id is in `SeenPayment`;
-an id that is used but not claimed there is one of an earlier release.
+Releases up to 0.7.0 derive an id from the event, the references (or else the sender), amount and day, plus
+the payment's position among those with equal values. A new payment gets the first free position, so that
+these releases recognize it after a rollback. `SeenPayment` claims the ids; a used but unclaimed id comes from
+an earlier release.
 """
 
 from __future__ import annotations
@@ -28,8 +28,7 @@ from veltrix.ports.queries import Queries
 
 
 class IdGroup(NamedTuple):
-    """What the payments that compete for the same ids have in common. `registration` is the one that their
-    reference names, if any."""
+    """The values from which a sequence of ids is derived. `registration` is the referenced one, if any."""
 
     event: str
     registration: str
@@ -60,7 +59,7 @@ class PaymentIds(NamedTuple):
 
 
 class IdAllocator:
-    """For the import of one file, while it holds the organizer's lock."""
+    """Allocates ids during the import of one file. The caller must hold the organizer's lock."""
 
     def __init__(
         self, queries: Queries, organizer: str, seen: Iterable[SeenPayment], questions: QuestionIndex
@@ -94,8 +93,7 @@ class IdAllocator:
         )
 
     async def of_earlier_releases(self, group: IdGroup, rows: int) -> list[PaymentIds]:
-        """The ids under which earlier releases recorded or asked about payments. The first `rows` positions
-        are searched even if one is free."""
+        """Return the group's ids that earlier releases used. At least `rows` positions are searched."""
         unclaimed = list[PaymentIds]()
         for position in count(1):
             ids = self.at(group, position)
@@ -108,7 +106,7 @@ class IdAllocator:
         return unclaimed
 
     async def reserve(self, group: IdGroup) -> PaymentIds:
-        """The first ids that are neither claimed nor used."""
+        """Claim and return the group's first unused ids."""
         while True:
             self._last_position[group] += 1
             ids = self.at(group, self._last_position[group])

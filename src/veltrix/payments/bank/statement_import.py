@@ -73,7 +73,7 @@ class StatementReader:
     async def read(
         self, raw: bytes, scope: StatementScope, columns: dict[str, str] | None = None, decimal: str = ""
     ) -> ParsedStatement:
-        """`columns` and `decimal` are the organizer's choice, as in `StatementParseParams`."""
+        """Parse a statement. `columns` and `decimal` override the detection; see `StatementParseParams`."""
         params = StatementParseParams(
             self._settings.current.import_max_rows,
             events={event.id: currency_of(event) for event in scope.events.values()},
@@ -136,8 +136,10 @@ class StatementImporter:
     async def run(
         self, request: HttpRequest, scope: StatementScope, statement: ParsedStatement, *, dry_run: bool
     ) -> BankReport:
-        """An organizer's imports run one at a time, because each must see what the one before did. Raises
-        `Problem`."""
+        """Import a parsed statement, and return the report. Raises `Problem`.
+
+        An organizer's imports run one at a time, because each must see the results of the previous one.
+        """
         async with self._locks.hold(scope.organizer, PAYMENTS_LOCK) as lock:
             planned = await self._planner.plan(scope, statement.payments)
             for event in {match.current.event for plan in planned.plans for match in plan.matches}:
@@ -146,10 +148,10 @@ class StatementImporter:
                 plan.payment.key: report_payment(plan, scope, request.language, dry_run=dry_run)
                 for plan in planned.plans
             }
-            found = unpaid_reservations(
+            overdue = unpaid_reservations(
                 self._queries, scope, planned.plans, statement.ignored, self._clock.now_ms()
             )
-            unpaid = [registration async for registration in found]
+            unpaid = [registration async for registration in overdue]
             if lock.lost:
                 raise Problem("unavailable").retry_after(5)
             if not dry_run:
@@ -180,8 +182,8 @@ class StatementImporter:
         for plan in plans_to(Action.RECORD, plans):
             by_balance[plan.matches[0].balance].append(plan)
 
-        async def record_in_order(some: list[Plan]) -> None:
-            for plan in some:
+        async def record_in_order(group: list[Plan]) -> None:
+            for plan in group:
                 await self._record(request, plan, reports[plan.payment.key])
 
         await run_concurrently(record_in_order, by_balance.values())
@@ -217,9 +219,9 @@ class StatementImporter:
                 events=sorted({match.named.event for match in plan.matches}), orders=plan.orders,
             )  # fmt: skip
             suggested = [await self._queries.registration(part.registration) for part in parts]
-            people = [registration for registration in suggested if registration is not None]
+            registrations = [registration for registration in suggested if registration is not None]
             await self._questions.add(
                 request.organizer_key.organizer, plan.home, plan.question, question, plan.payer,
-                people, self._clock.now_ms(),
+                registrations, self._clock.now_ms(),
             )  # fmt: skip
         await self._recorder.mark(request, parts, plan.question, answered=False)

@@ -1,7 +1,7 @@
 """Recognizes the payments that releases up to 0.7.0 imported.
 
-Those left only ids, which different transfers can share (see `statement_ids.py`). A payment claims such an id
-unless something suggests that it is another transfer; then the organizer is asked.
+Those releases stored only ids, which different transfers can share (see `statement_ids.py`). A payment claims
+such an id unless it may be a different transfer; then it becomes a "question", which the organizer reviews.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from veltrix.records.refund_accounts import RefundAccountStore
 
 
 class LegacyImports:
-    """For the import of one file."""
+    """Matches the payments of one file against the ids that earlier releases used."""
 
     def __init__(
         self,
@@ -38,7 +38,7 @@ class LegacyImports:
         self._now_ms = now_ms
 
     async def recognize(self, plans: Sequence[Plan]) -> None:
-        """Add the ids that these payments claim to their `seen`, or make them `doubtful`."""
+        """Add the claimed ids to each `plan.seen`, or set `plan.doubtful` if the match is uncertain."""
         await run_concurrently(self._claim_old_key, plans)
         events = sorted(self._questions.legacy_events)
         groups: dict[IdGroup, list[Plan]] = defaultdict(list)
@@ -49,8 +49,11 @@ class LegacyImports:
         await run_concurrently(lambda group: self._claim_ids(group, groups[group]), groups)
 
     def _groups_of(self, plan: Plan, events_with_questions: Sequence[str]) -> list[IdGroup]:
-        """A payment without a match was a question in each event to which its file was sent. Outside the
-        scope, it counts only if it was recorded."""
+        """Return the id groups in which an earlier release may have stored the payment.
+
+        An unmatched payment became a question in every event that its file was uploaded to. Events outside
+        the scope count only if the payment was recorded there.
+        """
         if plan.matches:
             named = {match.named.event: match.named.id for match in reversed(plan.matches)}
             return [IdGroup.of(plan.payment, event, registration) for event, registration in named.items()]
@@ -63,7 +66,10 @@ class LegacyImports:
         ]
 
     async def _claim_old_key(self, plan: Plan) -> None:
-        """The keys of releases before 0.2 cover the whole row, so they leave no doubt."""
+        """Claim a command id from before release 0.2.
+
+        Those keys hash the whole row, so a match is certain.
+        """
         for match in plan.matches:
             group = IdGroup.of(plan.payment, match.named.event, match.named.id)
             for key in plan.payment.old_keys:
@@ -88,7 +94,7 @@ class LegacyImports:
                 plan.seen.questions += (ids.question,)
 
     async def _claim_open_questions(self, plans: list[Plan], waiting: list[PaymentIds]) -> list[Plan]:
-        """An open question has the whole row. Returns the plans that equal none."""
+        """Claim the open questions whose stored row equals a payment's, and return the remaining plans."""
         records, others = [self._questions.open[ids.question] for ids in waiting], list[Plan]()
         by_row = defaultdict(list)
         for record, payer in zip(records, await self._store.payers(records), strict=True):
@@ -101,8 +107,9 @@ class LegacyImports:
         return others
 
     async def _may_be_new(self, group: IdGroup, plans: list[Plan], settled: list[PaymentIds]) -> bool:
-        """Whether more money is expected, or a payment has another account or a later day than is possible
-        for those that were recorded."""
+        """Whether the payments may be new: money is still due, the account differs from the stored one, or
+        the date is after the earlier import.
+        """
         match = next((match for match in plans[0].matches if match.named.id == group.registration), None)
         if match is None:
             return False

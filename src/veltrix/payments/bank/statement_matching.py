@@ -45,8 +45,11 @@ class Balance:
 
 @dataclass(frozen=True, slots=True)
 class Match:
-    """A reference is that of the registration `named`. Its money is for `current`, which is another one after
-    a rebooking. `payer` is the order whose buyer was shown it; empty if several people were."""
+    """The registration that a payment reference leads to.
+
+    `named` has the reference, and `current` receives the money; they differ after a rebooking. `payer` is the
+    order whose buyer was given the reference, or empty if several people were.
+    """
 
     named: Registration
     current: Registration
@@ -56,7 +59,7 @@ class Match:
 
 @dataclass(frozen=True, slots=True)
 class ReferenceMatches:
-    """By event and reference number: the matches in the scope, and the current event of those outside it."""
+    """Matches keyed by (event, reference number). `elsewhere` has the event ids of out-of-scope matches."""
 
     own: dict[tuple[str, int], Match]
     elsewhere: dict[tuple[str, int], str]
@@ -78,7 +81,7 @@ class PaymentMatcher:
         self._allocator = allocator
 
     async def match(self, scope: StatementScope, payments: Iterable[StatementPayment]) -> ReferenceMatches:
-        """Reads the registrations of each event that has a reference once."""
+        """Resolve the payments' references, reading each referenced event's registrations only once."""
         references: dict[str, set[int]] = defaultdict(set)
         for payment in payments:
             for event, numbers in payment.references.items():
@@ -104,13 +107,13 @@ class PaymentMatcher:
         for event in sorted(scope.own_events(), key=lambda event: event.spec.starts_ms()):
             if not scope.event and (event.spec.payment is None or event.status is EventStatus.CANCELLED):
                 continue
-            for wanted in (
+            for criteria in (
                 Filter(event.id, payments=frozenset({PaymentState.DUE})),
                 Filter(event.id, statuses=frozenset({RegistrationStatus.EXPIRED})),
             ):
-                async for page in self._pages(wanted, _DECRYPTED_AT_ONCE):
+                async for page in self._pages(criteria, _DECRYPTED_AT_ONCE):
                     debtors[currency_of(event)] += await self._debtors_among(scope, page, skipped)
-        return {currency: DebtorIndex(some) for currency, some in debtors.items()}
+        return {currency: DebtorIndex(group) for currency, group in debtors.items()}
 
     async def _debtors_among(
         self, scope: StatementScope, registrations: list[Registration], skipped: set[str]
@@ -129,7 +132,7 @@ class PaymentMatcher:
     async def _with_references(
         self, event: str, numbers: set[int]
     ) -> AsyncIterator[tuple[int, Registration, str]]:
-        """Each number that is in use, with its registration and its payer."""
+        """Yield each reference number that is in use, with its registration and its payer."""
         missing = set(numbers)
         async for page in self._pages(Filter(event), limits.PAGE_MAX_ROWS):
             for registration in page:
@@ -140,10 +143,10 @@ class PaymentMatcher:
             if not missing:
                 return
 
-    async def _pages(self, wanted: Filter, size: int) -> AsyncIterator[list[Registration]]:
-        async for page in registration_pages(self._queries, wanted, size):
+    async def _pages(self, criteria: Filter, size: int) -> AsyncIterator[list[Registration]]:
+        async for page in registration_pages(self._queries, criteria, size):
             try:
-                await self._event_cache.find(wanted.event)
+                await self._event_cache.find(criteria.event)
             except Problem:  # its keys were destroyed after the retention period
                 return
             yield page

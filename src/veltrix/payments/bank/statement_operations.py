@@ -1,4 +1,4 @@
-"""API operations that import bank statements, each for one event and for all.
+"""API operations that import bank statements, either for one event or for all events.
 
 A table whose columns are not recognized is uploaded first. It is stored encrypted for a day, and imported
 once the organizer has mapped its columns.
@@ -269,7 +269,7 @@ class StatementOperations:
         return await statement_scope(self._ports.queries, await event_scope(self._event_cache, request))
 
     async def _find_upload(self, request: HttpRequest, scope: EventScope) -> _Upload:
-        """Raises `Problem` unknown_file."""
+        """Load the upload in the request's path. Raises `Problem` unknown_file."""
         record = await self._uploads.get(scope.organizer, request.params["upload"])
         if record is None or record.document.event != (scope.event or ANY_EVENT):
             raise Problem("unknown_file")
@@ -281,7 +281,6 @@ def _upload_out(upload: str, overview: FileOverview) -> BankUploadOut:
 
 
 def _faults(body: BankColumns) -> Iterator[FieldFault]:
-    """What is wrong with the chosen columns."""
     known, chosen = [field.value for field in StatementField], list(body.columns.values())
     for column, field in body.columns.items():
         if field not in known:

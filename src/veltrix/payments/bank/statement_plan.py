@@ -1,4 +1,7 @@
-"""What an import does with one payment of a bank statement."""
+"""The planned action for one payment of an imported bank statement.
+
+A "question" is an unmatched payment that the organizer must review.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ _WORKERS: Final = 64
 
 
 class Action(Enum):
-    """`WAIT`: the organizer was asked before, and has not answered."""
+    """What the import does with a payment. `ASK` creates a question; `WAIT` means that one is still open."""
 
     RECORD = auto()
     ASK = auto()
@@ -31,12 +34,14 @@ class Action(Enum):
 
 @dataclass(slots=True)
 class Plan:
-    """A payment is to be recorded until a step of the planner finds a reason against it.
+    """The plan for one payment. The action is `RECORD` until the planner finds a reason against it.
 
-    `other_event` is outside the scope and has one of its references. `partial`: only a part of it is for
-    `matches`. `doubtful`: it may be a transfer that was imported before. `refund` is the one that it seems to
-    return. The last four fields are about its question; `question` is the id, which is empty if too many wait
-    already, and `home` the event that lists it.
+    `other_event` is a referenced event outside the scope. `partial` means that only part of the amount is for
+    `matches`, and `doubtful` that the transfer may have been imported before. `refund` is the refund that the
+    payment seems to return.
+
+    The last four fields describe the question: `question` is its id (empty if too many are open), and `home`
+    is the event that lists it.
     """
 
     payment: StatementPayment
@@ -62,7 +67,7 @@ class Plan:
 
     @property
     def orders(self) -> list[str]:
-        """The orders that its references name."""
+        """The orders that the payment's references belong to."""
         return sorted({match.payer for match in self.matches} - {""})
 
     @property

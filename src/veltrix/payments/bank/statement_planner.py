@@ -1,8 +1,8 @@
-"""Decides what to do with each payment of a bank statement, and changes nothing.
+"""Decides what to do with each payment of a bank statement, without changing anything.
 
-A payment whose row was imported before is known, or still waits for the organizer. A new one is recorded if
-its reference and amount leave no doubt, and it resembles no payment of another file. The organizer is asked
-about all others.
+A row that was imported before is either known or still under review. A new payment is recorded if its
+reference and amount are unambiguous and it resembles no payment in another file. Any other becomes a
+"question", an unmatched payment that the organizer reviews.
 """
 
 from __future__ import annotations
@@ -106,8 +106,10 @@ class StatementPlanner:
         return StatementPlan(plans, history, questions)
 
     async def _suggest(self, scope: StatementScope, plans: Sequence[Plan], questions: QuestionIndex) -> None:
-        """Give each new question its suggestion and home. Registrations that references in the file name are
-        not suggested for other payments."""
+        """Suggest registrations for each new question, and choose the event that lists it (`home`).
+
+        Registrations that the file already references are not suggested for other payments.
+        """
         unclear, debtors = plans_to(Action.ASK, plans), dict[str, DebtorIndex]()
         if any(not plan.matches for plan in unclear):
             balances = {match.balance for plan in plans for match in plan.matches}
@@ -131,14 +133,16 @@ class StatementPlanner:
 def _new_plan(
     payment: StatementPayment, stored: Record[SeenPayment] | None, matches: ReferenceMatches
 ) -> Plan:
-    tickets = [(event, number) for event, numbers in payment.references.items() for number in numbers]
-    own = [matches.own[ticket] for ticket in tickets if ticket in matches.own]
+    references = [(event, number) for event, numbers in payment.references.items() for number in numbers]
+    own = [matches.own[reference] for reference in references if reference in matches.own]
     # Two events can have the same references. Then the one in the scope is meant.
     own_keys = {event_key(match.named.event) for match in own}
     others = (
-        ticket for ticket in tickets if ticket in matches.elsewhere and event_key(ticket[0]) not in own_keys
+        reference
+        for reference in references
+        if reference in matches.elsewhere and event_key(reference[0]) not in own_keys
     )
-    other_event = next((matches.elsewhere[ticket] for ticket in others), "")
+    other_event = next((matches.elsewhere[reference] for reference in others), "")
     return Plan(
         payment,
         SeenPayment.of(payment) if stored is None else copy(stored.value),
@@ -150,34 +154,38 @@ def _new_plan(
 
 
 def _apply_questions(plan: Plan, scope: StatementScope, questions: QuestionIndex) -> None:
-    """Drop the matches that the payment's earlier questions cover. Without a rest, it is known or waits."""
-    asked = plan.seen.questions
-    waiting = [questions.open[question] for question in asked if question in questions.open]
+    """Drop the matches that earlier questions cover. If none remain, derive the action from the questions."""
+    question_ids = plan.seen.questions
+    waiting = [questions.open[question] for question in question_ids if question in questions.open]
     if plan.matches:
         unsettled = {
-            match.named.event for match in plan.matches if not questions.is_settled(asked, match.named.event)
+            match.named.event
+            for match in plan.matches
+            if not questions.is_settled(question_ids, match.named.event)
         }
         waiting = [record for record in waiting if unsettled & events_of(record)]
         pending = unsettled.difference(*map(events_of, waiting))
-        if rest := [match for match in plan.matches if match.named.event in pending]:
-            plan.partial |= len(rest) < len(plan.matches)
-            plan.matches = rest
+        if remaining := [match for match in plan.matches if match.named.event in pending]:
+            plan.partial |= len(remaining) < len(plan.matches)
+            plan.matches = remaining
             return
-    elif questions.is_recorded(asked):
+    elif questions.is_recorded(question_ids):
         waiting = []
     else:
         waiting = [record for record in waiting if scope.includes(record.document.event)]
-        if not waiting and not questions.is_settled(asked, scope.home):
-            plan.doubtful |= questions.has_legacy_answer(asked)  # perhaps it was recorded for that event
+        if not waiting and not questions.is_settled(question_ids, scope.home):
+            plan.doubtful |= questions.has_legacy_answer(
+                question_ids
+            )  # perhaps it was recorded for that event
             return
     if waiting:
         _wait_for(plan, waiting[0])
     else:
-        plan.action = Action.DISMISSED if questions.is_dismissed(asked) else Action.KNOWN
+        plan.action = Action.DISMISSED if questions.is_dismissed(question_ids) else Action.KNOWN
 
 
 def _apply_reversal(plan: Plan, scope: StatementScope, questions: QuestionIndex) -> None:
-    """A payment that was recorded may have been taken back since."""
+    """Change the action of a recorded payment if the organizer has since reversed it."""
     reopened = questions.reopened.get(plan.payment.key)
     if reopened is not None and scope.key.sees(reopened.document.event):
         _wait_for(plan, reopened)
@@ -211,7 +219,7 @@ def _doubt_similar(plans: Sequence[Plan], history: Mapping[str, Record[SeenPayme
 
 
 def _judge(plan: Plan, scope: StatementScope, currencies: set[str]) -> None:
-    """Turn an unclear payment into a question. A clear one counts for the following ones."""
+    """Turn an ambiguous payment into a question, or else apply it to the balance for later rows."""
     plan.reason = _reason_to_ask(plan, scope, currencies)
     if plan.reason is not None:
         plan.action = Action.ASK
@@ -280,10 +288,10 @@ async def _reserve_ids(plans: Sequence[Plan], ids: IdAllocator, questions: Quest
 async def unpaid_reservations(
     queries: Queries, scope: StatementScope, plans: Sequence[Plan], ignored: Sequence[IgnoredRow], now_ms: int
 ) -> AsyncIterator[Registration]:
-    """The overdue reservations that the import ends.
+    """Yield the overdue reservations that the statement shows to be unpaid.
 
-    A statement covers a deadline if all its rows are readable, and one was booked on a later day.
-    Reservations stay if it has new money that may be theirs, or if they would not expire either.
+    A statement covers a deadline if all its rows are readable and one was booked on a later day. A
+    reservation is kept if a new payment may be for it, or if it would not expire yet.
     """
     if any(row.reason is IgnoreReason.UNREADABLE for row in ignored):
         return
@@ -303,7 +311,10 @@ async def unpaid_reservations(
 
 
 def _events_of_account(scope: StatementScope, plans: Sequence[Plan]) -> list[Event]:
-    """The events with a grace period. Among several bank accounts, the references tell which this is."""
+    """Return the events with a grace period that use the statement's bank account.
+
+    If there are several accounts, the payments' references identify the statement's.
+    """
     events = [event for event in scope.own_events() if event.status in (EventStatus.OPEN, EventStatus.CLOSED)]
     ibans = set(map(organizer_iban, events)) - {""}
     if len(ibans) > 1:

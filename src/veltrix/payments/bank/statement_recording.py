@@ -77,10 +77,10 @@ class BankTransferRecorder:
             updated = await self._queries.registration(registration.id)
         else:
             await self._submitter.announcer.announce(key.organizer, registration, command)
-            settled = await decided(self._clock, self._submitter.gateway, request, entry, identity, command)
-            if settled.decision.outcome is not Outcome.ACCEPTED:
-                raise self._submitter.refused(request, settled)
-            updated = None if settled.own is None else settled.own.fact.registration
+            outcome = await decided(self._clock, self._submitter.gateway, request, entry, identity, command)
+            if outcome.decision.outcome is not Outcome.ACCEPTED:
+                raise self._submitter.refused(request, outcome)
+            updated = None if outcome.own is None else outcome.own.fact.registration
         await self._refund_accounts.remember_paying(updated or registration, command.reference, transfer)
         return updated
 
@@ -109,7 +109,7 @@ class BankTransferRecorder:
     async def mark(
         self, request: HttpRequest, parts: Iterable[Part], question: str, *, answered: bool
     ) -> None:
-        """Keep the seats of the suggested registrations held while a question is open, or no longer."""
+        """Hold the suggested registrations' seats during a payment's review; `answered` ends that."""
         state = "answered" if answered else "open"
         for part in parts:
             if (registration := await self._queries.registration(part.registration)) is None:
@@ -136,7 +136,7 @@ def imported_transfer(payer: BankPayerDetails | None, day: str, payment_key: str
 def transfer_command(
     registration: Registration, amount_minor: int, key: str, orders: Iterable[str]
 ) -> RecordPayment:
-    """`orders` are those that the references of the bank transfer name."""
+    """Build the command that records a bank transfer, whose references belong to `orders`."""
     payer = only_payer(registration, orders) or UNSET
     return RecordPayment(
         registration.id,
@@ -169,7 +169,7 @@ async def decided(
         "",
         version=version,
     )
-    settled = await gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, request.trace)
-    if isinstance(settled, QueuedCommand):
+    outcome = await gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, request.trace)
+    if isinstance(outcome, QueuedCommand):
         raise Problem("unavailable").retry_after(5)
-    return settled
+    return outcome

@@ -68,7 +68,7 @@ class BankReport(msgspec.Struct):
 
 
 def report_payment(plan: Plan, scope: StatementScope, language: str, *, dry_run: bool) -> BankPayment:
-    """The result as far as the plan shows it; recording replaces `would_record`."""
+    """Build a payment's report from its plan. Recording it later replaces the result `would_record`."""
     payment, targets = plan.payment, plan.targets
     report = BankPayment(
         row=payment.row,
@@ -102,7 +102,7 @@ def report_payment(plan: Plan, scope: StatementScope, language: str, *, dry_run:
 def build_report(
     scope: StatementScope, payments: list[BankPayment], ignored: list[IgnoredRow], *, dry_run: bool
 ) -> BankReport:
-    """The sums are in the event's currency, or for several events in the file's most common one."""
+    """Build the report. Its totals use the event's currency, or else the file's most common one."""
     currencies = Counter(payment.currency for payment in payments if not scope.event)
     currency = max(currencies, key=currencies.__getitem__, default=scope.currency)
     unreadable = sum(row.reason is IgnoreReason.UNREADABLE for row in ignored)

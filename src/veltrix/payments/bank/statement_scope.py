@@ -1,4 +1,6 @@
-"""The events that a request about bank statements is for: the one in its path, or all that its key sees."""
+"""Determines the events that a bank statement request covers: the event in its path, or all events that
+its API key may access.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ from veltrix.web.requests import HttpRequest
 
 @dataclass(frozen=True, slots=True)
 class EventScope:
-    """`event` is empty for all events that the key sees."""
+    """The events that a request covers. An empty `event` means all that the API key may access."""
 
     key: ApiKey
     event: str
@@ -27,16 +29,17 @@ class EventScope:
         return self.key.organizer
 
     def includes(self, event: str) -> bool:
-        """The empty id, for what belongs to no event, is only in the scope of the whole organizer."""
+        """Whether the scope covers the event. The empty id (no event) needs an organizer-wide scope."""
         return event == self.event if self.event else self.key.sees(event)
 
 
 @dataclass(frozen=True, slots=True)
 class StatementScope(EventScope):
-    """`events` has all of the organizer's, because their transfers arrive at the same account.
+    """An event scope with the data needed to import a statement.
 
-    `home` is the event that keeps payments without any clue to their event; empty for the whole organizer.
-    `currency` is the most common one in the scope.
+    `events` has all the organizer's events, because their transfers arrive in the same account. `home` is the
+    event that lists payments whose event is unknown, or empty for an organizer-wide scope. `currency` is the
+    most common one in the scope.
     """
 
     events: dict[str, Event]
@@ -48,16 +51,16 @@ class StatementScope(EventScope):
 
 
 async def event_scope(event_cache: EventCache, request: HttpRequest) -> EventScope:
-    """Raises `Problem` unknown_event."""
+    """Return the request's scope. Raises `Problem` unknown_event."""
     event = (await load_own_event(event_cache, request)).event.id if "event" in request.params else ""
     return EventScope(request.organizer_key, event)
 
 
 async def statement_scope(queries: Queries, scope: EventScope) -> StatementScope:
-    """Raises `Problem` unknown_event if the scope is limited to events that do not exist."""
+    """Load the events for a scope. Raises `Problem` if it is limited to events that do not exist."""
     events = {view.event.id: view.event async for view in all_events(queries, scope.organizer)}
-    own = [event for event in events.values() if scope.includes(event.id)]
-    paid = [event for event in own if event.spec.payment is not None] or own
+    in_scope = [event for event in events.values() if scope.includes(event.id)]
+    paid = [event for event in in_scope if event.spec.payment is not None] or in_scope
     if not paid and not scope.includes(""):
         raise Problem("unknown_event")
     home = "" if scope.includes("") else max(paid, key=lambda event: event.spec.starts_ms()).id

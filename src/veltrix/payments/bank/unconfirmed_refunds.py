@@ -1,8 +1,8 @@
-"""Tells which refunds by bank transfer are unconfirmed: they may have been sent between a backup and its
-restore, which only the organizer's bank knows.
+"""Finds unconfirmed refunds: bank transfers that may have been sent between a backup and its restore.
 
-That holds for every refund of money that arrived before the restore, also if it becomes owed only later: its
-ticket may have been cancelled once before. And it holds for files that were not closed at the backup.
+Every refund of money that arrived before the restore is unconfirmed, even if it becomes owed later, because
+its ticket may already have been cancelled in the lost period. So is every refund file that was still open in
+the backup.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from veltrix.records.store import Record, RecordStore
 
 
 class UnconfirmedRefunds:
-    """A record says that the refund of one payment in one registration was not sent before one restore."""
+    """Finds unconfirmed refunds, and stores the organizer's confirmations that they were not sent."""
 
     def __init__(
         self,
@@ -43,7 +43,7 @@ class UnconfirmedRefunds:
         self._unsent = RecordStore(documents, signer, entropy, "refund-unsent", bytes)
 
     async def payments(self, occurrences: Sequence[BookedOccurrence]) -> set[tuple[str, str]]:
-        """Registration and payment of each unconfirmed sum. All occurrences are of one organizer."""
+        """Return (registration id, payment id) of each unconfirmed refund in one organizer's occurrences."""
         restore = await self._restores.last()
         if restore is None or not occurrences:
             return set()
@@ -82,14 +82,17 @@ class UnconfirmedRefunds:
 
 
 async def _refundable_registrations(queries: Queries, event: Event) -> AsyncIterator[list[BookedOccurrence]]:
-    """Pages of the event's registrations with money that pays for nothing, and is not refunded yet."""
+    """Yield pages of the event's registrations that are owed a refund."""
     wanted = Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))
     async for page in registration_pages(queries, wanted):
         yield [BookedOccurrence(registration, event) for registration in page]
 
 
 def _arrived_before(line: PaymentLine, occurrence: BookedOccurrence, restore: Restore) -> bool:
-    """A lost payment may have been recorded again since: with its day, or by hand without one."""
+    """Whether the payment may have arrived before the restore.
+
+    A lost payment may have been recorded again since, either with its date or manually without one.
+    """
     registration, event = occurrence
     day = local_day(restore.restored_ms, event.spec.time_zone)
     return (

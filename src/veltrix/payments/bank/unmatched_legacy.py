@@ -1,7 +1,7 @@
-"""Closes questions that are left over from releases up to 0.7.0.
+"""Closes duplicate questions (unmatched payments awaiting review) left by releases up to 0.7.0.
 
-Those asked about a payment without a reference in each event to which its file was sent, and an answer closed
-only one of the questions.
+For a payment without a reference, those releases created a question in every event that the file was uploaded
+to, and an answer closed only one of them.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ async def close_leftover_questions(
     questions: Sequence[Record[UnmatchedPayment]],
     now_ms: int,
 ) -> set[str]:
-    """Close those whose payment was recorded for another event, and return their ids. Raises `Problem`."""
+    """Close the questions whose payment was recorded for another event, and return their ids."""
     records = [record for record in questions if is_legacy(record.value) and not record.value.decided]
     if not records:
         return set()

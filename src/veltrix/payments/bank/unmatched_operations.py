@@ -137,8 +137,11 @@ _LIST_QUERY: Final = (_ONLY_DISMISSED, CURSOR, limit_param(limits.PAYMENT_QUESTI
 
 
 class UnmatchedPaymentOperations:
-    """A payment has several questions if its file was sent to several events. One answer closes all those
-    that it settles."""
+    """Lists, records, dismisses and reopens unmatched payments.
+
+    A payment has several questions if its file was uploaded to several events. One answer closes all the
+    questions that it settles.
+    """
 
     def __init__(
         self,
@@ -320,11 +323,11 @@ class UnmatchedPaymentOperations:
         return await self._question_out(request, question, payer)
 
     async def _replay_answer(self) -> Settled:
-        """A repetition records nothing."""
+        """Respond to a repeated request without recording anything."""
         return Settled([])
 
     async def _is_recorded_elsewhere(self, question: _Question) -> bool:
-        """A payment that was dismissed for one event may have been recorded for another since."""
+        """Whether a payment that was dismissed for one event has since been recorded for another."""
         organizer, value = question.document.organizer, question.value
         is_whole = value.payment_key and not value.reversal and not value.elsewhere
         seen = await self._history.get(organizer, value.payment_key) if is_whole else None
@@ -336,8 +339,7 @@ class UnmatchedPaymentOperations:
         return (await self._questions.index(organizer)).is_recorded(seen.questions)
 
     async def _answer(self, request: HttpRequest, body: AnswerBody | None) -> Settled:
-        """Record a payment, or dismiss it without a body. An earlier answer that was interrupted is completed
-        instead."""
+        """Record a payment, or dismiss it if `body` is None. An interrupted answer is completed instead."""
         scope = await event_scope(self._event_cache, request)
         async with self._locks.hold(scope.organizer, PAYMENTS_LOCK):
             question = await self._find(scope, request.params["payment"])
@@ -387,8 +389,10 @@ class UnmatchedPaymentOperations:
     async def _suggested(
         self, scope: EventScope, question: UnmatchedPayment
     ) -> list[tuple[Registration, int, int]]:
-        """What is still suggested, after rebookings and as far as the key sees it: each registration with its
-        part and its amount due."""
+        """Return (registration, suggested amount, amount due) for each suggestion that still applies.
+
+        Follows rebookings, and omits registrations that the API key may not access.
+        """
         registrations, parts, debts = dict[str, Registration](), list[Part](), dict[str, int]()
         for part in question.suggestion:
             if registration := await self._current(scope, part.registration):
@@ -403,7 +407,7 @@ class UnmatchedPaymentOperations:
         ]
 
     async def _current(self, scope: EventScope, registration_id: str) -> Registration | None:
-        """A registration, or the one that replaced it by rebooking; None unless the key sees it."""
+        """Return a registration or its rebooked successor, or None if the API key may not access it."""
         try:
             registration = await self._bookings.current_registration(scope.organizer, registration_id)
         except Problem:  # its event is gone
@@ -421,7 +425,7 @@ class UnmatchedPaymentOperations:
     async def _chosen_parts(
         self, scope: EventScope, question: UnmatchedPayment, body: AnswerBody
     ) -> list[Part]:
-        """What is to be recorded for whom. Raises `Problem` if that is not possible."""
+        """Validate and return the amounts to record per registration. Raises `Problem`."""
         suggested = {
             registration.id: part_minor
             for registration, part_minor, _ in await self._suggested(scope, question)
@@ -440,7 +444,7 @@ class UnmatchedPaymentOperations:
             event = await self._recorder.find_event(current.event)
             if currency_of(event) != question.currency:
                 raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
-            # Real money makes practice tickets real, and they are confirmed already.
+            # A real payment turns test-mode tickets into real ones, which are confirmed already.
             is_partial = amount_minor < statement_of(event, current).total_minor and not body.accept_less
             if current.is_practice and is_partial:
                 raise invalid_body(FieldFault(f"/parts/{index}/amount_minor", "practice_underpaid"))
@@ -529,7 +533,10 @@ def _check_sum(question: UnmatchedPayment, amounts: Iterable[int]) -> None:
 
 
 def _is_recorded_nowhere(question: UnmatchedPayment) -> bool:
-    """For two reasons, dismissing a payment says that it was recorded in another way."""
+    """Whether the money stays unrecorded.
+
+    Dismissing a duplicate or a payment in another currency means that it was recorded in another way.
+    """
     return not question.decided and question.shown_reason not in (
         Reason.RECORDED_BEFORE,
         Reason.OTHER_CURRENCY,
@@ -537,8 +544,11 @@ def _is_recorded_nowhere(question: UnmatchedPayment) -> bool:
 
 
 def _settled_events(question: _Question, scope: EventScope) -> frozenset[str] | None:
-    """A payment that is recorded in full is settled for all events (None), and a dismissed one for the scope.
-    Of a payment for several events, only the part that the question is about is settled."""
+    """Return the events for which an answer settles the payment, or None for all events.
+
+    Recording the full amount settles all events, and dismissing settles the scope. If the payment is for
+    several events, only the question's part is settled.
+    """
     value = question.value
     if sum(part.amount_minor for part in value.decided) == value.amount_minor:
         return None

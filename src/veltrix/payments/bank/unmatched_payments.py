@@ -1,9 +1,8 @@
-"""Stores unmatched payments: bank transfers that wait for the organizer's decision.
+"""Stores unmatched payments ("questions"): bank transfers that wait for the organizer's decision.
 
-The payer's details are encrypted with the keys of every person who may be the payer, so erasing any of them
-erases the details. Of an answered question only the id and the events that it is settled for remain;
-a dismissed one is kept for a while, so that it can be reopened.
-The API calls an unmatched payment a payment question.
+The payer's details are encrypted with the keys of every possible payer, so erasing any of them erases the
+details. An answered question is replaced by a small `Answer`. A dismissed one is also kept for a while, so
+that it can be reopened.
 """
 
 from __future__ import annotations
@@ -80,15 +79,17 @@ class BankPayerDetails(msgspec.Struct, frozen=True):
 
 
 class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
-    """A question about a payment. Its record belongs to one event, or to none if nothing suggests one.
+    """A payment that awaits review. Its record belongs to one event, or to none if the event is unknown.
 
-    `suggestion` was found `by` reference, name or amount. `keys` encrypt `payer`, in this order. `decided`
-    has the organizer's answer while it is being recorded. `elsewhere`: the payment is for another event too,
-    so a part of it may be recorded. `events` are those whose references it is about. `payment_key` names its
-    `SeenPayment`; releases up to 0.7.0 wrote none. `reversal` is the id of the command that takes the payment
-    back from a registration: the question exists only once that is accepted, and is about that money alone.
-    `taken_from` is that registration. `orders` are those that its references name. `refund` is the one that
-    it seems to return.
+    - `suggestion`: the proposed allocation, matched `by` reference, name or amount.
+    - `keys`: the ids of the keys that encrypt `payer`, in order.
+    - `decided`: the organizer's allocation, while it is being recorded.
+    - `elsewhere`: the payment is also for another event, so it may be recorded in part.
+    - `events`, `orders`: what the payment's references point to.
+    - `payment_key`: the key of its `SeenPayment`; empty up to release 0.7.0.
+    - `reversal`: the id of the command that removes this amount from the registration `taken_from`. The
+      question is visible only once that command is accepted.
+    - `refund`: the refund that the payment seems to return.
     """
 
     reason: Reason
@@ -115,11 +116,15 @@ class UnmatchedPayment(msgspec.Struct, omit_defaults=True):
 
 
 class Answer(msgspec.Struct, frozen=True):
-    """The events for which a payment is settled; None for all. `legacy`: the question had no
-    `payment_key`, or a release up to 0.7.0 stored the answer, which then does not say what was decided.
-    `recorded`: it was answered by recording the money.
-    `dismissed`: the money is recorded nowhere. `reversed_key` is the `payment_key` of a reversed payment.
-    `refund` is the one that the payment returned."""
+    """The stored outcome of a question.
+
+    - `events`: the events for which the payment is settled; None for all.
+    - `legacy`: the question had no `payment_key`, or a release up to 0.7.0 stored an empty answer.
+    - `recorded`: the answer recorded the money.
+    - `dismissed`: the money is not recorded anywhere.
+    - `reversed_key`: the `payment_key`, if the payment had been reversed.
+    - `refund`: the refund that the payment returned.
+    """
 
     events: frozenset[str] | None
     legacy: bool = False
@@ -169,13 +174,12 @@ def events_of(question: Record[UnmatchedPayment]) -> frozenset[str]:
 
 
 def is_of_month(day: str, created_at: str, month: str) -> bool:
-    """Without a day on the statement, a payment counts for when it was imported."""
+    """Whether a payment falls in the month, by its statement date or else its import date."""
     return (day or created_at).startswith(f"{month}-")
 
 
 def one_for_each_payment(questions: list[Record[UnmatchedPayment]]) -> list[Record[UnmatchedPayment]]:
-    """Of the questions about one whole payment, keep one: with an interrupted answer, else with a
-    suggestion."""
+    """Keep one question per payment, preferring one with an interrupted answer, then with a suggestion."""
     best: dict[str, str] = {}
     for question in sorted(
         questions, key=lambda record: (not record.value.decided, not record.value.suggestion)
@@ -213,7 +217,7 @@ class UnmatchedPaymentStore:
         return QuestionIndex(waiting, answers, legacy_events, reopened, dismissed)
 
     async def _complete_answers(self, records: Sequence[Record[bytes]]) -> dict[str, Answer]:
-        """Releases up to 0.7.0 stored empty answers. Add whether they recorded a payment."""
+        """Fill in the empty answers of releases up to 0.7.0 with whether they recorded the payment."""
         if records:
             await self._queries.barrier()
         references = {
@@ -355,7 +359,7 @@ class UnmatchedPaymentStore:
         await self._dismissed.remove(organizer, question)
 
     async def list_dismissed(self, organizer: str, event: str = "") -> list[Record[UnmatchedPayment]]:
-        """The last one to be dismissed first."""
+        """Return the dismissed questions, most recently dismissed first."""
         return await self._dismissed.load_all(organizer, event=event)
 
     async def get_dismissed(self, organizer: str, question: str) -> Record[UnmatchedPayment] | None:
@@ -379,7 +383,7 @@ async def _copy(
     now_ms: int,
     expires_ms: int,
 ) -> Record[UnmatchedPayment]:
-    """The copy has the same id and event, because the payer's details are encrypted for these."""
+    """Copy a question to another store. Id and event stay, because the encryption is bound to them."""
     organizer, event = question.document.organizer, question.document.event
     copy = store.new(organizer, question.id, value, now_ms, event=event, expires_ms=expires_ms)
     await store.add(copy)

@@ -1,4 +1,6 @@
-"""Numbers an organizer's live accounts at one provider, so that a new key continues the right books."""
+"""Numbers an organizer's live accounts at a payment provider, so that bookkeeping continues under the same
+account when its API key is replaced.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +17,12 @@ from veltrix.records.store import RecordStore
 
 
 def live_account_id(provider: str, number: int) -> str:
-    """The first account also has all money of releases that knew only providers."""
+    """Return an account's id. The first is the provider's name, which older releases used for all money."""
     return provider if number == 1 else f"{provider}-{number}"
 
 
 class AccountNumbers:
-    """Keeps the provider's id for each number, also after an account is removed; empty if it is unknown."""
+    """Stores the provider's account id (empty if unknown) for each number, even after its removal."""
 
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
         self._ids = RecordStore(documents, signer, entropy, "payment_account_ids", list[str])
@@ -35,7 +37,10 @@ class AccountNumbers:
         provider_id: str,
         now_ms: int,
     ) -> int:
-        """The number of the key's account. Without ids to compare, its payments identify an account."""
+        """Return the number of the key's account.
+
+        If ids are missing, the payments it can read identify it.
+        """
         record = await self._ids.get(organizer, name)
         ids = [*record.value] if record else [""]
         if provider_id and provider_id in ids:

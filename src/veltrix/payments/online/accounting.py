@@ -37,7 +37,7 @@ from veltrix.web.signatures import Query
 T = TypeVar("T")
 _NO_EVENT: Final = ""
 _REVERSIBLE: Final = frozenset({MovementKind.REFUND, MovementKind.DISPUTE})
-"""Their money comes back if a refund fails or a dispute is won. That is not one more of them."""
+"""Kinds that a failed refund or a won dispute reverses. A reversal is not counted as another item."""
 
 
 class BookSum(msgspec.Struct):
@@ -121,8 +121,6 @@ _PAYOUTS_LIMIT: Final = replace(
 
 
 class OnlineAccountingOperations:
-    """Handlers of the books."""
-
     def __init__(self, event_cache: EventCache, payments: OnlinePayments) -> None:
         self._event_cache = event_cache
         self._payments = payments
@@ -139,15 +137,14 @@ class OnlineAccountingOperations:
         problems=("unknown_event",),
     )
     async def of_event(self, event: Event) -> EventBooks:
-        """The sums of an event."""
         sums = dict[tuple[bool, str], BookSum]()
         async for page in self.paid(event.organizer, event.id):
-            for each in page:
-                value = each.value
-                is_test = value.mode is PaymentMode.TEST
-                empty = BookSum(value.currency, practice=is_test or UNSET)
-                add(sums.setdefault((is_test, value.currency), empty), value)
-        return EventBooks(sorted(sums.values(), key=lambda each: each.practice is True))
+            for record in page:
+                payment = record.value
+                is_test = payment.mode is PaymentMode.TEST
+                empty = BookSum(payment.currency, practice=is_test or UNSET)
+                add(sums.setdefault((is_test, payment.currency), empty), payment)
+        return EventBooks(sorted(sums.values(), key=lambda total: total.practice is True))
 
     @Operation(
         "GET",
@@ -175,7 +172,7 @@ class OnlineAccountingOperations:
         problems=("bad_cursor", "no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
     async def payouts(self, request: HttpRequest, query: Query) -> PayoutList:
-        """A page of the provider's, or a part of it. The cursor is then the provider's, `~`, and ours."""
+        """List payouts. A cursor within a provider's page has the form `<provider cursor>~<our cursor>`."""
         after, _, within = query.pop("cursor", "").partition("~")
         page = await told(self._payout_page(await self._payout_accounts(request), after))
         payouts, rest = paginate(
@@ -195,29 +192,29 @@ class OnlineAccountingOperations:
         problems=("no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
     async def payout(self, request: HttpRequest, organizer: str, payout_id: str) -> PayoutShown:
-        """The parts of a payout, by event."""
+        """Return a payout with its totals by event and kind."""
         account, payout = await told(self.find_payout(request, payout_id))
         parts: dict[tuple[str, MovementKind], PayoutPart] = {}
         pages, rest_minor = 0, payout.amount_minor
         async for page in self.movements(account, payout):
             events = await self.events_of(organizer, page)
-            for each, event in zip(page, events, strict=True):
-                if each.currency != payout.currency:
+            for movement, event in zip(page, events, strict=True):
+                if movement.currency != payout.currency:
                     continue
-                key = event, each.kind
+                key = event, movement.kind
                 part = parts.get(key)
                 if part is None:
                     title = await self.title_of(event)
-                    part = parts[key] = PayoutPart(event or None, title, each.kind, 0, 0, 0)
-                part.count += not (each.kind in _REVERSIBLE and each.amount_minor > 0)
-                part.amount_minor += each.amount_minor
-                part.fee_minor += each.fee_minor
-                rest_minor -= each.amount_minor - each.fee_minor
+                    part = parts[key] = PayoutPart(event or None, title, movement.kind, 0, 0, 0)
+                part.count += not (movement.kind in _REVERSIBLE and movement.amount_minor > 0)
+                part.amount_minor += movement.amount_minor
+                part.fee_minor += movement.fee_minor
+                rest_minor -= movement.amount_minor - movement.fee_minor
             pages += 1
             if pages >= limits.PAYOUT_PAGES_MAX:
                 break
         order = list(MovementKind)
-        listed = sorted(parts.values(), key=lambda each: (each.title or "\uffff", order.index(each.kind)))
+        listed = sorted(parts.values(), key=lambda item: (item.title or "\uffff", order.index(item.kind)))
         return PayoutShown(_payout_out(payout), listed, rest_minor)
 
     async def _payout_accounts(self, request: HttpRequest) -> list[StoredProviderAccount]:
@@ -226,7 +223,7 @@ class OnlineAccountingOperations:
         return [current, *(account for account in earlier if not account.test)]
 
     async def _payout_page(self, accounts: list[StoredProviderAccount], cursor: str) -> Page[Payout]:
-        """The payouts of one account after another. The cursor has a `!` for each finished account."""
+        """Return a page of payouts, account by account. The cursor has a `!` for each finished account."""
         after = cursor.lstrip("!")
         finished = len(cursor) - len(after)
         if finished >= len(accounts) or not _PROVIDER_CURSOR.fullmatch(after):
@@ -262,7 +259,7 @@ class OnlineAccountingOperations:
     async def movements(
         self, account: StoredProviderAccount, payout: Payout
     ) -> AsyncIterator[list[Movement]]:
-        """What a payout consists of, in pages. Raises `Problem`."""
+        """Yield the payout's items in pages. Raises `Problem`."""
         provider, after = self.provider(account), ""
         while payout.is_itemized:
             page = await told(provider.movements(account.opened, payout.id, after))
@@ -272,59 +269,55 @@ class OnlineAccountingOperations:
             after = page.after
 
     async def events_of(self, organizer: str, page: list[Movement]) -> list[str]:
-        """The events that money moved for; empty for what is not of an event here."""
-        found = [await self.record(organizer, each.payment) for each in page]
-        return [_NO_EVENT if each is None else each.document.event for each in found]
+        """Return the event id of each movement; empty if it belongs to none of the organizer's events."""
+        records = [await self.record(organizer, movement.payment) for movement in page]
+        return [_NO_EVENT if record is None else record.document.event for record in records]
 
     async def title_of(self, event: str) -> str | None:
-        """The title of an event."""
         if event == _NO_EVENT:
             return None
         return (await self._event_cache.find(event)).event.spec.title.best("")
 
     async def record(self, organizer: str, payment: str) -> Record[PaymentRecord] | None:
-        """The record of a payment, if it is one of ours."""
         return await self._payments.records.get(organizer, payment)
 
     def provider(self, account: StoredProviderAccount) -> BookedProvider:
-        """The provider of an account."""
         return self._payments.accounts.providers[account.provider]
 
     async def account(self, request: HttpRequest) -> StoredProviderAccount:
         """The organizer's account. Raises `Problem`."""
-        found = await self._payments.accounts.of(request.organizer_key.organizer)
-        if found is None:
+        account = await self._payments.accounts.of(request.organizer_key.organizer)
+        if account is None:
             raise Problem("no_payment_account")
-        return found
+        return account
 
 
 async def paid_records(
     records: RecordStore[PaymentRecord], organizer: str, event: str
 ) -> AsyncIterator[list[Record[PaymentRecord]]]:
-    """The payments that were made, of an event or all, in pages, the newest first."""
+    """Yield pages of paid payments, newest first. An empty `event` means all events."""
     async for page in records.pages(organizer, event=event):
         yield [record for record in page if record.value.stage is Stage.PAID]
 
 
-async def told(asked: Awaitable[T]) -> T:
-    """What the provider tells. Raises `Problem` if it does not."""
+async def told(call: Awaitable[T]) -> T:
+    """Await a call to the provider, and convert its errors to `Problem`."""
     try:
-        return await asked
+        return await call
     except Rejected as error:
         raise Problem("no_payouts", params={"why": str(error)}) from error
     except (Unavailable, OutcomeUnknown) as error:
         raise Problem("payment_provider_unavailable").retry_after(limits.PROVIDER_RETRY_S) from error
 
 
-def add(total: BookSum, value: PaymentRecord) -> None:
-    """Add a payment to the sum of its currency."""
+def add(total: BookSum, payment: PaymentRecord) -> None:
     total.payments += 1
-    total.paid_minor += value.amount_minor
-    total.refunded_minor += value.sent_minor
-    total.waiting_minor = (total.waiting_minor or 0) + value.refunded_minor - value.sent_minor or UNSET
-    total.withdrawn_minor += value.withdrawn_minor
-    total.fee_minor += value.fee_minor or 0
-    total.fees_unknown += value.fee_minor is None
+    total.paid_minor += payment.amount_minor
+    total.refunded_minor += payment.sent_minor
+    total.waiting_minor = (total.waiting_minor or 0) + payment.refunded_minor - payment.sent_minor or UNSET
+    total.withdrawn_minor += payment.withdrawn_minor
+    total.fee_minor += payment.fee_minor or 0
+    total.fees_unknown += payment.fee_minor is None
     total.left_minor = total.paid_minor - total.refunded_minor - total.withdrawn_minor - total.fee_minor
 
 

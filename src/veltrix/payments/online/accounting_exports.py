@@ -56,8 +56,6 @@ Rows = AsyncIterator[list[list[Any]]]
 
 
 class OnlineAccountingExports:
-    """Handlers of these spreadsheets."""
-
     def __init__(
         self, event_cache: EventCache, isolation: Isolation, books: OnlineAccountingOperations
     ) -> None:
@@ -78,15 +76,14 @@ class OnlineAccountingExports:
         problems=("unknown_event",),
     )
     async def of_event(self, request: HttpRequest, query: Query) -> StreamingResponse:
-        """The payments of an event."""
-        form, event = _format_of(query), (await load_own_event(self._event_cache, request)).event
+        file_format, event = _format_of(query), (await load_own_event(self._event_cache, request)).event
 
         async def rows() -> Rows:
             async for page in self._books.paid(event.organizer, event.id):
                 yield [row for record in page if not record.value.is_test for row in _rows_of(record)]
 
         name = f"{event.spec.slug}-online-payments"
-        return await self._answer(request, query, name, _OF_EVENT, rows(), form, event.spec.time_zone)
+        return await self._answer(request, query, name, _OF_EVENT, rows(), file_format, event.spec.time_zone)
 
     @Operation(
         "GET",
@@ -102,18 +99,18 @@ class OnlineAccountingExports:
     async def of_payout(
         self, request: HttpRequest, organizer: str, payout_id: str, query: Query
     ) -> StreamingResponse:
-        """What moved for a payout."""
-        form = _format_of(query)
+        file_format = _format_of(query)
         account, payout = await told(self._books.find_payout(request, payout_id))
         rows = self._moved(organizer, account, payout)
-        return await self._answer(request, query, f"payout-{payout.id}", _OF_PAYOUT, rows, form, "UTC")
+        return await self._answer(request, query, f"payout-{payout.id}", _OF_PAYOUT, rows, file_format, "UTC")
 
     async def _moved(self, organizer: str, account: StoredProviderAccount, payout: Payout) -> Rows:
         async for page in self._books.movements(account, payout):
             events = await self._books.events_of(organizer, page)
-            titles = {each: await self._books.title_of(each) for each in set(events)}
+            titles = {event_id: await self._books.title_of(event_id) for event_id in set(events)}
             yield [
-                _row_of(each, event, titles[event] or "") for each, event in zip(page, events, strict=True)
+                _row_of(movement, event, titles[event] or "")
+                for movement, event in zip(page, events, strict=True)
             ]
 
     async def _answer(
@@ -123,29 +120,32 @@ class OnlineAccountingExports:
         name: str,
         columns: tuple[str, ...],
         rows: Rows,
-        form: str,
+        file_format: str,
         time_zone: str,
     ) -> StreamingResponse:
-        """The file in the format that was asked for."""
-        suffix = "xlsx" if form == "xlsx" else "csv"
+        """Stream the rows in the requested format."""
+        suffix = "xlsx" if file_format == "xlsx" else "csv"
         headers = [(b"content-disposition", f'attachment; filename="{name}.{suffix}"'.encode())]
         delimiter = _delimiter_of(query)
-        if form != "xlsx":
+        if file_format != "xlsx":
             return StreamingResponse(
-                lambda: _lines(columns, rows, form == "excel", delimiter),
+                lambda: _lines(columns, rows, file_format == "excel", delimiter),
                 f"{_CSV}; charset=utf-8".encode(),
                 headers,
             )
-        words = texts(request.language, "console")["book_columns"]
-        order = SheetSpec(
-            [Column(_column(each), _KINDS.get(each, ColumnType.TEXT), words[each]) for each in columns],
+        headings = texts(request.language, "console")["book_columns"]
+        spec = SheetSpec(
+            [
+                Column(_column(column), _KINDS.get(column, ColumnType.TEXT), headings[column])
+                for column in columns
+            ],
             time_zone,
         )
-        written = await cancel_on_disconnect(
-            request, xlsx_export.write_workbook(self._isolation, xlsx_export.Sheet(order, rows))
+        workbook = await cancel_on_disconnect(
+            request, xlsx_export.write_workbook(self._isolation, xlsx_export.Sheet(spec, rows))
         )
         return StreamingResponse(
-            lambda: xlsx_export.chunks(written), xlsx_export.XLSX.encode(), headers, closed=written.close
+            lambda: xlsx_export.chunks(workbook), xlsx_export.XLSX.encode(), headers, closed=workbook.close
         )
 
 
@@ -160,10 +160,10 @@ async def _lines(
 
 
 def _format_of(query: Query) -> str:
-    form = query.get("format", "xlsx")
-    if form not in _FORMATS:
+    file_format = query.get("format", "xlsx")
+    if file_format not in _FORMATS:
         raise invalid_query("format", "wrong_value", expected=", ".join(_FORMATS))
-    return form
+    return file_format
 
 
 def _delimiter_of(query: Query) -> str:
@@ -174,33 +174,59 @@ def _delimiter_of(query: Query) -> str:
 
 
 def _column(name: str) -> str:
-    """The name by which the writer knows a column: amounts are no longer in minor units."""
+    """Return a column's name in the workbook, where amounts are not in minor units."""
     return name.removesuffix("_minor")
 
 
 def _rows_of(record: Record[PaymentRecord]) -> Iterator[list[Any]]:
-    """A payment, its refunds, and what a bank took back."""
-    value = record.value
-    about, end = [value.currency], [record.id, value.reference or value.provider_id]
+    """Yield the rows for a payment, its refunds and its chargeback."""
+    payment = record.value
+    currency_cells, id_cells = [payment.currency], [record.id, payment.reference or payment.provider_id]
     yield [
-        format_timestamp(value.paid_ms), MovementKind.PAYMENT.value, value.amount_minor, value.fee_minor,
-        *about, value.stage.value, value.registration, *end,
-    ]  # fmt: skip
-    for refund in value.refunds:
+        format_timestamp(payment.paid_ms),
+        MovementKind.PAYMENT.value,
+        payment.amount_minor,
+        payment.fee_minor,
+        *currency_cells,
+        payment.stage.value,
+        payment.registration,
+        *id_cells,
+    ]
+    for refund in payment.refunds:
         amount_minor = 0 if refund.shown_state in ("failed", "requested") else -refund.amount_minor
         yield [
-            format_timestamp(refund.at_ms), MovementKind.REFUND.value, amount_minor, 0, *about,
-            refund.shown_state.value, refund.registration, record.id, refund.provider_id,
-        ]  # fmt: skip
-    if value.withdrawn_minor:
+            format_timestamp(refund.at_ms),
+            MovementKind.REFUND.value,
+            amount_minor,
+            0,
+            *currency_cells,
+            refund.shown_state.value,
+            refund.registration,
+            record.id,
+            refund.provider_id,
+        ]
+    if payment.withdrawn_minor:
         yield [
-            format_timestamp(value.looked_ms or value.paid_ms), MovementKind.DISPUTE.value,
-            -value.withdrawn_minor, 0, *about, "", value.registration, *end,
-        ]  # fmt: skip
+            format_timestamp(payment.looked_ms or payment.paid_ms),
+            MovementKind.DISPUTE.value,
+            -payment.withdrawn_minor,
+            0,
+            *currency_cells,
+            "",
+            payment.registration,
+            *id_cells,
+        ]
 
 
-def _row_of(moved: Movement, event: str, title: str) -> list[Any]:
+def _row_of(item: Movement, event: str, title: str) -> list[Any]:
     return [
-        format_timestamp(moved.at_ms), moved.kind.value, moved.amount_minor, moved.fee_minor, moved.currency,
-        title, event, moved.payment, moved.id,
-    ]  # fmt: skip
+        format_timestamp(item.at_ms),
+        item.kind.value,
+        item.amount_minor,
+        item.fee_minor,
+        item.currency,
+        title,
+        event,
+        item.payment,
+        item.id,
+    ]

@@ -1,5 +1,7 @@
-"""Organizers' accounts at payment providers: the API operations to manage them, and their lookup for
-payments. Accounts are stored encrypted."""
+"""Stores organizers' accounts at payment providers, encrypted, and has the API operations to manage them.
+
+The provider `practice` is the built-in test mode, and a "notice" is a provider's webhook.
+"""
 
 from __future__ import annotations
 
@@ -35,13 +37,16 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest
 
 KIND: Final = "payment_account"
-"""Of its records, which are always due: so `veltrix doctor` finds those of all organizers."""
+"""The record kind.
+
+These records are always due, so that `veltrix doctor` can list all organizers' accounts.
+"""
 _ID: Final = "account"
 _FORGOTTEN: Final = "forgotten"
 _UNREAD: Final = "unread"
-"""Stands for an account that cannot be read now. The sale goes on."""
+"""The placeholder provider for an account that cannot be read now, so that sales continue."""
 NOT_SET_UP: Final = "not_set_up"
-"""The name of the text that says that nobody can pay online."""
+"""The key of the message that says that online payment is unavailable."""
 _METHOD: Final = r"^[a-z][a-z0-9_]{1,30}$"
 
 
@@ -55,9 +60,11 @@ class SecretCheck(StrEnum):
 
 
 class StoredProviderAccount(msgspec.Struct):
-    """An account as it is stored, encrypted. `test`: nobody pays real money. `former` are the last accounts
-    at other providers, and `replaced` all other earlier ones, for what was paid there. `number` tells live
-    accounts at one provider apart."""
+    """An organizer's account at a payment provider. `test` means that no real money is paid.
+
+    Earlier accounts are kept for their payments: `former` has the last one at each other provider, and
+    `replaced` the rest. `number` distinguishes live accounts at one provider.
+    """
 
     provider: str
     secret: str
@@ -76,7 +83,7 @@ class StoredProviderAccount(msgspec.Struct):
 
     @property
     def id(self) -> str:
-        """What payments and the journal call the account. All test keys of a provider share one."""
+        """The account's id in payments and the journal. All test keys of a provider share one id."""
         has_test_key = self.test and self.provider != PRACTICE
         return self.provider + TEST_SUFFIX if has_test_key else live_account_id(self.provider, self.number)
 
@@ -94,8 +101,10 @@ class StoredProviderAccount(msgspec.Struct):
         return [account for account in self.by_id.values() if account.provider == provider]
 
     def at(self, account_id: str) -> StoredProviderAccount:
-        """The account with this id, or else the newest at its provider. Without any, the provider gets a key
-        that it refuses, and not the key of another provider."""
+        """Return the account with this id, or else the newest at the same provider.
+
+        If there is none, return one with an invalid key, so that another provider's key is never sent.
+        """
         provider = account_id.partition("-")[0]
         return self.by_id.get(account_id) or next(
             iter(self.all_at(provider)), StoredProviderAccount(provider, _FORGOTTEN)
@@ -113,12 +122,12 @@ class StoredProviderAccount(msgspec.Struct):
 
     @property
     def opened(self) -> ProviderAccount:
-        """The account as providers want it."""
+        """The account in the form that provider adapters take."""
         return ProviderAccount(self.secret, self.notice_secret, tuple(self.methods), self.books_secret)
 
     @property
     def is_balance_refused(self) -> bool:
-        """Whether real books lack their statement, although a key or token for it was given."""
+        """Whether a live account's balance cannot be read, although a key or token for it was given."""
         return not (self.reads_balance or self.test) and (self.provider != "mollie" or self.has_payouts_token)
 
     @property
@@ -170,7 +179,7 @@ def _refused_as(pointer: str, fault: str) -> Iterator[None]:
 
 
 class AccountStore:
-    """The stored accounts, and the providers that they can be at."""
+    """The stored accounts, and the available providers."""
 
     def __init__(
         self,
@@ -192,8 +201,8 @@ class AccountStore:
 
     async def of(self, organizer: str) -> StoredProviderAccount | None:
         """The organizer's account, if they have one at a provider that this version knows."""
-        found = await self.records.get(organizer, _ID)
-        return None if found is None or found.value.provider not in self.providers else found.value
+        record = await self.records.get(organizer, _ID)
+        return None if record is None or record.value.provider not in self.providers else record.value
 
     async def record_check(self, organizer: str, account: StoredProviderAccount, check: SecretCheck) -> None:
         """Store what a webhook has shown about this account's signing secret, unless it was replaced."""
@@ -206,8 +215,10 @@ class AccountStore:
             )
 
     async def check_permissions(self, organizer: str, just_read: str = "") -> None:
-        """Permissions can be changed at the provider without a new key. `just_read` is the id of an account
-        that has just shown its statement."""
+        """Refresh the stored permissions, which can change at the provider without a new key.
+
+        `just_read` is the id of an account whose statement was just read successfully.
+        """
         record = await self.records.get(organizer, _ID)
         if (
             record is not None
@@ -227,15 +238,17 @@ class AccountStore:
         )
 
     async def caution(self, organizer: str) -> str:
-        """Why nobody paid the organizer real money a few seconds ago, by the name of its text on an event's
-        page. Empty if people did."""
+        """Return the message key for why real online payments are off, or "" if they are on.
+
+        Cached briefly.
+        """
         account = await self.recent.get(organizer, _ID)
         if not account.provider:
             return NOT_SET_UP
         return "practice_event" if account.provider == PRACTICE else "test_event" if account.test else ""
 
     async def sells_online(self, organizer: str) -> bool:
-        """Whether people could pay the organizer online a few seconds ago, also in practice."""
+        """Whether the organizer accepts online payments, including test mode. Cached for a few seconds."""
         return bool((await self.recent.get(organizer, _ID)).provider)
 
     async def accepts_real_payments(self, event: Event) -> bool:
@@ -247,19 +260,19 @@ class AccountStore:
 
 
 class ProviderAccounts:
-    """Handlers of accounts."""
+    """The API operations that read, save and remove the organizer's provider account."""
 
     def __init__(
         self,
         clock: Clock,
         settings: LiveSettings,
         store: AccountStore,
-        practice_tickets: TestModeCleanup,
+        test_mode_cleanup: TestModeCleanup,
     ) -> None:
         self._clock = clock
         self._settings = settings
         self._store = store
-        self._practice_tickets = practice_tickets
+        self._practice_tickets = test_mode_cleanup
 
     @Operation(
         "GET",
@@ -272,7 +285,6 @@ class ProviderAccounts:
         problems=("no_payment_account",),
     )
     async def read(self, request: HttpRequest, organizer: str) -> AccountOut:
-        """The account without its secrets."""
         return await self._shown(request, await self._known(organizer))
 
     @Operation(
@@ -296,9 +308,9 @@ class ProviderAccounts:
         if provider is None:
             expected = ", ".join(self._store.providers)
             raise invalid_body(FieldFault("/provider", "wrong_value", {"expected": expected}))
-        known = await self._store.records.get(organizer, _ID)
-        before = None if known is None or known.value.provider != body.provider else known.value
-        value = StoredProviderAccount(
+        existing = await self._store.records.get(organizer, _ID)
+        before = None if existing is None or existing.value.provider != body.provider else existing.value
+        account = StoredProviderAccount(
             body.provider,
             parse_secret(body.secret) or (before.secret if before else ""),
             parse_secret(body.notice_secret),
@@ -307,31 +319,33 @@ class ProviderAccounts:
             books_secret=parse_secret(body.books_secret),
         )
         if body.provider == PRACTICE:
-            value.secret = organizer  # its payments are found by it
-        elif not (value.secret and value.secret.isascii()):
+            account.secret = organizer  # test-mode payments are looked up by this secret
+        elif not (account.secret and account.secret.isascii()):
             raise invalid_body(FieldFault("/secret", "provider_key"))
         with _refused_as("/secret", "provider_key_refused"):
-            found = await provider.check(value.opened)
-            if before is not None and before.shares_secret(value):
-                value.number = before.number
-            elif not found.test:
-                value.number = await self._store.numbers.assign(
-                    organizer, value.provider, provider, value.opened, found.id, now_ms
+            key_info = await provider.check(account.opened)
+            if before is not None and before.shares_secret(account):
+                account.number = before.number
+            elif not key_info.test:
+                account.number = await self._store.numbers.assign(
+                    organizer, account.provider, provider, account.opened, key_info.id, now_ms
                 )
-        if value.has_payouts_token:
+        if account.has_payouts_token:
             with _refused_as("/books_secret", "payouts_token_refused"):
-                await provider.payouts(ProviderAccount("", books_secret=value.books_secret))
-        value.name, value.test = found.name, found.test
-        if known is not None:
-            value.succeed(known.value)
-        await self._complete_secrets(organizer, value, known.value.at(value.id) if known else value)
-        value = await self._store.with_permissions(value)
-        if not await self._store.records.put(organizer, _ID, known, value, now_ms, due_ms=1):
+                await provider.payouts(ProviderAccount("", books_secret=account.books_secret))
+        account.name, account.test = key_info.name, key_info.test
+        if existing is not None:
+            account.succeed(existing.value)
+        await self._complete_secrets(
+            organizer, account, existing.value.at(account.id) if existing else account
+        )
+        account = await self._store.with_permissions(account)
+        if not await self._store.records.put(organizer, _ID, existing, account, now_ms, due_ms=1):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
         self._store.recent.invalidate(organizer, _ID)
-        if known is not None and known.value.provider == PRACTICE != value.provider:
+        if existing is not None and existing.value.provider == PRACTICE != account.provider:
             await self._practice_tickets.end(organizer)
-        return await self._shown(request, value)
+        return await self._shown(request, account)
 
     @Operation(
         "DELETE",
@@ -344,12 +358,11 @@ class ProviderAccounts:
         problems=("no_payment_account",),
     )
     async def remove(self, organizer: str) -> None:
-        """Forget the account."""
-        known = await self._store.records.get(organizer, _ID)
+        existing = await self._store.records.get(organizer, _ID)
         if not await self._store.records.remove(organizer, _ID):
             raise Problem("no_payment_account")
         self._store.recent.invalidate(organizer, _ID)
-        if known is not None and known.value.provider == PRACTICE:
+        if existing is not None and existing.value.provider == PRACTICE:
             await self._practice_tickets.end(organizer)
 
     async def _complete_secrets(
@@ -377,24 +390,24 @@ class ProviderAccounts:
         return f"{self._settings.current.base_url}/payment-notices/{account.provider}/{organizer}"
 
     async def _known(self, organizer: str) -> StoredProviderAccount:
-        found = await self._store.of(organizer)
-        if found is None:
+        account = await self._store.of(organizer)
+        if account is None:
             raise Problem("no_payment_account")
-        return found
+        return account
 
-    async def _shown(self, request: HttpRequest, value: StoredProviderAccount) -> AccountOut:
+    async def _shown(self, request: HttpRequest, account: StoredProviderAccount) -> AccountOut:
         organizer = request.organizer_key.organizer
-        shown = AccountOut(
-            value.provider,
-            value.name,
-            value.test,
-            value.methods,
-            self._notice_url(organizer, value),
-            bool(value.notice_secret),
-            value.notice_secret_check,
-            value.reads_disputes,
-            value.reads_balance,
+        response = AccountOut(
+            account.provider,
+            account.name,
+            account.test,
+            account.methods,
+            self._notice_url(organizer, account),
+            bool(account.notice_secret),
+            account.notice_secret_check,
+            account.reads_disputes,
+            account.reads_balance,
         )
-        if value.provider == PRACTICE:
-            shown.practised = await self._practice_tickets.count(organizer)
-        return shown
+        if account.provider == PRACTICE:
+            response.practised = await self._practice_tickets.count(organizer)
+        return response

@@ -1,7 +1,7 @@
-"""Reads from the statements what is still owed of a payment's failed refunds.
+"""Computes how much of an online payment's failed refunds is still owed.
 
-That shrinks when the money pays for something else, goes along to another occurrence, or is refunded in
-another way.
+The amount shrinks when the money pays for something else, moves with a rebooking, or is refunded in another
+way. A `Holding` is the payment's money in one registration.
 """
 
 from __future__ import annotations
@@ -21,8 +21,11 @@ from veltrix.records.store import Record
 
 @dataclass(slots=True)
 class FailedRefund:
-    """`holding` is where its money is. `is_legacy`: the account does not know of the failure, so its money
-    is not part of `failed_minor`."""
+    """A failed refund, and the holding that has its money now.
+
+    `is_legacy` means that the registration's account has no record of the failure, so `failed_minor` excludes
+    it.
+    """
 
     refund: OnlineRefund
     holding: Holding
@@ -36,7 +39,7 @@ class FailedRefund:
 
     @property
     def is_settled(self) -> bool:
-        """Not while an old rebooking has yet to bring the money to its new seats."""
+        """Whether nothing is left to do. False while a legacy rebooking has yet to move the money."""
         is_held = self.holding.registration.status is RegistrationStatus.HELD
         return not self.is_open and not (self.is_legacy and is_held and not self.holding.line.held_minor)
 

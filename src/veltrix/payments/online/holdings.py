@@ -1,4 +1,4 @@
-"""Finds the registrations that hold money of an online payment, and what their statements say about it."""
+"""Finds the registrations that hold money of an online payment, which moves with transfers and rebookings."""
 
 from __future__ import annotations
 
@@ -64,13 +64,23 @@ class HoldingLookup:
     async def follow(
         self, payment_id: str, bought: Iterable[Registration], known_ids: Iterable[str]
     ) -> dict[str, Holding]:
-        """By registration id: what the payment paid for, the registrations that are known to have had its
-        money, and those to which tickets of either were transferred or rebooked."""
+        """Return the payment's holdings by registration id.
+
+        Starts from the registrations in `bought` and `known_ids`, and follows their transfers and rebookings.
+        """
         holdings = {registration.id: await self._holding(registration, payment_id) for registration in bought}
         pending = [*known_ids, *_successor_ids(holdings.values())]
         for _ in range(limits.PASSED_ON_FOLLOWED):
-            ids = [identity for identity in dict.fromkeys(pending) if identity not in holdings]
-            loaded = [holding for identity in ids if (holding := await self.load(identity, payment_id))]
+            ids = [
+                registration_id
+                for registration_id in dict.fromkeys(pending)
+                if registration_id not in holdings
+            ]
+            loaded = [
+                holding
+                for registration_id in ids
+                if (holding := await self.load(registration_id, payment_id))
+            ]
             if not loaded:
                 break
             holdings |= {holding.registration.id: holding for holding in loaded}

@@ -83,7 +83,7 @@ _PATIENCE_S: Final = 2.0
 _JUST_LOOKED_MS: Final = 5_000
 _PAGE_LEAST_MS: Final = 31 * 60_000
 _TAKEOVER_ROUNDS: Final = 8
-"""More than the steps from a withdrawn refund to a booked one."""
+"""An upper bound for the steps needed to withdraw a requested refund and book the provider's."""
 _UNDECIDED_MS: Final = 60_000
 _DAY_MS: Final = limits.DAY_MS
 
@@ -103,7 +103,7 @@ class OnlinePayments:
         accounts: AccountStore,
         purchases: Purchases,
         failures: FailedRefunds,
-        practice_tickets: TestModeCleanup,
+        test_cleanup: TestModeCleanup,
         payer_mails: PayerRefundMails,
         webhooks: RecordWebhooks,
         retries: Retries,
@@ -118,7 +118,7 @@ class OnlinePayments:
         self.records = records
         self.accounts = accounts
         self.purchases = purchases
-        self.practice_tickets = practice_tickets
+        self.practice_tickets = test_cleanup
         self.failures = failures
         self._unaccounted = UnaccountedStore(ports.documents, ports.queries, links.signer, ports.entropy)
         submit, clock = purchases.submit, ports.clock
@@ -163,21 +163,21 @@ class OnlinePayments:
         at_door: bool = False,
         on_page: bool = False,
     ) -> Record[PaymentRecord]:
-        """The open checkout for the amount due, or a new one. Raises `Problem`.
+        """Return the open checkout for the amount due, or create one. Raises `Problem`.
 
-        `at_door`: the payer may not see the registration. `on_page`: they return to a page in `language`. On
-        their own page, buyers pay for all occurrences of their booking.
+        With `at_door`, the payer may not see the registration. With `on_page`, they return to our page in
+        `language`, and unless at the door, pay for all occurrences of their booking.
         """
         owed_with = partial(self.purchases.owed_with, all_dates=on_page and not at_door)
         requested, together = registration, await owed_with(registration)
         opened = opened_of(together[0])
-        known = None if opened is None else await self.records.get(organizer, opened.id)
-        if known is not None:
-            known = await self._soon(known)
-            if await self.is_outdated(known):  # the provider has not said whether it was paid
+        existing = None if opened is None else await self.records.get(organizer, opened.id)
+        if existing is not None:
+            existing = await self._soon(existing)
+            if await self.is_outdated(existing):  # the provider has not said whether it was paid
                 raise Problem("unavailable").retry_after(limits.PROVIDER_RETRY_S)
-            if known.value.stage is not Stage.CLOSED and not known.value.is_abandoned:
-                return known
+            if existing.value.stage is not Stage.CLOSED and not existing.value.is_abandoned:
+                return existing
             together = await owed_with(await self._ports.queries.registration(requested.id) or requested)
         registration = together[0]
         account = await self.accounts.of(organizer)
@@ -194,7 +194,7 @@ class OnlinePayments:
         value.one_mail = len(value.orders) > 1 and not is_incomplete(registration)
         if is_incomplete(registration) or [*value.orders] != [requested.id]:
             value.dates = {booked.id: 0 for booked in together}
-        is_lost = opened is not None and known is None  # the restored records are older than the log
+        is_lost = opened is not None and existing is None  # the restored records are older than the log
         identity = opened.id if opened and is_lost else payment_id(registration)
         record = await self._new(organizer, identity, registration, value)
         if not value.dates:
@@ -203,7 +203,7 @@ class OnlinePayments:
         return await self._soon(record)
 
     async def return_to(self, record: Record[PaymentRecord], url: str) -> Record[PaymentRecord]:
-        """Send the payer on to this URL when they are back from the provider."""
+        """Set the URL to which the payer is redirected after returning from the provider."""
         while record.value.return_url != url:
             changed = await self.records.change(record, replace(record.value, return_url=url))
             latest = changed or await self.records.get(record.document.organizer, record.id)
@@ -213,7 +213,7 @@ class OnlinePayments:
         return record
 
     async def _soon(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Advance the payment now. If many are waiting, `run` does it, and the page shows the wait."""
+        """Advance the payment now, or leave it queued for `run` if the provider is busy."""
         throttle = self._throttle(record.document.organizer)
         if record.value.stage is not Stage.WAITING:
             throttle.left(record.id)
@@ -225,20 +225,17 @@ class OnlinePayments:
             return await self.advance(record)
 
     async def check(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """`advance` for a visitor, who may repeat the request at any rate. `looked_ms` shows whether the
-        provider was asked."""
+        """Advance the payment for a visitor, rate-limited. `looked_ms` shows whether it was polled."""
         return await self._requested_polls.poll(record)
 
     async def resume(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Open the checkout of a waiting payer whose payment is not in the queue, but behind a backoff or
-        behind the lease of a worker that may have died."""
+        """Open a waiting payer's checkout if a backoff or a possibly dead worker's lease delays it."""
         due_in_s = (record.document.due_ms - self._ports.clock.now_ms()) / 1000
         is_stuck = _SOON_MS / 1000 < due_in_s < limits.WORK_LEASE_S - limits.PAYER_TAKES_OVER_S
         return await self.check(record) if is_stuck and record.value.stage is Stage.WAITING else record
 
     async def check_on_return(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """`check` for a payer who is back. No webhook may come, so a first poll that cannot be made now goes
-        to the front of the queue."""
+        """Poll for a returning payer. If the first poll must wait, queue it first: no webhook may come."""
         record, now_ms = await self.check(record), self._ports.clock.now_ms()
         is_due = is_due_or_leased(record, now_ms)
         if record.value.stage is Stage.OPEN and not record.value.looked_ms and not is_due:
@@ -255,12 +252,12 @@ class OnlinePayments:
         return record if record is not None and record.value.is_of_holder(registration) else None
 
     async def is_outdated(self, record: Record[PaymentRecord]) -> bool:
-        """Whether the checkout still has a `url` to which nobody may be led any more."""
+        """Whether the checkout still has a `url` although it must no longer be paid."""
         value = record.value
         return bool(value.url) and not await self._all_wanted(record, await self.purchases.of(value))
 
     async def payable(self, organizer: str, registration: Registration) -> Record[PaymentRecord] | None:
-        """The open checkout to which the registration's holder may be led."""
+        """Return the open checkout if the registration's holder may still pay it."""
         record = await self.opened(organizer, registration)
         return None if record is None or await self.is_outdated(record) else record
 
@@ -271,8 +268,7 @@ class OnlinePayments:
         return self._throttle(record.document.organizer).joined(record.id)
 
     async def advance(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Do what can be done now for a payment, and return it as it is then. After an outage, `run` goes
-        on."""
+        """Run the payment's next step, and return the updated record. `run` retries after an outage."""
         try:
             return await self._step(record)
         except OutcomeUnknown as error:
@@ -307,14 +303,14 @@ class OnlinePayments:
             value.attempt += 1
             await self._store(record, value, now_ms + _SOON_MS)
             raise
-        except TooManyRequests:  # from all processes together
+        except TooManyRequests:  # the limit applies to all processes together
             self._throttle(organizer).slow_down()
-            waits = record.value.stage is Stage.WAITING  # and keeps its place before all who came later
+            waits = record.value.stage is Stage.WAITING  # a waiting payer keeps their queue position
             due_ms = (record.document.created_ms if waits else now_ms) + _SOON_MS
             if record.value.has_unread_webhook:
                 due_ms = await self._front_of_queue_ms(now_ms) or due_ms
             return await self._store(record, record.value, due_ms)
-        except Rejected as error:  # for good, if the organizer has replaced the account
+        except Rejected as error:  # permanent, if the organizer has replaced the account
             if record.value.is_awaited(now_ms):
                 raise
             _log.warning("payment_not_read", payment=record.id, error=str(error))
@@ -339,9 +335,10 @@ class OnlinePayments:
         return await self.refunds.schedule_poll(record) if is_complete else record
 
     async def take_over(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Read a payment that the provider lists as paid, and record its money and refunds. Nothing
-        changes at the provider. It must be repeated unless the payment is then paid and has no unread
-        refunds; whatever else is to be done is left due."""
+        """Record a paid payment's money and refunds, only reading from the provider.
+
+        Repeat this until the payment is paid and has no unread refunds. Other work is left due.
+        """
         account = await self.accounts.of(record.document.organizer)
         if account is None:
             raise Problem("no_payment_account")
@@ -373,8 +370,7 @@ class OnlinePayments:
         return await self.failures.holdings.follow(record.id, bought, record.value.versions)
 
     async def poll_soon(self, organizer: str, registration: Registration) -> None:
-        """Poll the checkout of a payer who is back, because the webhook may be lost. New checkouts come
-        first."""
+        """Queue a poll for a returning payer in case the webhook is lost, unless the provider is busy."""
         record, now_ms = await self.opened(organizer, registration), self._ports.clock.now_ms()
         if record is None or record.value.stage is not Stage.OPEN:
             return
@@ -423,14 +419,13 @@ class OnlinePayments:
         self.work.wake()
 
     async def _front_of_queue_ms(self, now_ms: int) -> int | None:
-        """The due time that puts a confirmation before all other work; None if nothing is due. An earlier
-        time would be reported as a stall."""
+        """Return a due time just ahead of all due work, if any. An earlier one would look like a stall."""
         for first in await self.records.due(now_ms, 1):
             return first.document.due_ms - (0 if first.value.has_unread_webhook else 1)
         return None
 
     def _due_after_webhook(self, record: Record[PaymentRecord], now_ms: int) -> int:
-        """In a rush, further polls of paid payments come after the new checkouts."""
+        """Return when to poll after a webhook. Under load, paid payments wait for new checkouts."""
         if record.value.stage is Stage.OPEN:
             return min(now_ms, record.document.due_ms or now_ms)
         wait_s = self._throttle(record.document.organizer).wait_s
@@ -505,7 +500,7 @@ class OnlinePayments:
     async def _new(
         self, organizer: str, identity: str, registration: Registration, value: PaymentRecord
     ) -> Record[PaymentRecord]:
-        """The record of a new payment, stored before anything happens to it."""
+        """Store and return the record of a new payment, before any other step."""
         now_ms = self._ports.clock.now_ms()
         record = self.records.new(
             organizer,
@@ -574,13 +569,13 @@ class OnlinePayments:
         document = record.document
         entry = await self._event_cache.latest(document.event)
         (data,) = await decrypt_registrations(self._ports.vault, [registration])
-        back = self._links.page(self._links.signer.link(registration.id, registration.holder))
+        return_url = self._links.page(self._links.signer.link(registration.id, registration.holder))
         if value.at_door:
-            back = self._links.payer_page(registration)
-        back += f"/paid?lang={value.language}" if value.on_page else "/paid"
+            return_url = self._links.payer_page(registration)
+        return_url += f"/paid?lang={value.language}" if value.on_page else "/paid"
         if not value.at_door:  # once it is paid or closed, the registration no longer names it
-            back += f"{'&' if value.on_page else '?'}payment={record.id}"
-        notices = self._links.provider_webhook(value.provider, document.organizer)
+            return_url += f"{'&' if value.on_page else '?'}payment={record.id}"
+        webhook_url = self._links.provider_webhook(value.provider, document.organizer)
         return Opening(
             record.id,
             value.attempt,
@@ -589,9 +584,9 @@ class OnlinePayments:
             entry.event.spec.title.best(value.language)[: limits.PROVIDER_TITLE_MAX_CHARS],
             "" if data.person is None or value.at_door else data.person.email,
             value.language,
-            back,
-            back,
-            notices,
+            return_url,
+            return_url,
+            webhook_url,
             value.closes_ms,
         )
 
@@ -666,8 +661,7 @@ class OnlinePayments:
     async def _paid(
         self, record: Record[PaymentRecord], bought: Sequence[Registration], status: ProviderPayment
     ) -> Record[PaymentRecord]:
-        """Record the money, and request refunds of what came too late. A payment that leaves nothing to do
-        rests until its next poll; any other stays due."""
+        """Record the money, and request a refund of any late part. The payment stays due if work remains."""
         recorded = await self.purchases.paid(record, bought, status.paid_minor)
         if recorded is None:
             return await self._store(record, record.value, self._ports.clock.now_ms() + _SOON_MS)
@@ -698,7 +692,7 @@ class OnlinePayments:
         status: ProviderPayment,
         recorded: Sequence[RecordedPaymentResult],
     ) -> PaymentRecord:
-        """The payment once it was made, with the refunds that follow at once."""
+        """Return a copy of the payment marked as paid, with any immediate refunds."""
         now_ms, value = self._ports.clock.now_ms(), deepcopy(record.value)
         value.stage, value.url, value.paid_ms = Stage.PAID, "", now_ms
         value.amount_minor, value.reference = status.paid_minor, status.reference
@@ -727,8 +721,9 @@ class OnlinePayments:
         return value
 
     async def _holdings_after_payment(self, payment_id: str, registration: Registration) -> list[Holding]:
-        """Where a payment that was just recorded may be too late. Earlier rules also pay for transferred
-        tickets of a cancelled event."""
+        """Return the holdings where a payment may be late; with transferred ones if the event is
+        cancelled.
+        """
         event = (await self._event_cache.latest(registration.event)).event
         if event.status is not EventStatus.CANCELLED:
             return [holding_of(event, registration, payment_id)]
@@ -780,7 +775,7 @@ class OnlinePayments:
     async def _store(
         self, record: Record[PaymentRecord], value: PaymentRecord, due_ms: int
     ) -> Record[PaymentRecord]:
-        """The stored change, or what somebody else stored meanwhile."""
+        """Store a change, and return the new record, or the latest one after a concurrent change."""
         return await self.records.change(record, value, due_ms=due_ms) or await self._latest(record)
 
     async def _latest(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:

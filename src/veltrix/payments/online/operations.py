@@ -170,8 +170,6 @@ _TRIES: Final = 5
 
 
 class OnlinePaymentOperations:
-    """Handlers of online payments."""
-
     def __init__(
         self,
         queries: Queries,
@@ -249,7 +247,9 @@ class OnlinePaymentOperations:
         return response
 
     async def _validate_return_url(self, subject: RegistrationAccess, url: str) -> None:
-        """Anybody can get a link by registering, so a link must not make us redirect to any site."""
+        """Prevent open redirects: anybody can get a link, so link holders may use only the organizer's
+        sites.
+        """
         origin = origin_of(url)
         if not origin:
             raise invalid_body(FieldFault("/return_url", "no_web_address"))
@@ -273,11 +273,11 @@ class OnlinePaymentOperations:
         """The payments of an event, the newest first."""
         limit, before = page_size(query), parse_time_cursor(query, "online-payments", event.id)
         records = await self._payments.records.page(event.organizer, limit + 1, event=event.id, before=before)
-        following = None
+        next_cursor = None
         if len(records) > limit:
             last = records[limit - 1]
-            following = encode_time_cursor("online-payments", event.id, last.document.created_ms, last.id)
-        return PaymentList([await self._out(record) for record in records[:limit]], following)
+            next_cursor = encode_time_cursor("online-payments", event.id, last.document.created_ms, last.id)
+        return PaymentList([await self._out(record) for record in records[:limit]], next_cursor)
 
     @Operation(
         "GET",
@@ -291,7 +291,6 @@ class OnlinePaymentOperations:
         problems=("unknown_registration",),
     )
     async def of_registration(self, subject: RegistrationAccess) -> PaymentList:
-        """The payments of a registration."""
         event, registration = subject.entry.event, subject.registration
         payment_ids = [
             line.payment.id
@@ -327,8 +326,10 @@ class OnlinePaymentOperations:
     async def _with_refund(
         self, request: HttpRequest, body: RefundBody
     ) -> tuple[Record[PaymentRecord] | None, bool]:
-        """The payment with the requested refund, or None if it changed meanwhile; and whether it had that
-        refund before. Raises `Problem`."""
+        """Add the requested refund, and return (record, whether the request is a repeat).
+
+        The record is None after a concurrent change. Raises `Problem`.
+        """
         subject = await self._registrations.resolve(request)
         organizer, registration = subject.entry.event.organizer, subject.registration
         record = await self._payments.records.get(organizer, body.payment)
@@ -379,7 +380,7 @@ class OnlinePaymentOperations:
         problems=("unknown_event",),
     )
     async def problems(self, event: Event) -> PaymentList:
-        """The payments of an event that need somebody."""
+        """List the event's payments that need the organizer's attention."""
         records = await self._payments.problems.of(event.organizer, event.id)
         return PaymentList([await self._out(record) for record in records], None)
 
@@ -445,7 +446,7 @@ class OnlinePaymentOperations:
         problems=("unknown_event", "unknown_payment", "real_payment"),
     )
     async def mark_as_test(self, payment_id: str, event: Event) -> PaymentShown:
-        """The provider's evidence outranks the organizer's confirmation."""
+        """Mark a payment as a test, unless the provider reports it as live."""
         record = await self._load(event.organizer, payment_id)
         value, accounts = deepcopy(record.value), self._payments.accounts
         if record.document.event != event.id or value.stage is not Stage.PAID:
@@ -504,7 +505,7 @@ class OnlinePaymentOperations:
         open_to=Audience.EVERYBODY,
     )
     async def notice(self, request: HttpRequest) -> HttpResponse:
-        """Make the payment due that a webhook names. Its state is then fetched from the provider."""
+        """Receive a provider's webhook, and schedule a poll of the payment that it is about."""
         body = await request.body(limits.PROVIDER_NOTICE_MAX_BYTES)
         organizer = request.params["organizer"]
         stored = await self._payments.accounts.of(organizer)
@@ -551,10 +552,10 @@ class OnlinePaymentOperations:
     async def _payment_in_url(self, request: HttpRequest, body: bytes) -> str | None:
         """The payment that the URL of an unsigned webhook names, if the body has the provider's id for it.
         This saves a request to the provider. Checkouts of 0.8.0 have no payment in their URL."""
-        named = PAYMENT_ID.search(request.scope["query_string"])
-        if named is None:
+        match = PAYMENT_ID.search(request.scope["query_string"])
+        if match is None:
             return None
-        record = await self._payments.records.get(request.params["organizer"], named[0].decode())
+        record = await self._payments.records.get(request.params["organizer"], match[0].decode())
         return record.id if record and body == f"id={record.value.provider_id}".encode() else None
 
 

@@ -12,22 +12,25 @@ from veltrix.ports.vault import Vault
 from veltrix.schemas.personal_data import decrypt_payloads
 
 
-async def payer_of(queries: Queries, vault: Vault, value: PaymentRecord, holding: Holding) -> Person | None:
-    """The payer with their present address. None if they were erased or are unknown."""
+async def payer_of(queries: Queries, vault: Vault, payment: PaymentRecord, holding: Holding) -> Person | None:
+    """Return the payer with their current address, or None if they were erased or are unknown."""
     buyer = await find_buyer(queries, holding.registration, holding.line.payment.payer)
     if buyer is None:
-        return await payer_in_record(queries, vault, value)
+        return await payer_in_record(queries, vault, payment)
     (person,) = await decrypt_payloads(vault, buyer.registration.event, [buyer.box])
     return person
 
 
-async def payer_in_record(queries: Queries, vault: Vault, value: PaymentRecord) -> Person | None:
-    """Who began the checkout, for transfers under rules 10 or earlier, which did not record the previous
-    holder. None if they were erased, or if somebody paid at the door."""
-    registration = await queries.registration(value.registration)
-    if value.at_door or registration is None:
+async def payer_in_record(queries: Queries, vault: Vault, payment: PaymentRecord) -> Person | None:
+    """Return the person who began the checkout, or None if they were erased or paid at the door.
+
+    This is the fallback for transfers under rules version 10 or earlier, which did not record the previous
+    holder.
+    """
+    registration = await queries.registration(payment.registration)
+    if payment.at_door or registration is None:
         return None
-    still_holds = registration.person == value.person or not registration.is_passed_on
-    box = registration.box if still_holds else value.payer
+    still_holds = registration.person == payment.person or not registration.is_passed_on
+    box = registration.box if still_holds else payment.payer
     (person,) = await decrypt_payloads(vault, registration.event, [box])
     return person

@@ -25,8 +25,11 @@ from veltrix.schemas.personal_data import decrypt_payloads
 
 @dataclass(frozen=True)
 class PayerRefundMail(DirectMail):
-    """`outcome` is empty if the refund is on its way, `failed` if it is still owed, and `otherwise` if the
-    organizer has then returned the money in another way."""
+    """A mail about a refund.
+
+    `outcome` is empty if it was sent, `failed` if it is still owed, and `otherwise` if the organizer then
+    repaid it in another way. `practice` means test mode.
+    """
 
     kind = NoticeKind.PAYER_REFUND
     amount_label = "refunded"
@@ -37,7 +40,7 @@ class PayerRefundMail(DirectMail):
 
 
 class PayerRefundMails:
-    """The mails do not name the present holder."""
+    """Sends refund mails to previous holders, without revealing the current holder."""
 
     def __init__(
         self, queries: Queries, vault: Vault, deliverability: DeliverabilityChecker, mailer: DirectMailer
@@ -48,15 +51,15 @@ class PayerRefundMails:
         self._mailer = mailer
 
     async def notify(self, record: Record[PaymentRecord], refund: OnlineRefund, holding: Holding) -> None:
-        """Say that the refund was sent, has failed, or was made in another way, each only once."""
-        organizer, owner, spec = record.document.organizer, holding.registration, holding.event.spec
-        has_fact = owner.account is not UNSET and refund.recorded
-        if has_fact and await find_buyer(self._queries, owner, holding.line.payment.payer) is not None:
+        """Mail the payer that the refund was sent, failed, or was repaid in another way; once per outcome."""
+        organizer, registration, spec = record.document.organizer, holding.registration, holding.event.spec
+        has_fact = registration.account is not UNSET and refund.recorded
+        if has_fact and await find_buyer(self._queries, registration, holding.line.payment.payer) is not None:
             return
         payer = await payer_in_record(self._queries, self._vault, record.value)
         if payer is None or not payer.email:
             return
-        (holder,) = await decrypt_payloads(self._vault, owner.event, [owner.box])
+        (holder,) = await decrypt_payloads(self._vault, registration.event, [registration.box])
         if holder is not None and holder.email == payer.email:
             return
         if await self._deliverability.mail_trouble(organizer, payer.email) in (
@@ -64,7 +67,7 @@ class PayerRefundMails:
             DeliveryProblem.OFF,
         ):
             return
-        language = await self._mailer.language(payer.locale, spec, organizer, owner.event)
+        language = await self._mailer.language(payer.locale, spec, organizer, registration.event)
         outcome = ""
         if refund.state is RefundState.FAILED:
             outcome = "failed" if refund.is_unsettled else "otherwise"
@@ -74,5 +77,7 @@ class PayerRefundMails:
             language, spec.title.best(language), refunded, bool(record.value.practice), outcome
         )
         # This key is stored: changing it would send these mails again.
-        once = f"{refund.id} payer_refund" + (f"_{outcome}" if outcome else "")
-        await self._mailer.send(organizer, payer.email, payer.name, mail, once, holding.line.payment.payer)
+        dedup_key = f"{refund.id} payer_refund" + (f"_{outcome}" if outcome else "")
+        await self._mailer.send(
+            organizer, payer.email, payer.name, mail, dedup_key, holding.line.payment.payer
+        )

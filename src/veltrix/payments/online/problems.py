@@ -50,8 +50,10 @@ class UnsendableMoney:
         return self.preview(registration, cancelled=cancelled, percent=percent)[1]
 
     def preview(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> tuple[int, int]:
-        """What the organizer's decision would refund, and the part of it that is not sent. A full refund
-        includes what is owed already; a percentage comes on top of that."""
+        """Return the amount that the organizer's decision would refund, and the part that cannot be sent.
+
+        A full refund includes what is already owed; a percentage is added to it.
+        """
         payments = self.by_registration.get(registration.id)
         if not payments:
             return 0, 0
@@ -83,24 +85,26 @@ class WaitingSum(msgspec.Struct):
 
 
 class WaitingRefundIndex:
-    """The payments with refunds that wait for balance at the provider, which all events share. They are the
-    organizer's matter, so monitoring does not count them."""
+    """An index of the payments whose refunds wait for balance at the provider, across all events.
+
+    Only the organizer can resolve them, so monitoring does not count them.
+    """
 
     def __init__(self, ports: Ports, signer: Signer) -> None:
         self._clock = ports.clock
         self._index = RecordStore(ports.documents, signer, ports.entropy, "waiting_refund", WaitingSum)
 
     async def update(self, organizer: str, payment: str, value: WaitingSum) -> None:
-        known = await self._index.get(organizer, payment)
+        existing = await self._index.get(organizer, payment)
         if not (value.amount_minor or value.disputed_minor):
-            if known is not None:
+            if existing is not None:
                 await self._index.remove(organizer, payment)
-        elif known is None or known.value != value:
-            await self._index.put(organizer, payment, known, value, self._clock.now_ms())
+        elif existing is None or existing.value != value:
+            await self._index.put(organizer, payment, existing, value, self._clock.now_ms())
             _log.info("refund_awaits_balance", organizer=organizer, payment=payment)
 
     async def entries(self, organizer: str) -> list[Record[WaitingSum]]:
-        """One for each payment, under its id."""
+        """Return one record per payment, with the payment's id."""
         return await self._index.load_all(organizer)
 
     async def sums(self, organizer: str) -> list[WaitingSum]:
@@ -115,7 +119,7 @@ class WaitingRefundIndex:
 
 
 class PaymentProblemIndex:
-    """An index by event, because an event may have very many payments."""
+    """An index of the payments with problems, which avoids scanning all of an event's payments."""
 
     def __init__(
         self,
@@ -147,7 +151,7 @@ class PaymentProblemIndex:
         return _open_problems(record.value, await self._failures.of(record))
 
     async def unsent(self, organizer: str) -> UnsendableMoney:
-        """Covers all events, because one payment may be for several occurrences."""
+        """Find the money that cannot be refunded, in all events: one payment may span several."""
         by_registration: dict[str, list[_StuckMoney]] = {}
         for record in await self.indexed(organizer):
             value = record.value
@@ -156,16 +160,18 @@ class PaymentProblemIndex:
             known_ids = (value.registration, *value.dates, *value.transferred, *value.versions)
             holdings = await self._failures.holdings.follow(record.id, (), known_ids)
             failures = await self._failures.of(record, holdings)
-            for identity, holding in holdings.items():
+            for registration_id, holding in holdings.items():
                 failed_minor = sum(failure.owed_minor for failure in failures if failure.holding is holding)
-                by_registration.setdefault(identity, []).append(
+                by_registration.setdefault(registration_id, []).append(
                     _StuckMoney(record, holding.event, failed_minor)
                 )
         return UnsendableMoney(by_registration)
 
     async def repeatable_refunds(self, event: Event, registration: Registration) -> dict[str, int]:
-        """What is owed because refunds failed for lack of balance, by payment id. Not what the organizer has
-        dealt with, or a bank has taken."""
+        """Return the amounts owed because refunds failed for lack of balance, by payment id.
+
+        Dismissed and charged-back amounts are excluded.
+        """
         amounts = {}
         for line in statement_of(event, registration).payments:
             if not line.failed_minor or line.payment.source is not MoneySource.PROVIDER:

@@ -21,9 +21,9 @@ _AT_MOLLIE: Final = (
     "USD ZAR"
 )
 _REFUSED: Final = {_STRIPE: frozenset(_NOT_AT_STRIPE.split())}
-"""Currencies that a provider does not take."""
+"""The currencies that each provider rejects."""
 _TAKEN: Final = {"mollie": frozenset(_AT_MOLLIE.split())}
-"""The only currencies that it takes."""
+"""The accepted currencies of the providers that have a fixed list."""
 _LEAST_MINOR: Final = {
     _STRIPE: {
         **dict.fromkeys(("AUD", "BRL", "CAD", "CHF", "EUR", "INR", "JPY", "NZD", "SGD", "USD"), 50),
@@ -37,12 +37,15 @@ _LEAST_MINOR: Final = {
         "HUF": 17_500,
     },
 }
-"""The smallest payments, in minor units. There are others in the currency of the organizer's bank account."""
+"""Minimum amounts in minor units. The currency of the organizer's bank account may impose another minimum."""
 
 
 class UnpayablePrice(NamedTuple):
-    """A price that nobody can pay. `why`: its `currency` is not taken, it is below the `least` amount, or it
-    is no multiple of a `coin`; `limit_minor` is that amount."""
+    """A price that the provider rejects.
+
+    `why` is `currency` (unsupported), `least` (below `limit_minor`) or `coin` (not a multiple of
+    `limit_minor`).
+    """
 
     why: str
     price_minor: int
@@ -51,14 +54,14 @@ class UnpayablePrice(NamedTuple):
 
 
 def refused_price(provider: str, prices: Iterable[tuple[int, str]]) -> UnpayablePrice | None:
-    """The first of these prices that the provider does not take: minor units and currencies."""
-    taken, refused = _TAKEN.get(provider), _REFUSED.get(provider, frozenset())
+    """Return the first of the (minor units, currency) prices that the provider rejects, if any."""
+    supported, unsupported = _TAKEN.get(provider), _REFUSED.get(provider, frozenset())
     for price_minor, currency in prices:
-        if currency in refused or (taken is not None and currency not in taken):
+        if currency in unsupported or (supported is not None and currency not in supported):
             return UnpayablePrice("currency", price_minor, currency)
-        least_minor = _LEAST_MINOR.get(provider, {}).get(currency, 1)
-        if price_minor < least_minor:
-            return UnpayablePrice("least", price_minor, currency, least_minor)
+        minimum_minor = _LEAST_MINOR.get(provider, {}).get(currency, 1)
+        if price_minor < minimum_minor:
+            return UnpayablePrice("least", price_minor, currency, minimum_minor)
         coin = coin_minor(currency)
         if price_minor % coin:
             return UnpayablePrice("coin", price_minor, currency, coin)
@@ -67,8 +70,8 @@ def refused_price(provider: str, prices: Iterable[tuple[int, str]]) -> Unpayable
 
 def trial_price_minor(currency: str) -> int:
     """A round price that is above the providers' minimum, also in a currency with small units."""
-    if least_minor := _LEAST_MINOR[_STRIPE].get(currency):
-        return 20 * least_minor
+    if minimum_minor := _LEAST_MINOR[_STRIPE].get(currency):
+        return 20 * minimum_minor
     return (500 if currency in _TAKEN["mollie"] else 50_000) * int(10 ** MINOR_DIGITS[currency])
 
 

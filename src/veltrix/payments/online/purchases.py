@@ -35,9 +35,9 @@ from veltrix.series.bookings.mails import BookingMails
 
 _LONGER: Final = "opened"
 _EXTENDED_MS: Final = 60_000
-"""How often a hold is made longer while the provider does not take its payment."""
+"""How often a hold is extended while the provider fails to open its checkout."""
 _WAITED_MS: Final = 10_000
-"""Whoever waited longer for the provider's page has some time there, also if their hold ends."""
+"""A payer who waited this long for the checkout gets an expiring hold extended, to have time to pay."""
 
 
 class RecordedPaymentResult(NamedTuple):
@@ -117,7 +117,7 @@ class Purchases:
         return [unpaid for unpaid in owed if _opened_id(unpaid) == _opened_id(first)]
 
     async def of(self, value: PaymentRecord) -> list[Registration]:
-        """The payer's registrations that a payment is for; that of its record comes first."""
+        """Load the payer's registrations that a payment is for, starting with its main registration."""
         return await self._load([*value.dates] or [value.registration])
 
     async def transferred_due(self, own: Registration) -> dict[str, int]:
@@ -131,8 +131,10 @@ class Purchases:
     async def begun(
         self, record: Record[PaymentRecord], bought: Sequence[Registration]
     ) -> list[Registration] | None:
-        """What a payment pays for, once all of it is held for that. Empty if something is not, and None if
-        that is not decided yet."""
+        """Hold all registrations for the payment, and return them.
+
+        Returns an empty list if one cannot be held, and None if a command is not decided yet.
+        """
         held: list[Registration] = []
         for registration in bought:
             opened = opened_of(registration)
@@ -153,7 +155,7 @@ class Purchases:
     async def paid(
         self, record: Record[PaymentRecord], bought: Sequence[Registration], paid_minor: int
     ) -> list[RecordedPaymentResult] | None:
-        """Record the money with everything that it pays for. None if that is not decided yet."""
+        """Record each registration's share of the payment. Returns None if a command is not decided yet."""
         recorded, dates = [], record.value.dates | record.value.transferred
         for registration in (*bought, *await self.transferred_of(record.value)):
             is_announced = record.value.one_mail and registration.id not in record.value.transferred
@@ -213,7 +215,7 @@ class Purchases:
     async def _open(
         self, record: Record[PaymentRecord], registration: Registration, name: str
     ) -> Registration | None:
-        """Hold a registration for the payment; returns it as it is then, or None if that is not decided."""
+        """Hold a registration for the payment. Returns its new state, or None if that is not decided."""
         booking = registration.booking if is_incomplete(registration) else UNSET
         longer = True if name.startswith(_LONGER) else UNSET
         body = OpenPayment(registration.id, record.id, record.value.practice, booking, longer)
@@ -262,13 +264,13 @@ class Purchases:
 
 
 def opened_of(registration: Registration) -> OpenedPayment | None:
-    """The payment that can still be made for a registration."""
+    """Return the registration's open checkout, if any."""
     payment = registration.payment
     return None if payment is UNSET or payment.opened is UNSET else payment.opened
 
 
 def closing_periods(numbered: NumberedFact) -> int:
-    """For how many whole `PAYMENT_CLOSING_S` a hold that this fact extends has waited for its checkout."""
+    """Return how many whole `PAYMENT_CLOSING_S` periods this fact's hold has waited for its checkout."""
     registration = numbered.fact.registration
     if registration is None or numbered.fact.kind is not FactKind.REGISTRATION_HOLD_EXTENDED:
         return 0

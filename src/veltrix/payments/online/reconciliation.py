@@ -67,7 +67,7 @@ class Compared(msgspec.Struct):
 
 
 class ComparedScope(NamedTuple):
-    """`event` is empty for all events."""
+    """The payments to compare. An empty `event` means all events."""
 
     organizer: str
     event: str
@@ -76,7 +76,7 @@ class ComparedScope(NamedTuple):
 
 
 class Reconciliation:
-    """Only reads."""
+    """Compares stored payments with the provider's, without changing either."""
 
     def __init__(
         self,
@@ -91,7 +91,7 @@ class Reconciliation:
         self._providers = providers
 
     async def scope(self, organizer: str, query: dict[str, str]) -> ComparedScope:
-        """Of an event, nothing before its first payment is read. Raises `Problem`."""
+        """Parse the query. For one event, the period starts at its first payment. Raises `Problem`."""
         event, now_ms = query.get("event", ""), self._clock.now_ms()
         since_ms = _time(query, "since", 0 if event else now_ms - limits.COMPARED_DAYS * limits.DAY_MS)
         first_ms = until_ms = _time(query, "until", now_ms)
@@ -115,7 +115,7 @@ class Reconciliation:
     async def _former_accounts(
         self, scope: ComparedScope, account: StoredProviderAccount
     ) -> list[StoredProviderAccount]:
-        """Only those with payments in the scope, because the key of an older one may be revoked."""
+        """Return earlier accounts that have payments in the scope. The others' keys may be revoked."""
         if len(account.by_id) == 1:
             return []
         used = set[str]()
@@ -136,8 +136,7 @@ class Reconciliation:
     async def _compare(
         self, scope: ComparedScope, account: StoredProviderAccount, current: StoredProviderAccount
     ) -> AsyncIterator[tuple[list[DifferenceOut], int]]:
-        """First all that the provider knows, then those that only we know. Only the ids of payments are kept
-        meanwhile."""
+        """Compare the provider's payments, then report stored ones that it lacks. Only ids stay in memory."""
         organizer, event, since_ms, until_ms = scope
         provider, seen, after = self._providers[account.provider], set[str](), ""
         while True:
@@ -156,17 +155,17 @@ class Reconciliation:
             if not page.after:
                 break
             after = page.after
-        async for ours in paid_records(self._records, organizer, event):
+        async for records in paid_records(self._records, organizer, event):
             lost = [
                 _difference(Difference.UNKNOWN_THERE, record, None, record.value.amount_minor, 0)
-                for record in ours
+                for record in records
                 if since_ms <= record.document.created_ms < until_ms - limits.COMPARED_LATER_MS
                 and record.value.provider_id not in seen
                 and current.at(record.value.account_id).id == account.id
                 and (account.test or not record.value.is_test)
             ]
             yield lost, len(lost)
-            if ours and ours[-1].document.created_ms < since_ms:
+            if records and records[-1].document.created_ms < since_ms:
                 return
 
     async def _is_settled(self, organizer: str, listed: KnownPayment) -> bool:
@@ -200,7 +199,7 @@ class ReconciliationOperations:
         problems=("unknown_event", "no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
     async def compare(self, request: HttpRequest, organizer: str, query: Query) -> StreamingResponse:
-        """The differences, as they are found."""
+        """Stream the differences as they are found."""
         account = await self._books.account(request)
         if "event" in query:
             event = (await self._event_cache.latest(query["event"])).event
@@ -210,7 +209,7 @@ class ReconciliationOperations:
         scope, provider = await self._reconciliation.scope(organizer, query), self._books.provider(account)
         await told(
             provider.payments(account.opened, scope.until_ms, scope.until_ms)
-        )  # a refusal is no stream
+        )  # fail before the stream starts
         pages = self._reconciliation.differences(scope, account, request.language)
 
         async def lines() -> AsyncGenerator[bytes, None]:
@@ -223,37 +222,39 @@ class ReconciliationOperations:
         return StreamingResponse(lines, _LINES.encode())
 
 
-def _differences(record: Record[PaymentRecord] | None, theirs: KnownPayment) -> list[DifferenceOut]:
+def _differences(record: Record[PaymentRecord] | None, listed: KnownPayment) -> list[DifferenceOut]:
     """How a payment that the provider knows differs from ours."""
     if record is None:
-        return [_difference(Difference.UNKNOWN_HERE, None, theirs, 0, theirs.paid_minor)]
+        return [_difference(Difference.UNKNOWN_HERE, None, listed, 0, listed.paid_minor)]
     value = record.value
     if value.stage is not Stage.PAID:
-        return [_difference(Difference.NOT_PAID_HERE, record, theirs, 0, theirs.paid_minor)]
-    if (value.amount_minor, value.currency) != (theirs.paid_minor, theirs.currency):
-        amounts = value.amount_minor, theirs.paid_minor
-        return [_difference(Difference.OTHER_AMOUNT, record, theirs, *amounts)]
+        return [_difference(Difference.NOT_PAID_HERE, record, listed, 0, listed.paid_minor)]
+    if (value.amount_minor, value.currency) != (listed.paid_minor, listed.currency):
+        amounts = value.amount_minor, listed.paid_minor
+        return [_difference(Difference.OTHER_AMOUNT, record, listed, *amounts)]
     ours_minor = value.accepted_minor
-    asked_minor = sum(each.amount_minor for each in value.refunds if each.state is RefundState.REQUESTED)
-    if theirs.refunded_minor is None or ours_minor <= theirs.refunded_minor <= ours_minor + asked_minor:
+    requested_minor = sum(
+        refund.amount_minor for refund in value.refunds if refund.state is RefundState.REQUESTED
+    )
+    if listed.refunded_minor is None or ours_minor <= listed.refunded_minor <= ours_minor + requested_minor:
         return []
-    missing_here = theirs.refunded_minor > ours_minor
+    missing_here = listed.refunded_minor > ours_minor
     kind = Difference.REFUND_MISSING_HERE if missing_here else Difference.REFUND_MISSING_THERE
-    return [_difference(kind, record, theirs, ours_minor, theirs.refunded_minor)]
+    return [_difference(kind, record, listed, ours_minor, listed.refunded_minor)]
 
 
 def _difference(
     kind: Difference,
     record: Record[PaymentRecord] | None,
-    theirs: KnownPayment | None,
+    listed: KnownPayment | None,
     ours_minor: int,
     theirs_minor: int,
 ) -> DifferenceOut:
-    """A difference, still without words."""
+    """Build a difference. Its translated description and remedy are added later."""
     value = None if record is None else record.value
-    payment = record.id if record is not None else theirs.payment if theirs is not None else ""
-    provider_id = theirs.id if theirs is not None else value.provider_id if value is not None else ""
-    currency = theirs.currency if theirs is not None else value.currency if value is not None else ""
+    payment = record.id if record is not None else listed.payment if listed is not None else ""
+    provider_id = listed.id if listed is not None else value.provider_id if value is not None else ""
+    currency = listed.currency if listed is not None else value.currency if value is not None else ""
     event = None if record is None else record.document.event
     registration = None if value is None else value.registration
     return DifferenceOut(

@@ -27,7 +27,7 @@ from veltrix.records.store import Record, RecordStore
 
 PAYMENT: Final = "pay_"
 TEST_SUFFIX: Final = "-test"
-"""Ends the id of an account with a test key."""
+"""The suffix of the id of an account with a test key."""
 DISPUTE: Final = "dispute"
 LOST_DISPUTE: Final = "lost_dispute"
 PART: Final = "."
@@ -67,18 +67,21 @@ class RefundReason(StrEnum):
 
 
 class OnlineRefund(msgspec.Struct):
-    """A refund as the provider is asked for it. The account of `registration` has it under the same id.
+    """A refund at the provider. The account of `registration` has it under the same id.
 
-    `provider_id` is the provider's id, `attempt` counts orders to the provider, and `detail` says why it
-    failed. `recorded` is false if the decider refused the payment, so that no account has its money. `key` is
-    the idempotency key of the organizer's request. With `accept_less`, tickets that stay valid cost that much
-    less. `seen`: it failed, and nothing is left to do. `nothing_owed`: the organizer made it, and it failed
-    without leaving money owed, for example because the money pays the tickets again. `is_unbooked`: it was
-    found at the provider, and is yet to be entered into the account. `not_before_ms`: the provider takes it
-    only from then on. `awaits_balance`: the provider has it, but lacks the money to send it; the account has
-    it as being sent. `is_unannounced`: it failed without a fact, and its webhook is yet to be queued.
-    `lacked_balance`: it failed while it waited, or was refused for lack of balance. `seat`: as in
-    `BeginRefund`. `is_external`: it was made in the provider's dashboard.
+    - `attempt` counts requests to the provider, and `detail` says why the refund failed.
+    - `recorded`: false if the decider refused the payment, so that no account has its money.
+    - `key`: the idempotency key of the organizer's request.
+    - `accept_less`: the price of tickets that stay valid is lowered by the amount.
+    - `seen`: the refund failed, and the failure is resolved.
+    - `nothing_owed`: the organizer's refund failed but left no debt, e.g. it pays the tickets again.
+    - `is_unbooked`: it was found at the provider, and is not in the account yet.
+    - `not_before_ms`: the earliest time at which the provider accepts it.
+    - `awaits_balance`: the provider lacks the funds to send it; the account has it as being sent.
+    - `is_unannounced`: it failed without a fact, and its webhook is not queued yet.
+    - `lacked_balance`: it failed while awaiting balance, or was refused for lack of balance.
+    - `is_external`: it was made in the provider's dashboard.
+    - `seat`: the ticket number, as in `BeginRefund`.
     """
 
     id: str
@@ -105,7 +108,7 @@ class OnlineRefund(msgspec.Struct):
 
     @property
     def shown_state(self) -> RefundState:
-        """To readers, `on_its_way` means that the money has left."""
+        """The state shown to users: `requested` while it awaits balance, because no money has left."""
         return RefundState.REQUESTED if self.awaits_balance else self.state
 
     @property
@@ -120,31 +123,39 @@ class OnlineRefund(msgspec.Struct):
 
 
 class PaymentRecord(msgspec.Struct):
-    """The log of the conversation with the provider about one payment, stored under our id.
+    """The state of one online payment, stored under our id.
 
-    The checkout: `closes_ms` is when the provider closes it, `attempt` counts orders to open it, and
-    `problem` says why it could not be opened. `provider_id` and `reference` are the provider's ids of the
-    checkout and of the money. `at_door`: it leads back to the page of the QR code at the door. `on_page`: it
-    was begun on one of our pages, in `language`. `is_abandoned`: it is no longer wanted, but the provider
-    cannot close it. It holds no seats and has no `url`, and is polled until it expires or is paid.
-    `return_url` is the shop that the payer goes on to.
+    The checkout:
+    - `closes_ms`: when the provider closes it.
+    - `attempt` counts requests to open it, and `problem` says why opening failed.
+    - `provider_id`, `reference`: the provider's ids of the checkout and of the money.
+    - `at_door`: the payer returns to the page of the QR code at the door.
+    - `on_page`: it was started on one of our pages, in `language`.
+    - `is_abandoned`: it is unwanted but cannot be closed. It holds no seats, has no `url`, and is polled
+      until it expires or is paid.
+    - `return_url`: the shop to which the payer is redirected.
 
-    What it pays for: `dates` has the share of each registration by id, if there are several occurrences.
-    `one_mail`: they were confirmed before, and one mail says that they are paid. `payer` is the personal data
-    of whoever began it, `person` the hash of their address, and `orders` their order in each registration.
-    `transferred` has the shares of other holders' registrations that are on the payer's invoice. No checkout
-    is opened in these, so that their holders can pay too.
+    What it pays for:
+    - `dates`: each registration's share, if there are several occurrences.
+    - `one_mail`: they were already confirmed, and a single mail reports the payment.
+    - `payer`, `person`, `orders`: the payer's data, address hash, and order in each registration.
+    - `transferred`: the shares of other holders' registrations on the payer's invoice. These get no checkout,
+      so that their holders can pay too.
 
-    Afterwards: `fee_minor` is the provider's fee if known, `withdrawn_minor` what banks took back after
-    disputes, and `looked_ms` the time of the last poll, or 0 after a webhook. `versions` has the latest
-    version of each registration that is known to have changed its money; an older read is outdated. `told`
-    are registrations whose refunds a mail about several occurrences announces. `dismissed` are the problems
-    that the organizer has dealt with. `listed`: it is in the index of problems. `refunds_unread`: the
-    provider may have refunds that are not booked here. `announced_dispute` is what webhooks last said of
-    `disputed` and `withdrawn_minor`, and `dispute_changes` counts these webhooks. `had_webhook`: one of the
-    provider's about this payment was accepted. `respond_by_ms` is the deadline of an unanswered dispute.
-    `is_old_dispute`: it began before accounts had disputes, so a manual refund may stand for its loss.
-    `has_unpaid_tickets`: a lost dispute has left valid tickets unpaid, or past days of a cancelled course.
+    After the payment:
+    - `fee_minor`, `withdrawn_minor`: the provider's fee if known, and the amount charged back.
+    - `looked_ms`: the time of the last poll, or 0 after a webhook.
+    - `versions`: the latest version at which each registration's money changed; older reads are stale.
+    - `told`: the registrations whose refunds a mail about several occurrences announces.
+    - `dismissed`: the problems that the organizer has dismissed.
+    - `listed`: the payment is in the index of problems.
+    - `refunds_unread`: the provider may have refunds that are not booked here.
+    - `announced_dispute`: `disputed` and `withdrawn_minor` in our last webhook.
+    - `dispute_changes`: the number of our webhooks about the dispute.
+    - `had_webhook`: a provider's webhook about this payment was accepted.
+    - `respond_by_ms`: the deadline of an unanswered dispute.
+    - `is_old_dispute`: it predates disputes in accounts, so a manual refund may represent its loss.
+    - `has_unpaid_tickets`: a lost dispute left valid tickets, or past days of a cancelled course, unpaid.
     """
 
     registration: str
@@ -191,7 +202,7 @@ class PaymentRecord(msgspec.Struct):
     account: str = ""
     """The id of the organizer's account at the provider; empty in records of 0.9.0 and earlier."""
     needs_reversal: bool = False
-    """It is test money, and the books may still have it."""
+    """Whether this is a test payment that may still be in the books as real money."""
 
     @property
     def account_id(self) -> str:
@@ -213,7 +224,7 @@ class PaymentRecord(msgspec.Struct):
 
     @property
     def has_test_id(self) -> bool:
-        """Stripe names the mode in the id of a checkout."""
+        """Whether the checkout has the id prefix of Stripe's test mode."""
         return self.provider_id.startswith("cs_test_")
 
     def set_mode(self, *, is_test: bool | None) -> None:
@@ -223,7 +234,7 @@ class PaymentRecord(msgspec.Struct):
 
     @property
     def practice(self) -> bool | UnsetType:
-        """Whether it is in practice mode, in the form that commands use."""
+        """True in the built-in test mode, and otherwise UNSET, as commands expect it."""
         return True if self.provider == PRACTICE else UNSET
 
     @property
@@ -240,8 +251,10 @@ class PaymentRecord(msgspec.Struct):
         )
 
     def is_of_holder(self, registration: Registration) -> bool:
-        """False if the registration was transferred after the checkout began. The provider's page has the
-        previous holder's address and link, and what is paid there counts as theirs."""
+        """Whether the checkout belongs to the current holder, i.e. there was no transfer since it began.
+
+        Otherwise it has the previous holder's address and link, and its money counts as theirs.
+        """
         order = order_of(registration)
         return self.orders.get(registration.id, order) == order
 
@@ -275,7 +288,7 @@ class PaymentRecord(msgspec.Struct):
 
     @property
     def dispute_status(self) -> DisputeStatus | None:
-        """Records of 0.8.0 have no status until their next poll."""
+        """The dispute's status. It is inferred for records of release 0.8.0 until their next poll."""
         if self.reported_status or not self.disputed:
             return self.reported_status
         is_reversed = not self.withdrawn_minor and self.dispute_changes > 1
@@ -332,7 +345,7 @@ class PaymentRecord(msgspec.Struct):
         return sum(refund.amount_minor for refund in self.refunds if refund.awaits_balance)
 
     def update_from(self, status: ProviderPayment, now_ms: int) -> None:
-        """Take what the provider says about the paid payment."""
+        """Update the paid payment from the provider's status."""
         self.looked_ms = now_ms
         self.set_mode(is_test=status.is_test)
         if status.refunded_minor is not None:  # otherwise the key may not read the charge
@@ -370,8 +383,7 @@ def payment_command_id(event: Event, payment: str, name: str) -> str:
 
 
 def payment_id(registration: Registration) -> str:
-    """The id of the next payment for a registration. Whoever presses the button twice, or in two tabs, gets
-    the same one."""
+    """Return the id of a registration's next payment. A double click or a second tab gets the same id."""
     return PAYMENT + command_id((registration.id, "pay online", str(registration.version))).partition("_")[2]
 
 

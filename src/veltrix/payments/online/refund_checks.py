@@ -24,14 +24,17 @@ _NONE: Final = frozenset[str]()
 
 
 class RefundChecks:
-    """Makes payments due; `OnlinePayments` then checks them."""
+    """Schedules payments for a check by `OnlinePayments`."""
 
     def __init__(self, records: RecordStore[PaymentRecord], clock: Clock) -> None:
         self._records = records
         self._clock = clock
 
     async def expect_refund(self, organizer: str, registration: Registration, told: bool) -> None:
-        """Check the registration's online payments in a minute. `told`: a mail announces the refund."""
+        """Schedule a check of the registration's online payments in a minute.
+
+        `told` means that another mail announces the refund.
+        """
         account, due_ms = registration.account, self._clock.now_ms() + _CHECK_AFTER_MS
         if account is UNSET:
             payment_ids = old_online_payments(registration)
@@ -55,7 +58,7 @@ class RefundChecks:
 def payments_to_check(registration: Registration) -> Set[str]:
     """The ids of the online payments of which money is owed, was charged back, or failed to be refunded.
 
-    Every process calls this for every fact, so it makes no statement.
+    Every process calls this for every fact, so it avoids the cost of building a `Statement`.
     """
     account = registration.account
     if account is UNSET:

@@ -1,9 +1,8 @@
-"""Takes over refunds that a payment's record lacks: those made in the provider's dashboard, and those that a
-restored backup has forgotten.
+"""Imports ("takes over") the provider's refunds that a payment's record lacks: those made in the provider's
+dashboard, and those lost by restoring a backup.
 
-They are first stored in the record as `is_unbooked`, and then booked without a mail: first against what is
-owed, and last against the price, which a refund in the dashboard lowers.
-Methods change the record's value in place.
+They are stored as `is_unbooked`, then booked without a mail: against owed money first, and against the price
+last, which a dashboard refund lowers. Methods modify the `draft` record in place.
 """
 
 from __future__ import annotations
@@ -70,19 +69,19 @@ class RefundTakeover:
         the caller stores the record, and repeats this with new holdings."""
         value, unknown = draft.value, list[ProviderRefund]()
         known_ids, count = {refund.provider_id for refund in value.refunds}, len(value.refunds)
-        for theirs in listed:
-            if theirs.id in known_ids:
+        for remote in listed:
+            if remote.id in known_ids:
                 continue
-            is_new = all(refund.id != theirs.order for refund in value.refunds)
+            is_new = all(refund.id != remote.order for refund in value.refunds)
             # If only the record was lost, the log knows the refund. The next poll records its state.
-            sent = replace(theirs, state=RefundState.ON_ITS_WAY)
-            if is_new and (holding := await self._begun_in(draft, holdings, theirs.order)):
-                self._add(draft, theirs.order, sent, holding)
-            elif parts := _forgotten_parts(value, holdings, theirs.order):
+            sent = replace(remote, state=RefundState.ON_ITS_WAY)
+            if is_new and (holding := await self._begun_in(draft, holdings, remote.order)):
+                self._add(draft, remote.order, sent, holding)
+            elif parts := _forgotten_parts(value, holdings, remote.order):
                 for part, holding in parts:
                     self._add(draft, part.id, replace(sent, amount_minor=part.amount_minor), holding)
-            elif theirs.state is not RefundState.FAILED:
-                unknown.append(theirs)
+            elif remote.state is not RefundState.FAILED:
+                unknown.append(remote)
         if len(value.refunds) > count or not unknown:
             return len(value.refunds) > count
         if requested := [refund for refund in value.refunds if refund.state is RefundState.REQUESTED]:
@@ -113,7 +112,7 @@ class RefundTakeover:
         return False
 
     async def _begun_in(self, draft: Draft, holdings: Holdings, refund_id: str) -> Holding | None:
-        """Where the log has set money aside for a refund with this id of ours."""
+        """Return the holding in which the log has reserved money for this refund id, if any."""
         for event in {holding.event.id: holding.event for holding in holdings.values() if refund_id}.values():
             begun = await self._queries.decision(payment_command_id(event, draft.id, refund_id))
             if begun is None or begun[1] is None or (registration := begun[1].fact.registration) is None:
@@ -124,9 +123,11 @@ class RefundTakeover:
         return None
 
     async def _withdraw(self, draft: Draft, holdings: Holdings, refund: OnlineRefund) -> None:
-        """Stop a refund that was requested in ignorance of another one. What is still owed afterwards is
-        requested again, and the organizer learns that their own refund was not made."""
-        no_op = QuestionPayment(refund.registration, "", answered=True)  # is decided after a queued beginning
+        """Cancel a refund that was requested before another refund at the provider was known.
+
+        Money that is still owed is requested again later. The organizer is told if the refund was theirs.
+        """
+        no_op = QuestionPayment(refund.registration, "", answered=True)  # waits for a queued BeginRefund
         if await self._submit(draft, no_op, f"{refund.id}/withdrawn") is None:
             return
         if holding := await self._begun_in(draft, holdings, refund.id):
@@ -145,44 +146,44 @@ class RefundTakeover:
     def _plan(self, draft: Draft, holdings: Holdings, unknown: Sequence[ProviderRefund]) -> None:
         """Divide each refund among the registrations that have the payment's money."""
         by_hand_minor = _sent_minor(draft.id, holdings) - draft.value.refunded_minor
-        available = _available(holdings, min(theirs.at_ms for theirs in unknown) or self._clock.now_ms())
+        available = _available(holdings, min(remote.at_ms for remote in unknown) or self._clock.now_ms())
         first = holdings[draft.value.registration]
-        for theirs in unknown:
-            name = f"{draft.id}-x{derived_id(theirs.id)[-_ID_CHARS:]}"
-            if self._add_sending(draft, name, theirs, holdings):
-                by_hand_minor -= theirs.amount_minor
+        for remote in unknown:
+            name = f"{draft.id}-x{derived_id(remote.id)[-_ID_CHARS:]}"
+            if self._add_sending(draft, name, remote, holdings):
+                by_hand_minor -= remote.amount_minor
                 continue
-            if theirs.amount_minor <= by_hand_minor:  # the organizer has recorded it
-                by_hand_minor -= theirs.amount_minor
-                self._add(draft, name, theirs, first).recorded = False
+            if remote.amount_minor <= by_hand_minor:  # the organizer has recorded it
+                by_hand_minor -= remote.amount_minor
+                self._add(draft, name, remote, first).recorded = False
                 continue
             shares = Counter[str]()
-            for key, share_minor in list(in_turn(theirs.amount_minor, available.items())):
+            for key, share_minor in list(in_turn(remote.amount_minor, available.items())):
                 available[key] -= share_minor
                 shares[key[0]] += share_minor
-            for number, (identity, share_minor) in enumerate(shares.items(), 1):
-                share = replace(theirs, amount_minor=share_minor)
-                self._add(draft, f"{name}-{number}", share, holdings[identity]).is_unbooked = True
-            if excess_minor := theirs.amount_minor - shares.total():
-                excess = self._add(draft, name, replace(theirs, amount_minor=excess_minor), first)
+            for number, (registration_id, share_minor) in enumerate(shares.items(), 1):
+                share = replace(remote, amount_minor=share_minor)
+                self._add(draft, f"{name}-{number}", share, holdings[registration_id]).is_unbooked = True
+            if excess_minor := remote.amount_minor - shares.total():
+                excess = self._add(draft, name, replace(remote, amount_minor=excess_minor), first)
                 excess.recorded, excess.is_unbooked = False, True
 
-    def _add_sending(self, draft: Draft, name: str, theirs: ProviderRefund, holdings: Holdings) -> bool:
+    def _add_sending(self, draft: Draft, name: str, remote: ProviderRefund, holdings: Holdings) -> bool:
         """Add the shares that were booked as waiting for balance, if the record is older than the log. The
         next poll records their state."""
         count = len(draft.value.refunds)
         for holding in holdings.values():
             for booked in holding.refunds.values():
                 if booked.id.startswith(f"{name}-") and booked.status is RefundStatus.SENDING:
-                    self._add(draft, booked.id, replace(theirs, amount_minor=booked.amount_minor), holding)
+                    self._add(draft, booked.id, replace(remote, amount_minor=booked.amount_minor), holding)
         return len(draft.value.refunds) > count
 
-    def _add(self, draft: Draft, name: str, theirs: ProviderRefund, holding: Holding) -> OnlineRefund:
-        registration, at_ms = holding.registration, theirs.at_ms or self._clock.now_ms()
+    def _add(self, draft: Draft, name: str, remote: ProviderRefund, holding: Holding) -> OnlineRefund:
+        registration, at_ms = holding.registration, remote.at_ms or self._clock.now_ms()
         refund = OnlineRefund(
-            name, theirs.amount_minor, RefundReason.DECIDED, at_ms, registration.id, theirs.state, theirs.id
+            name, remote.amount_minor, RefundReason.DECIDED, at_ms, registration.id, remote.state, remote.id
         )
-        refund.awaits_balance, refund.is_external = theirs.awaits_balance, not theirs.order
+        refund.awaits_balance, refund.is_external = remote.awaits_balance, not remote.order
         draft.value.refunds.append(refund)
         draft.value.saw(registration.id, registration.version)
         return refund
@@ -224,24 +225,26 @@ def resume_from_accounts(draft: Draft, holdings: Holdings) -> None:
     """Add our own refunds that an account has as being sent or failed, if the record is older than the log.
     The provider may never have heard of them."""
     known_ids = {refund.id for refund in draft.value.refunds}
-    for identity, holding in holdings.items():
+    for registration_id, holding in holdings.items():
         for refund in holding.refunds.values():
             payment, _, number = refund.id.partition("-")
             is_ours = payment == draft.id and number[:1].isdigit()
             if is_ours and refund.status in _UNSENT and refund.id not in known_ids:
                 reason, state = RefundReason.GIVEN_BACK, _UNSENT[refund.status]
                 draft.value.refunds.append(
-                    OnlineRefund(refund.id, refund.amount_minor, reason, refund.at_ms, identity, state)
+                    OnlineRefund(refund.id, refund.amount_minor, reason, refund.at_ms, registration_id, state)
                 )
-                draft.value.saw(identity, holding.registration.version)
+                draft.value.saw(registration_id, holding.registration.version)
 
 
 def _available(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], int]:
-    """The money by registration id and rank, in the order in which it is taken: what is owed or undecided,
-    what a cancellation at this time would have refunded, and the rest. A date that gave up its fee for the
-    refund of another would leave that one to be refunded again."""
+    """Return the available amounts by (registration id, rank), in the order in which they are used.
+
+    The ranks are: owed or undecided money, what a cancellation at `at_ms` would refund, and the rest.
+    Otherwise one occurrence's fee could cover another's refund, which would then be sent again.
+    """
     available = {}
-    for identity, holding in holdings.items():
+    for registration_id, holding in holdings.items():
         event, registration, line = holding.event, holding.registration, holding.line
         free_minor = refundable_minor = line.owed_minor + line.undecided_minor
         if not holding.is_gone:
@@ -249,9 +252,9 @@ def _available(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], int]:
                 event, registration, {ticket.number for ticket in registration.active_seats()}, at_ms
             )
             refundable_minor = max(free_minor, holding_of(event, after, line.payment.id).line.owed_minor)
-        available[identity, 0] = free_minor
-        available[identity, 1] = refundable_minor - free_minor
-        available[identity, 2] = holding.unsent_minor - refundable_minor
+        available[registration_id, 0] = free_minor
+        available[registration_id, 1] = refundable_minor - free_minor
+        available[registration_id, 2] = holding.unsent_minor - refundable_minor
     return dict(sorted(available.items(), key=lambda item: item[0][1]))
 
 

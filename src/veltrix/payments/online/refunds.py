@@ -70,32 +70,32 @@ class OnlineRefundProcessor:
 
     def add(
         self,
-        value: PaymentRecord,
+        payment: PaymentRecord,
         payment_id: str,
         amount_minor: int,
         reason: RefundReason,
         registration: Registration,
     ) -> OnlineRefund:
-        """Request a refund of money that this registration has. The caller stores `value`.
+        """Request a refund of money that this registration has. The caller stores `payment`.
 
         Its id has the time, so that a restored backup does not repeat the id of a forgotten refund.
         """
-        number, now_ms = len(value.refunds) + 1, self._clock.now_ms()
+        number, now_ms = len(payment.refunds) + 1, self._clock.now_ms()
         refund = OnlineRefund(
             f"{payment_id}-{number}-{now_ms:x}", amount_minor, reason, now_ms, registration.id
         )
-        value.refunds.append(refund)
-        value.saw(registration.id, registration.version)
+        payment.refunds.append(refund)
+        payment.saw(registration.id, registration.version)
         return refund
 
-    def add_late(self, value: PaymentRecord, payment_id: str, late: Sequence[tuple[Holding, int]]) -> None:
-        """Request the refund of these amounts, which came too late. The caller stores `value`."""
+    def add_late(self, payment: PaymentRecord, payment_id: str, late: Sequence[tuple[Holding, int]]) -> None:
+        """Request refunds of amounts that arrived too late. The caller stores `payment`."""
         parts = [
-            self.add(value, payment_id, amount_minor, RefundReason.TOO_LATE, holding.registration)
+            self.add(payment, payment_id, amount_minor, RefundReason.TOO_LATE, holding.registration)
             for holding, amount_minor in late
         ]
         holdings = {holding.registration.id: holding for holding, _ in late}
-        if _may_combine(value, holdings, holdings):
+        if _may_combine(payment, holdings, holdings):
             _combine(parts)
 
     async def advance(
@@ -106,9 +106,11 @@ class OnlineRefundProcessor:
         *,
         may_order: bool = True,
     ) -> tuple[Record[PaymentRecord], bool]:
-        """Continue the payment's refunds, and send what is owed if it `may_order`. `holdings` are by
-        registration id. Also returns whether nothing is left to do: the payment then stays due until the
-        caller has indexed it and calls `schedule_poll`."""
+        """Advance the payment's refunds, and send what is owed if `may_order`.
+
+        Returns the record and whether all work is done. Even then, the payment stays due until the caller has
+        indexed it and called `schedule_poll`.
+        """
         draft = Record(deepcopy(record.value), record.document)
         if _are_outdated(holdings, draft.value):
             return await self._store(draft, _SOON_MS) or record, False
@@ -138,7 +140,7 @@ class OnlineRefundProcessor:
         return stored or record, stored is not None
 
     async def schedule_poll(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        """Let the payment rest until its next poll, unless it has changed since it was read."""
+        """Schedule the payment's next poll, unless it has changed since it was read."""
         return await self._records.change(record, record.value, due_ms=self.next_poll_ms(record)) or record
 
     async def notify_payer(
@@ -154,14 +156,16 @@ class OnlineRefundProcessor:
         return await self._records.change(draft, draft.value, due_ms=self._clock.now_ms() + due_in_ms)
 
     def next_poll_ms(self, record: Record[PaymentRecord]) -> int:
-        """Polls only make up for lost webhooks, and providers ration reads. So the pause is as long as the
-        time since the payment or its last refund, and up to twice that, which spreads the payments of a rush.
-        0 once nothing can change."""
-        now_ms, value = self._clock.now_ms(), record.value
-        if not value.looked_ms or any(refund.is_unannounced for refund in value.refunds):
+        """Return the time of the next poll, or 0 once the payment is no longer tracked.
+
+        Polls only compensate for lost webhooks, and providers limit reads. So the delay is the time since the
+        payment or its last refund, with up to 100% jitter to spread the load.
+        """
+        now_ms, payment = self._clock.now_ms(), record.value
+        if not payment.looked_ms or any(refund.is_unannounced for refund in payment.refunds):
             return now_ms + _SOON_MS  # this step began before a webhook, or lost a race with one
-        pause_ms = now_ms - max([value.paid_ms, *(refund.at_ms for refund in value.refunds)])
-        is_unsettled = value.waiting_minor or value.has_open_dispute or value.needs_reversal
+        pause_ms = now_ms - max([payment.paid_ms, *(refund.at_ms for refund in payment.refunds)])
+        is_unsettled = payment.waiting_minor or payment.has_open_dispute or payment.needs_reversal
         if pause_ms > limits.PAYMENT_FOLLOWED_DAYS * limits.DAY_MS and not is_unsettled:
             return 0
         if is_unsettled:
@@ -177,37 +181,39 @@ class OnlineRefundProcessor:
         *,
         may_cancel: bool,
     ) -> int | None:
-        """Bring record and accounts in line with the provider's refunds. None if they are, so that requested
-        refunds may be ordered; otherwise in how many ms to go on, with new holdings."""
-        value = draft.value
-        if not (value.refunded_minor or value.refunds_unread):
+        """Synchronize the record and the accounts with the provider's refunds.
+
+        Returns None once they agree, or else the delay in ms before a retry with reloaded holdings.
+        """
+        payment = draft.value
+        if not (payment.refunded_minor or payment.refunds_unread):
             return None
         if not await self._takeover.book(draft, holdings):
             return _SOON_MS
-        if _are_outdated(holdings, value):
+        if _are_outdated(holdings, payment):
             return 0
         await self._throttle(draft.document.organizer)
-        provider = self._accounts.providers[value.provider]
+        provider = self._accounts.providers[payment.provider]
         try:
-            listed = await provider.refunds(account.opened, value.reference, value.currency)
+            listed = await provider.refunds(account.opened, payment.reference, payment.currency)
         except Rejected as error:
-            if not _requested(value):
+            if not _requested(payment):
                 raise
             refusal = ProviderRefund("", RefundState.FAILED, str(error))
-            for parts in _requested_orders(value).values():
+            for parts in _requested_orders(payment).values():
                 await self._send(draft, parts, holdings, account, refusal)
-            return _SOON_MS if _requested(value) else 0
-        if may_cancel and value.is_overdrawn:
-            listed = [await self._cancel_if_waiting(draft, account, theirs) for theirs in listed]
+            return _SOON_MS if _requested(payment) else 0
+        if may_cancel and payment.is_overdrawn:
+            listed = [await self._cancel_if_waiting(draft, account, remote) for remote in listed]
         if not await self._record_listed(draft, holdings, account, listed):
             return _SOON_MS
-        if _are_outdated(holdings, value):
+        if _are_outdated(holdings, payment):
             return 0
-        before = deepcopy(value.refunds)
-        value.refunds_unread = await self._takeover.take_over(draft, holdings, listed)
-        if not value.refunds_unread:
+        before = deepcopy(payment.refunds)
+        payment.refunds_unread = await self._takeover.take_over(draft, holdings, listed)
+        if not payment.refunds_unread:
             return None
-        return _SOON_MS if value.refunds == before else 0
+        return _SOON_MS if payment.refunds == before else 0
 
     async def _cancel_if_waiting(
         self, draft: Record[PaymentRecord], account: StoredProviderAccount, refund: ProviderRefund
@@ -230,11 +236,11 @@ class OnlineRefundProcessor:
         listed: Sequence[ProviderRefund],
     ) -> bool:
         """Record the state of the listed refunds that the record has. False if a command is undecided."""
-        by_id = {theirs.id: theirs for theirs in listed}
-        by_order = {(theirs.order, theirs.amount_minor): theirs for theirs in listed}
+        by_id = {remote.id: remote for remote in listed}
+        by_order = {(remote.order, remote.amount_minor): remote for remote in listed}
         for refund in draft.value.refunds:
-            theirs = by_id.get(refund.provider_id) if refund.state in ACCEPTED else None
-            if theirs and not await self._record_result(draft, refund, holdings[refund.registration], theirs):
+            remote = by_id.get(refund.provider_id) if refund.state in ACCEPTED else None
+            if remote and not await self._record_result(draft, refund, holdings[refund.registration], remote):
                 return False
         for order_id, parts in _requested_orders(draft.value).items():
             if ordered := by_order.get((order_id, draft.value.ordered_minor(order_id))):
@@ -248,7 +254,9 @@ class OnlineRefundProcessor:
     ) -> Counter[str] | None:
         """Update the failed refunds, and return what is to be sent by registration id. None if a failure was
         entered into an account or has yet to reach the record, so that this must be repeated."""
-        owed = Counter({identity: holding.line.automatic_minor for identity, holding in holdings.items()})
+        owed = Counter(
+            {registration_id: holding.line.automatic_minor for registration_id, holding in holdings.items()}
+        )
         for failure in await self._failures.of(draft, holdings):
             refund, registration = failure.refund, failure.holding.registration
             refund.registration = registration.id
@@ -263,30 +271,36 @@ class OnlineRefundProcessor:
         return +owed
 
     def _may_more_follow(
-        self, value: PaymentRecord, holdings: Mapping[str, Holding], owed: Mapping[str, int]
+        self, payment: PaymentRecord, holdings: Mapping[str, Holding], owed: Mapping[str, int]
     ) -> bool:
         """Whether the payment's occurrences may be in the middle of being cancelled one after the other."""
-        if not _may_combine(value, holdings, owed):
+        if not _may_combine(payment, holdings, owed):
             return False
         changed_ms = max(holding.registration.changed_ms for holding in holdings.values())
         return abs(self._clock.now_ms() - changed_ms) < limits.REFUND_GATHER_MS and any(
-            holding.unsent_minor and identity not in owed for identity, holding in holdings.items()
+            holding.unsent_minor and registration_id not in owed
+            for registration_id, holding in holdings.items()
         )
 
     def _request_owed(
         self, draft: Record[PaymentRecord], holdings: Mapping[str, Holding], owed: Mapping[str, int]
     ) -> int:
         """Add refunds, and return their number. One fails at once if a bank has taken the money."""
-        value = draft.value
-        counts = Counter(refund.registration for refund in value.refunds)
-        ids = [identity for identity in owed if counts[identity] < limits.REFUNDS_MAX]
-        for identity in ids:
-            registration, is_taken = holdings[identity].registration, value.is_taken(owed[identity])
-            refund = self.add(value, draft.id, owed[identity], _reason_for(registration), registration)
+        payment = draft.value
+        counts = Counter(refund.registration for refund in payment.refunds)
+        ids = [registration_id for registration_id in owed if counts[registration_id] < limits.REFUNDS_MAX]
+        for registration_id in ids:
+            registration, is_taken = (
+                holdings[registration_id].registration,
+                payment.is_taken(owed[registration_id]),
+            )
+            refund = self.add(
+                payment, draft.id, owed[registration_id], _reason_for(registration), registration
+            )
             if is_taken:
                 refund.state, refund.detail = RefundState.FAILED, _TAKEN
-        if _may_combine(value, holdings, owed):
-            _combine(_requested(value))
+        if _may_combine(payment, holdings, owed):
+            _combine(_requested(payment))
         return len(ids)
 
     async def _send(
@@ -312,10 +326,10 @@ class OnlineRefundProcessor:
     async def _set_aside(
         self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: Holding
     ) -> Holding | None:
-        value = draft.value
-        earlier = value.refunds[: value.refunds.index(refund)]
+        payment = draft.value
+        earlier = payment.refunds[: payment.refunds.index(refund)]
         sent_minor = sum(other.amount_minor for other in earlier if other.state is not RefundState.FAILED)
-        if sent_minor + refund.amount_minor > value.amount_minor:  # two were requested concurrently
+        if sent_minor + refund.amount_minor > payment.amount_minor:  # two were requested concurrently
             refund.state, refund.detail = RefundState.FAILED, "more would go back than was paid"
             return None
         return await self._begin(draft, refund, holding) if refund.recorded else holding
@@ -324,16 +338,16 @@ class OnlineRefundProcessor:
         self, draft: Record[PaymentRecord], parts: Sequence[OnlineRefund], account: StoredProviderAccount
     ) -> ProviderRefund | None:
         """Order the refund that has these parts. None if it must be repeated."""
-        value, order_id, attempt = draft.value, parts[0].order_id, parts[0].attempt
-        if parts[0].not_before_ms and value.is_overdrawn:
+        payment, order_id, attempt = draft.value, parts[0].order_id, parts[0].attempt
+        if parts[0].not_before_ms and payment.is_overdrawn:
             return ProviderRefund("", RefundState.FAILED, _TAKEN)
         if parts[0].not_before_ms > self._clock.now_ms():
             return None
-        amount_minor = value.ordered_minor(order_id)
-        order = RefundOrder(order_id, attempt, draft.id, value.reference, amount_minor, value.currency)
+        amount_minor = payment.ordered_minor(order_id)
+        order = RefundOrder(order_id, attempt, draft.id, payment.reference, amount_minor, payment.currency)
         await self._throttle(draft.document.organizer)
         try:
-            return await self._accounts.providers[value.provider].refund(account.opened, order)
+            return await self._accounts.providers[payment.provider].refund(account.opened, order)
         except RefundPostponed as error:
             if error.until_ms <= self._clock.now_ms():  # an earlier attempt is still in progress
                 raise
@@ -352,7 +366,7 @@ class OnlineRefundProcessor:
     async def _begin(
         self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: Holding
     ) -> Holding | None:
-        """The holding once the money is set aside. None if that is undecided or refused."""
+        """Reserve the refund's money, and return the new holding; None if undecided or refused."""
         is_decided = refund.reason is RefundReason.DECIDED
         command = replace(
             begin_command(draft, refund, holding.registration),
@@ -379,12 +393,12 @@ class OnlineRefundProcessor:
         has_left = result.state in ACCEPTED and not result.awaits_balance
         is_sending = holding.has_refund(refund.id, RefundStatus.SENDING)
         is_sent = has_left and is_sending
-        payer_has_it = has_failed and is_sending and draft.value.is_overdrawn
+        is_charged_back = has_failed and is_sending and draft.value.is_overdrawn
         if is_sent or (has_failed and refund.recorded):
             status = RefundStatus.SENT if is_sent else RefundStatus.FAILED
             command = replace(
                 end_command(draft, refund, holding.registration, status),
-                announced=payer_has_it
+                announced=is_charged_back
                 or (is_sent and _is_announced(draft.value, refund) and not holding.line.by_previous_holder),
             )
             decided = await self._submit(draft, command, f"{refund.id}/{status}")
@@ -393,31 +407,37 @@ class OnlineRefundProcessor:
             holding = _holding_after(draft, holding, decided)
             if has_failed and refund.reason is RefundReason.DECIDED:
                 refund.nothing_owed = not (holding.line.owed_minor or holding.line.undecided_minor)
-        is_news = (has_failed and not payer_has_it) or (has_left and refund.shown_state not in ACCEPTED)
+        should_notify = (has_failed and not is_charged_back) or (
+            has_left and refund.shown_state not in ACCEPTED
+        )
         refund.state, refund.detail = result.state, result.detail
         refund.lacked_balance = has_failed and (refund.awaits_balance or "insufficient" in result.detail)
         refund.awaits_balance = result.awaits_balance
         refund.provider_id = result.id or refund.provider_id
-        if is_news:
+        if should_notify:
             await self.notify_payer(draft, refund, holding)
         return True
 
 
-def _requested(value: PaymentRecord) -> list[OnlineRefund]:
-    return [refund for refund in value.refunds if refund.state is RefundState.REQUESTED]
+def _requested(payment: PaymentRecord) -> list[OnlineRefund]:
+    return [refund for refund in payment.refunds if refund.state is RefundState.REQUESTED]
 
 
-def _requested_orders(value: PaymentRecord) -> dict[str, list[OnlineRefund]]:
+def _requested_orders(payment: PaymentRecord) -> dict[str, list[OnlineRefund]]:
     orders: dict[str, list[OnlineRefund]] = {}
-    for refund in _requested(value):
+    for refund in _requested(payment):
         orders.setdefault(refund.order_id, []).append(refund)
     return orders
 
 
-def _may_combine(value: PaymentRecord, holdings: Mapping[str, Holding], owed: Iterable[str]) -> bool:
-    """Only with accounts: until then release 0.7.0 may take over, and would order each part again."""
-    accounts = [holdings[identity].registration.account for identity in owed]
-    return len(value.dates) > 1 and bool(accounts) and all(account is not UNSET for account in accounts)
+def _may_combine(payment: PaymentRecord, holdings: Mapping[str, Holding], owed: Iterable[str]) -> bool:
+    """Whether the refunds may be sent as one.
+
+    Every registration needs an account, because until then a rollback to release 0.7.0 is possible, which
+    would send each part again.
+    """
+    accounts = [holdings[registration_id].registration.account for registration_id in owed]
+    return len(payment.dates) > 1 and bool(accounts) and all(account is not UNSET for account in accounts)
 
 
 def _combine(parts: Sequence[OnlineRefund]) -> None:
@@ -427,10 +447,10 @@ def _combine(parts: Sequence[OnlineRefund]) -> None:
             part.id = f"{parts[0].order_id}{PART}{number}"
 
 
-def _are_outdated(holdings: Mapping[str, Holding], value: PaymentRecord) -> bool:
+def _are_outdated(holdings: Mapping[str, Holding], payment: PaymentRecord) -> bool:
     return any(
-        identity not in holdings or holdings[identity].registration.version < version
-        for identity, version in value.versions.items()
+        registration_id not in holdings or holdings[registration_id].registration.version < version
+        for registration_id, version in payment.versions.items()
     )
 
 
@@ -439,9 +459,9 @@ def _holding_after(draft: Record[PaymentRecord], holding: Holding, decided: Deci
     return holding if after is None else holding_of(holding.event, after, draft.id)
 
 
-def _is_announced(value: PaymentRecord, refund: OnlineRefund) -> bool:
+def _is_announced(payment: PaymentRecord, refund: OnlineRefund) -> bool:
     """Whether a mail about several occurrences has told the holder of this refund, and it was not delayed."""
-    is_told = refund.reason is RefundReason.GIVEN_BACK and refund.registration in value.told
+    is_told = refund.reason is RefundReason.GIVEN_BACK and refund.registration in payment.told
     return is_told and not refund.awaits_balance
 
 

@@ -1,8 +1,8 @@
-"""Online refunds under rules 10 and earlier, and what those rules left behind.
+"""Handles online refunds that failed under rules version 10 or earlier.
 
-Their registrations do not know that a refund has failed: its money is simply owed or undecided again. Only
-the payment's record knows it. Such a failure is kept from being sent again, and is entered into the account
-once the partition has a journal.
+Those rules did not mark a failure in the registration, where the money just became owed or undecided again.
+Only the payment's record has the failure. Such a refund is not sent again, and the failure is added to the
+registration's account once the partition has a journal.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from veltrix.records.store import Record, RecordStore
 
 
 class LegacyFailures:
-    """Failed refunds that the account does not know."""
+    """Handles failed refunds that are missing from the registration's account."""
 
     def __init__(
         self,
@@ -43,7 +43,7 @@ class LegacyFailures:
         self._submit = submit
 
     async def follow_rebookings(self, holding: Holding) -> Holding:
-        """Where the money is now. An old rebooking took all of it along, even what was owed."""
+        """Return the holding that has the money now. Legacy rebookings moved all of it, even owed refunds."""
         visited = set[str]()
         while not holding.line.held_minor and holding.registration.id not in visited:
             visited.add(holding.registration.id)
@@ -83,7 +83,10 @@ class LegacyFailures:
 
 
 def account_knows_failure(holding: Holding, refund: OnlineRefund) -> bool:
-    """A failure that was translated for rules 10 but decided by rules 11 is named after its command."""
+    """Whether the account has the refund as failed.
+
+    A failure that was submitted for rules 10 but decided by rules 11 has an id derived from its command.
+    """
     command = payment_command_id(holding.event, holding.line.payment.id, f"{refund.id}/failed")
     return any(holding.has_refund(name, RefundStatus.FAILED) for name in (refund.id, refund_id(command)))
 
@@ -105,8 +108,10 @@ def still_owed_minor(holding: Holding, failures: Sequence[OnlineRefund]) -> int:
 
 
 def too_late_minor(holding: Holding) -> int:
-    """What is refunded of a payment that has just arrived for tickets that are gone. Old rules do not say
-    that it is owed."""
+    """Return the amount to refund of a payment that just arrived for tickets that no longer exist.
+
+    Old rules do not mark that money as owed.
+    """
     return holding.line.held_minor if holding.registration.account is UNSET else holding.line.automatic_minor
 
 

@@ -1,8 +1,8 @@
-"""Polls of a provider that visitors cause, such as by returning from a checkout.
+"""Rate-limits the provider polls that visitors trigger, such as by returning from a checkout.
 
-They share the account's requests with new checkouts, and reloading a page must not use those up. So a payment
-has one pending poll, whose result all its requests get, with a pause before the next. No poll is added while
-the provider is busy: then the webhook or the payment's next regular poll brings the result.
+Polls share the account's rate limit with new checkouts, and page reloads must not exhaust it. So concurrent
+requests for a payment share one poll, with a pause before the next. While the provider is busy, no poll is
+added, and the webhook or the next regular poll brings the result.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class RequestedPolls:
         self._advance = advance
         self._reload = reload
         self._pending: dict[str, dict[str, asyncio.Event]] = {}
-        """By organizer and payment. The event is set when the poll has ended."""
+        """The running polls by organizer and payment id. Each event is set when its poll ends."""
 
     async def poll(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         if record.value.has_unread_webhook:

@@ -1,8 +1,9 @@
-"""Compares an organizer's provider with the stored payments after a restore, and takes over what is missing.
+"""After a restore, compares the provider's payments with the stored ones and imports ("takes over") those
+that are missing.
 
-The comparison is a due record, so it goes on after any outage. It only reads at the provider. A forgotten
-payment names its registration in the signed link that the payer returned to. If that registration is gone or
-awaits another amount, the payment is left to the organizer (`unaccounted_work.py`).
+The comparison is stored as scheduled work, so it resumes after an outage, and it changes nothing at the
+provider. A lost payment's signed return URL identifies its registration. If that is gone or expects another
+amount, the payment is left to the organizer (`unaccounted_work.py`).
 """
 
 from __future__ import annotations
@@ -64,8 +65,11 @@ class Origin(NamedTuple):
 
 
 class PaymentTakeover:
-    """`counts` has how many `payments` this process has compared, and how many `payments_taken_over` and
-    `refunds_taken_over`."""
+    """Runs the comparisons.
+
+    `counts` has this process's numbers of compared `payments`, `payments_taken_over` and
+    `refunds_taken_over`.
+    """
 
     def __init__(
         self,
@@ -89,7 +93,7 @@ class PaymentTakeover:
         await self.work.run(poll_s=limits.TAKEOVER_POLL_S)
 
     async def request(self) -> None:
-        """Store that the accounts of all organizers are to be compared from the beginning."""
+        """Schedule a full comparison of every organizer's accounts."""
         now_ms, comparisons = self._clock.now_ms(), self._store.comparisons
         since_ms = now_ms - limits.PAYMENT_FOLLOWED_DAYS * limits.DAY_MS
         value = Comparison(since_ms, now_ms + limits.COMPARED_LATER_MS)
@@ -161,7 +165,7 @@ class PaymentTakeover:
         return page.after
 
     async def _differs(self, record: Record[PaymentRecord], listed: KnownPayment) -> bool:
-        """Also if the log has refunds, or money to refund, that the record may not know."""
+        """Whether the record may be behind the provider, or behind the refunds and owed money in the log."""
         value = record.value
         if value.stage is not Stage.PAID or listed.disputed or value.disputed or value.refunds_unread:
             return True
@@ -187,7 +191,7 @@ class PaymentTakeover:
         if origin is not None and registration is not None:
             occurrences = await self._occurrences(registration)
             if occurrences[0].event.organizer != organizer:
-                return  # they share the account
+                return  # another organizer uses the same provider account
             if await self._is_expected(listed, origin, occurrences):
                 await self._take_over(await self._new_record(organizer, account, listed, origin, occurrences))
                 return
@@ -214,7 +218,7 @@ class PaymentTakeover:
         await self._store.add(organizer, listed.id, item, now_ms, event, is_due=is_incomplete_list)
 
     async def _occurrences(self, registration: Registration) -> list[BookedOccurrence]:
-        """Those of its booking, its own first."""
+        """Return the occurrences of the registration's booking, its own first."""
         occurrences = await self._payments.purchases.dates.occurrences_of(registration)
         return sorted(occurrences, key=lambda occurrence: occurrence.registration.id != registration.id)
 
@@ -276,14 +280,14 @@ class PaymentTakeover:
 
 
 def _origin(signer: Signer, return_url: str) -> Origin | None:
-    """None unless the link in the URL was signed here."""
+    """Identify the payer from a return URL. Returns None unless this deployment signed its link."""
     if (match := _RETURN_URL.search(return_url)) is None:
         return None
     at_door = match[1] == "pay"
     link = signer.read_payer(match[2]) if at_door else signer.read_link(match[2])
-    holds = signer.payer_holds if at_door else signer.link_holds
+    is_valid = signer.payer_holds if at_door else signer.link_holds
     for holder in range(1, HOLDERS_TRIED + 1):
-        if link is not None and holds(link, holder):
+        if link is not None and is_valid(link, holder):
             return Origin(link.registration, holder, at_door, match[3] or "")
     return None
 
@@ -306,7 +310,7 @@ def _logged_shares(payment_id: str, occurrences: Sequence[BookedOccurrence]) -> 
 
 
 def _claim_minor(occurrence: BookedOccurrence) -> int:
-    """A hold that has expired before the comparison claims its price, like any whose payment is late."""
+    """Return the amount due. For an expired hold, that is its unpaid price, as for any late payment."""
     registration, statement = occurrence.registration, occurrence.statement
     if registration.status is RegistrationStatus.EXPIRED:
         return max(

@@ -32,7 +32,7 @@ _TEXTS: Final = ("Ustrd", "Ref", "AddtlRmtInf")
 
 
 class _Entries(TreeBuilder):
-    """Keeps one entry of the statement at a time, without namespaces."""
+    """Converts statement entries to rows, keeping only one entry in memory and ignoring namespaces."""
 
     def __init__(self, rows_max: int) -> None:
         super().__init__()
@@ -44,7 +44,7 @@ class _Entries(TreeBuilder):
         self._payments = 0
 
     def doctype(self, *_: object) -> NoReturn:
-        """No bank sends a document type, and it may define entities."""
+        """Reject a DOCTYPE: no bank sends one, and it could define entities."""
         raise UnreadableFile(ReaderFault("", "no_bank_file"))
 
     def start(self, tag: str, attrs: dict[str, str]) -> Element:
@@ -71,11 +71,11 @@ class _Entries(TreeBuilder):
 
 
 def read_camt(raw: bytes, rows_max: int) -> list[StatementRow]:
-    """All transactions. `row` is the number of the entry. Raises `UnreadableFile`."""
+    """Return all transactions, numbered by their entry. Raises `UnreadableFile`."""
     entries = _Entries(rows_max)
     parser = XMLParser(target=entries)  # noqa: S314 - see the import
     try:
-        # Expat would believe the declaration of a file that a program has saved in UTF-16.
+        # Expat would trust the outdated encoding declaration of a file that was re-saved as UTF-16.
         parser.feed(decode(raw)[0] if raw.startswith(_UTF_16) else raw)
         parser.close()
     except (ParseError, ValueError, LookupError):

@@ -44,9 +44,9 @@ _WORDS_OF: Final = {
     for field in (StatementField.AMOUNT, StatementField.TEXT)
 }
 _ANYBODY: Final = frozenset({"name", "naam", "payee"})
-"""Headings of the payer, unless another column is surely about the payer."""
+"""Headings that mean the payer, unless another column has a more specific heading."""
 _IBAN: Final = "iban"
-"""Heading of the payer's account, unless another column is surely that."""
+"""The heading that means the payer's account, unless another column has a more specific one."""
 _OWN_ACCOUNT: Final = frozenset(_WORDS_IN["own_account"].split())
 _OTHER_MONEY: Final = re.compile(
     "fee|gebuhr|entgelt|tax|steuer|ust|vat|original|ursprung|ausland|fremd|foreign|local|exchange|limit|cashback"
@@ -75,19 +75,19 @@ _SURE_HEADINGS: Final = 2
 
 
 class StatementColumn(NamedTuple):
-    """What a column is, and the currency that its heading names."""
+    """A column's field, and the currency in its heading."""
 
     field: StatementField | None
     currency: str = ""
 
 
-def read_heading(text: str, usual: str) -> StatementColumn:
-    """The meaning of a heading such as `Amount (GBP)`, `Betrag in €` or `#Kwota`.
+def read_heading(text: str, default_currency: str) -> StatementColumn:
+    """Parse a heading such as `Amount (GBP)`, `Betrag in €` or `#Kwota`.
 
-    `usual` is the currency of signs that several share.
+    `default_currency` resolves ambiguous currency symbols.
     """
     words = text.replace("*", "").replace("_", " ").split()
-    currencies = [_currency(word.strip("()[].:,"), usual) for word in words]
+    currencies = [_currency(word.strip("()[].:,"), default_currency) for word in words]
     kept = [word for word, currency in zip(words, currencies, strict=True) if not currency]
     while len(kept) not in (0, 1, len(words)) and fold_name(kept[-1]) in _LINKS:
         kept.pop()
@@ -96,14 +96,14 @@ def read_heading(text: str, usual: str) -> StatementColumn:
     field = _FIELD_OF.get(name) or _FIELD_OF.get(_name(_BRACKETS.sub("", plain)))
     if field is None and not _OTHER_MONEY.search(name):
         parts = set(_WORDS.findall(fold_name(plain)))
-        field = next((each for each, words in _WORDS_OF.items() if words & parts), None)
+        field = next((candidate for candidate, words in _WORDS_OF.items() if words & parts), None)
     return StatementColumn(field, next(filter(None, currencies), ""))
 
 
-def _currency(word: str, usual: str) -> str:
+def _currency(word: str, default_currency: str) -> str:
     """The currency that a word of a heading names: a code, a sign, or the euro."""
     named = word in MINOR_DIGITS or not word.isalpha() or word.casefold() in ("eur", "euro", "euros")
-    return currency_of(word, usual) if named else ""
+    return currency_of(word, default_currency) if named else ""
 
 
 def _name(text: str) -> str:
@@ -120,36 +120,36 @@ def names_counterparty(heading: str) -> bool:
 
 
 def score(row: Sequence[str]) -> int:
-    """How well a row fits as the heading: its number of known columns; 0 without an amount, or with nothing
-    else."""
+    """Score a row as the header: its number of known fields, or 0 unless it has an amount and one more."""
     cells = [cell for cell in row[: limits.SPREADSHEET_COLUMNS_MAX] if cell.strip()]
-    found = {read_heading(cell, "EUR").field for cell in cells} - {None}
-    return len(found) if found & _MONEY and len(found) >= _SURE_HEADINGS else 0
+    fields = {read_heading(cell, "EUR").field for cell in cells} - {None}
+    return len(fields) if fields & _MONEY and len(fields) >= _SURE_HEADINGS else 0
 
 
-def columns_of(heading: Sequence[str], rows: Sequence[Sequence[str]], usual: str) -> list[StatementColumn]:
-    """What each column is, by its heading and its cells. The cells decide where a word has two meanings, such
-    as `Valuta` or `Credit`, and where there is no heading."""
+def columns_of(
+    heading: Sequence[str], rows: Sequence[Sequence[str]], default_currency: str
+) -> list[StatementColumn]:
+    """Detect each column's field. The cells decide if a heading is missing or ambiguous, like `Valuta`."""
     width = min(max(map(len, [heading, *rows]), default=0), limits.SPREADSHEET_COLUMNS_MAX)
-    found = []
+    columns = []
     for index in range(width):
         text = heading[index] if index < len(heading) else ""
         cells = {row[index].strip() for row in rows if index < len(row)} - {""}
-        column = read_heading(text, usual)
-        found.append(StatementColumn(_fitting(column.field, text, cells), column.currency))
-    accounts = [index for index, column in enumerate(found) if column.field is StatementField.ACCOUNT]
-    theirs = [index for index in accounts if index >= len(heading) or _name(heading[index]) != _IBAN]
-    for index in set(accounts) - set(theirs) if theirs else ():  # that of the organizer
-        found[index] = StatementColumn(None)
-    payers = [index for index, column in enumerate(found) if column.field is StatementField.PAYER]
-    sure = [index for index in payers if index >= len(heading) or _name(heading[index]) not in _ANYBODY]
-    for index in set(payers) - set(sure) if sure else ():
-        found[index] = StatementColumn(None)
-    return found
+        column = read_heading(text, default_currency)
+        columns.append(StatementColumn(_fitting(column.field, text, cells), column.currency))
+    accounts = [index for index, column in enumerate(columns) if column.field is StatementField.ACCOUNT]
+    payer_accounts = [index for index in accounts if index >= len(heading) or _name(heading[index]) != _IBAN]
+    for index in set(accounts) - set(payer_accounts) if payer_accounts else ():  # the organizer's account
+        columns[index] = StatementColumn(None)
+    payers = [index for index, column in enumerate(columns) if column.field is StatementField.PAYER]
+    specific = [index for index in payers if index >= len(heading) or _name(heading[index]) not in _ANYBODY]
+    for index in set(payers) - set(specific) if specific else ():
+        columns[index] = StatementColumn(None)
+    return columns
 
 
 def _fitting(field: StatementField | None, heading: str, cells: set[str]) -> StatementField | None:
-    """The field that the cells of a column can be."""
+    """Confirm or correct the field that a column's heading suggests, based on its cells."""
     if not cells or field in (
         StatementField.TEXT,
         StatementField.PAYER,
@@ -180,18 +180,18 @@ def _fitting(field: StatementField | None, heading: str, cells: set[str]) -> Sta
     return None if field is StatementField.CURRENCY else field
 
 
-def read_amount(cell: str, usual: str) -> tuple[ParsedNumber, str] | None:
-    """An amount, negative if a letter beside it says so, and the currency beside it; None for another text.
+def read_amount(cell: str, default_currency: str) -> tuple[ParsedNumber, str] | None:
+    """Parse a cell as (amount, currency), or return None. A debit marker makes the amount negative.
 
-    `usual` is the currency of signs that several share.
+    `default_currency` resolves ambiguous currency symbols.
     """
     number, currency = parse_number(cell), ""
     for word in number.words if number else ():
-        way = direction(word)
-        currency = currency or currency_of(word, usual)
-        if way is None and not currency_of(word, usual):
+        sign = direction(word)
+        currency = currency or currency_of(word, default_currency)
+        if sign is None and not currency_of(word, default_currency):
             return None
-        if number is not None and way == -1:
+        if number is not None and sign == -1:
             number = ParsedNumber(
                 {point: -abs(value) for point, value in number.readings.items()}, number.words
             )
@@ -199,13 +199,13 @@ def read_amount(cell: str, usual: str) -> tuple[ParsedNumber, str] | None:
 
 
 def direction(text: str) -> int | None:
-    """1 for money that came in, -1 for money that went out, None for another text."""
+    """Return 1 for a credit marker, -1 for a debit marker, and None for any other text."""
     word = fold_name(text) or text.strip()
     return 1 if word in _IN else -1 if word in _OUT else None
 
 
 def has_not_arrived(text: str) -> bool:
-    """Whether a cell says that money has not arrived, or not for good."""
+    """Whether a status cell says that the payment has not arrived or is not final."""
     return fold_name(text) in _NOT_ARRIVED
 
 
@@ -215,7 +215,7 @@ def is_balance(text: str) -> bool:
 
 
 def guessed(rows: Sequence[Sequence[str]]) -> list[StatementColumn]:
-    """What the columns of a file without headings probably are: one amount, dates, and texts."""
+    """Guess the columns of a file without headings from the format of their cells."""
     columns = columns_of([], rows, "")
     for index, column in enumerate(columns):
         cells = [row[index].strip() for row in rows if index < len(row) and row[index].strip()]
@@ -239,15 +239,18 @@ def _cell(row: Sequence[str], index: int) -> str:
     return row[index].strip() if index < len(row) else ""
 
 
-def _is_one_way(went_out: str, came_in: str) -> bool:
+def _is_one_way(debit: str, credit: str) -> bool:
     """Whether a row has an amount in only one of two columns, and the first one is for debits."""
-    return not went_out or (went_out[0] == "-" and not came_in)
+    return not debit or (debit[0] == "-" and not credit)
 
 
 def _have_direction(
     rows: Sequence[Sequence[str]], amounts: list[int], columns: list[StatementColumn]
 ) -> bool:
-    """Whether amounts have signs. If none has one, a column with two short words may say their direction."""
+    """Whether the amounts' direction is clear.
+
+    It is not if they are unsigned and a column has just two short values, which may mean credit and debit.
+    """
     if any("-" in _cell(row, index) for row in rows for index in amounts):
         return True
     for index, column in enumerate(columns):

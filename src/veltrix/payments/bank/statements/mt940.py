@@ -24,7 +24,7 @@ _LINE: Final = re.compile(
     r"(\d{6})\s*(\d{4})?\s*(RC|RD|EC|ED|C|D)([A-Z])?\s*(\d[\d.]*(?:,\d*)?)\s*([A-Z][A-Z0-9]{3})?([^\n]*)(.*)",
     re.DOTALL,
 )
-# After a code of three digits comes the sign before each field: `166?00GUTSCHRIFT?20Thanks?32ADA`.
+# A three-digit code is followed by the subfield separator: `166?00GUTSCHRIFT?20Thanks?32ADA`.
 _FIELDS: Final = re.compile(r"\d{3}([^\w\s/])(?=\d\d)")
 _SEPA: Final = re.compile(r"(EREF|KREF|MREF|CRED|DEBT|SVWZ|ABWA|ABWE|IBAN|BIC)\+")
 _SLASHED: Final = re.compile(
@@ -47,7 +47,7 @@ def is_mt940(text: str) -> bool:
 
 
 def read_mt940(text: str) -> list[StatementRow]:
-    """All transactions. `row` is the line of the file."""
+    """Return all transactions, numbered by their line in the file."""
     text = text.replace("\r\n", "\n").replace("\r", "\n")
     currency, transactions = "", list[tuple[BankTransaction, IgnoreReason | None]]()
     undescribed: BankTransaction | None = None
@@ -80,17 +80,17 @@ def read_mt940(text: str) -> list[StatementRow]:
 
 
 def _tags(text: str) -> Iterator[tuple[int, str, str]]:
-    """Each field of the file: the line where it is, its tag and its value."""
-    line, done, marks = 1, 0, list(_TAG.finditer(text))
+    """Yield the line number, tag and value of each field in the file."""
+    line, position, marks = 1, 0, list(_TAG.finditer(text))
     for index, mark in enumerate(marks):
-        line, done = line + text.count("\n", done, mark.start()), mark.start()
+        line, position = line + text.count("\n", position, mark.start()), mark.start()
         end = marks[index + 1].start() if index + 1 < len(marks) else len(text)
         value = text[mark.end() : end]
         yield line, mark[1], re.split(r"\n-(?:\}|\n|$)", value)[0].strip("\n")
 
 
 def _transaction(line: int, value: str, currency: str) -> tuple[BankTransaction, IgnoreReason | None]:
-    """A statement line, with a reason unless it is an incoming payment."""
+    """Parse a :61: line. Also returns the reason to ignore it, or None for an incoming payment."""
     match = _LINE.match(value)
     if match is None:
         return BankTransaction(line, Decimal(0), currency, text=value), IgnoreReason.UNREADABLE
@@ -104,7 +104,7 @@ def _transaction(line: int, value: str, currency: str) -> tuple[BankTransaction,
 
 
 def _day(value_day: str, entry_day: str | None) -> str:
-    """The booking day, whose year is that of the value day or next to it."""
+    """Return the booking date. MT940 omits its year, so the one nearest to the value date is used."""
     try:
         value = date(2000 + int(value_day[:2]), int(value_day[2:4]), int(value_day[4:]))
     except ValueError:
@@ -120,21 +120,24 @@ def _day(value_day: str, entry_day: str | None) -> str:
     return min(days, key=lambda day: abs(day - value), default=value).isoformat()
 
 
-def _describe(booking: BankTransaction, value: str) -> None:
-    """Read what the bank says about a payment, in fields or as a text."""
+def _describe(transaction: BankTransaction, value: str) -> None:
+    """Fill in text, payer and account from a :86: field, which is structured or free text."""
     joined = value.replace("\n", "")
-    booking.other = joined
+    transaction.other = joined
     if match := _FIELDS.match(joined):
         fields = re.split(rf"{re.escape(match[1])}(\d\d)", joined[match.start(1) :])
         parts = [(int(code), text) for code, text in zip(fields[1::2], fields[2::2], strict=True)]
         text = "".join(text for code, text in parts if code in _TEXT)
-        booking.text = _labelled(_SEPA, text).get("SVWZ", text).strip()
-        booking.payer = "".join(text for code, text in parts if code in _NAME).strip()
-        booking.account = "".join(text for code, text in parts if code == _ACCOUNT).strip()
+        transaction.text = _labelled(_SEPA, text).get("SVWZ", text).strip()
+        transaction.payer = "".join(text for code, text in parts if code in _NAME).strip()
+        transaction.account = "".join(text for code, text in parts if code == _ACCOUNT).strip()
         return
     labelled = _labelled(_SLASHED, joined)
-    booking.text = (labelled.get("REMI") or value.replace("\n", " ")).strip()
-    booking.payer, booking.account = labelled.get("NAME", "").strip(), labelled.get("IBAN", "").strip()
+    transaction.text = (labelled.get("REMI") or value.replace("\n", " ")).strip()
+    transaction.payer, transaction.account = (
+        labelled.get("NAME", "").strip(),
+        labelled.get("IBAN", "").strip(),
+    )
 
 
 def _labelled(labels: re.Pattern[str], text: str) -> dict[str, str]:

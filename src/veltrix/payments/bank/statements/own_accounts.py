@@ -1,6 +1,7 @@
-"""Recognizes the account that a bank statement is about, so that it is not taken for a payer's.
+"""Detects the organizer's own account in a bank statement, so that it is not mistaken for a payer's.
 
-In doubt an account counts as the statement's own: then the payer is asked for theirs, and no refund is lost.
+An ambiguous account is treated as the organizer's: the payer is then asked for their account, and no refund
+goes astray.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ _IBAN_START: Final = re.compile(r"(?=([A-Z]{2}\d\d[A-Z0-9]{11,30}))")
 _IBAN_MIN_CHARS: Final = 15
 _BANK_AND_NUMBER: Final = re.compile(r"(\d{5}|\d{8})/(\d{1,11})(?:[A-Z]{3})?")
 _ACCOUNT_DIGITS: Final = {5: 11, 8: 10}
-"""By the digits of the bank code: Austria and Germany."""
+"""The length of an account number by the length of the bank code, for Austria and Germany."""
 _TITLE_CHARS: Final = 200
 
 
@@ -32,13 +33,13 @@ def compact(account: str) -> str:
 
 
 def is_among(account: str, own: Container[str]) -> bool:
-    """`own` has IBANs, or their national part."""
+    """Whether the account is in `own`, which contains IBANs or their national parts."""
     number = compact(account)
     return number in own or number[4:] in own
 
 
 def accounts_named(text: str) -> set[str]:
-    """All that may be an account in a title such as `Club AT61 1904 … EUR` or `37040044/532013000`."""
+    """Return the possible accounts in a title such as `Club AT61 1904 … EUR` or `37040044/532013000`."""
     if match := _BANK_AND_NUMBER.fullmatch(text.strip()):
         return {match[1] + match[2].zfill(_ACCOUNT_DIGITS[len(match[1])])}
     return {
@@ -49,8 +50,10 @@ def accounts_named(text: str) -> set[str]:
 
 
 def own_accounts(rows: Sequence[Sequence[str]], start: int, columns: Sequence[StatementColumn]) -> set[str]:
-    """The accounts of a table whose transactions begin at the index `start`: those above its heading, and in
-    columns that are not the counterparty's."""
+    """Return the organizer's accounts in a table whose transactions begin at row `start`.
+
+    They appear above the heading, or in columns that are not about the counterparty.
+    """
     heading, body = rows[start - 1] if start else [], rows[start:]
     titles = (cell for row in rows[: max(start - 1, 0)] for cell in row[: limits.SPREADSHEET_COLUMNS_MAX])
     own = {account for title in titles for account in accounts_named(title)}
@@ -67,15 +70,15 @@ def own_accounts(rows: Sequence[Sequence[str]], start: int, columns: Sequence[St
 def _doubtful(
     rows: Sequence[Sequence[str]], columns: Sequence[StatementColumn], index: int, *, has_heading: bool
 ) -> Iterator[str]:
-    """The statement's own accounts in a column that may be anybody's, such as `IBAN`.
+    """Return the organizer's accounts in a column with an ambiguous heading, such as `IBAN`.
 
-    Banks that give the counterparty's account also give their name, and do not begin a row with it.
+    Banks that list the counterparty's account also list their name, and do not put that account first.
     """
-    payers = [at for at, column in enumerate(columns) if column.field is StatementField.PAYER]
+    payers = [position for position, column in enumerate(columns) if column.field is StatementField.PAYER]
     names = defaultdict[str, set[str]](set)
     for row in rows:
         if account := compact(_cell(row, index)):
-            names[account].update(name_key(name) for at in payers[:1] if (name := _cell(row, at)))
+            names[account].update(name_key(name) for position in payers[:1] if (name := _cell(row, position)))
     is_leading = not any(column.field for column in columns[:index])
     if payers:
         is_own = is_leading and (len(names) == 1 or payers[0] != index + 1)

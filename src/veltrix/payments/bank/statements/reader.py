@@ -48,7 +48,7 @@ _SHOWN_CHARS: Final = 300
 _LOOKED_AT: Final = 20
 _SAMPLES: Final = 3
 _SAMPLE_CHARS: Final = 80
-_ZIP: Final = (b"PK\x03\x04", b"PK\x05\x06")  # the second one is empty
+_ZIP: Final = (b"PK\x03\x04", b"PK\x05\x06")  # the second signature is an empty archive's
 _XML: Final = re.compile(rb"(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)?[\0\s]*<")
 _OF_WORKBOOKS: Final = frozenset({"[Content_Types].xml", "content.xml"})
 
@@ -158,7 +158,7 @@ class _ReferenceFinder:
 
     def __init__(self, events: Iterable[str]) -> None:
         self._events_by_key: dict[str, list[str]] = defaultdict(list)
-        """Keys are short, so two events may have the same."""
+        """The events by their key in payment references. Keys are short, so two events may share one."""
         for event in events:
             self._events_by_key[event_key(event)].append(event)
         self._one_event_by_key = {key: events[0] for key, events in self._events_by_key.items()}
@@ -197,7 +197,7 @@ def _files(raw: bytes) -> Iterator[bytes]:
                 raise UnreadableFile(ReaderFault("", "long_statements"))
             for part in parts:
                 yield archive.read(part)
-    except (zipfile.BadZipFile, ValueError, NotImplementedError, RuntimeError):  # the last one: a password
+    except (zipfile.BadZipFile, ValueError, NotImplementedError, RuntimeError):  # RuntimeError: encrypted
         raise UnreadableFile(ReaderFault("", "no_bank_file")) from None
 
 
@@ -237,7 +237,7 @@ def _payment(
     params: StatementParseParams,
     equal_rows: Counter[str],
 ) -> StatementPayment:
-    """The payment with its identity. `equal_rows` counts the payments of the file so far, by content."""
+    """Build a payment with its key. `equal_rows` counts the file's earlier payments by content."""
     currency = transaction.currency or next((params.events[event] for event in references), params.currency)
     digits = MINOR_DIGITS.get(currency, 2)
     amount_minor = round(transaction.amount.scaleb(digits))

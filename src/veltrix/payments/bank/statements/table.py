@@ -34,7 +34,7 @@ _WHEN: Final = (StatementField.DAY, StatementField.STATUS)
 
 @dataclass(slots=True)
 class StatementTable:
-    """A file's rows, where its heading is, and what its columns are. `start` is the first row of payments."""
+    """A file's rows and the meaning of its columns. `start` is the index of the first transaction row."""
 
     rows: list[list[str]]
     start: int
@@ -42,16 +42,20 @@ class StatementTable:
 
     @property
     def heading(self) -> Row:
-        """The heading, or nothing."""
+        """The heading row; empty if the table has none."""
         return self.rows[self.start - 1] if self.start else []
 
 
 def table_of(rows: list[list[str]], currency: str, chosen: Mapping[str, str]) -> StatementTable:
-    """The table in the rows of a file. `chosen` has fields by the letters of columns, if somebody chose."""
-    first = range(min(len(rows), limits.SPREADSHEET_HEADER_ROWS_MAX))
-    at = max(first, key=lambda index: bank_columns.score(rows[index]), default=0)
-    if rows and bank_columns.score(rows[at]):
-        table = StatementTable(rows, at + 1, bank_columns.columns_of(rows[at], rows[at + 1 :], currency))
+    """Detect the heading and the columns. `chosen`, a field per column letter, overrides the detection."""
+    candidates = range(min(len(rows), limits.SPREADSHEET_HEADER_ROWS_MAX))
+    heading_index = max(candidates, key=lambda index: bank_columns.score(rows[index]), default=0)
+    if rows and bank_columns.score(rows[heading_index]):
+        table = StatementTable(
+            rows,
+            heading_index + 1,
+            bank_columns.columns_of(rows[heading_index], rows[heading_index + 1 :], currency),
+        )
     else:
         start = next((index for index, row in enumerate(rows, 1) if row and _names_columns(row)), 0)
         start = start if not any(rows[: max(start - 1, 0)]) else 0
@@ -59,16 +63,15 @@ def table_of(rows: list[list[str]], currency: str, chosen: Mapping[str, str]) ->
     if chosen:
         fields = {column_index(letters): StatementField(field) for letters, field in chosen.items()}
         width = max(len(table.columns), *fields) + 1
-        named = [column.currency for column in table.columns] + [""] * width
-        table.columns = [StatementColumn(fields.get(index), named[index]) for index in range(width)]
+        currencies = [column.currency for column in table.columns] + [""] * width
+        table.columns = [StatementColumn(fields.get(index), currencies[index]) for index in range(width)]
     return table
 
 
 def read_table(table: StatementTable, currency: str, decimal: str) -> Iterator[StatementRow]:
-    """All rows below the heading that are not blank. Raises `UnreadableFile`.
+    """Yield the non-blank rows below the heading. Raises `UnreadableFile`.
 
-    `currency` is the likely one, for signs such as `$`. `decimal` is the decimal sign, if the organizer
-    chose.
+    `currency` resolves symbols such as `$`. `decimal` is the decimal separator, or empty to detect it.
     """
     if not any(table.rows):
         raise UnreadableFile(ReaderFault("", "no_bank_file"))
@@ -80,7 +83,7 @@ def read_table(table: StatementTable, currency: str, decimal: str) -> Iterator[S
 
 
 def _earlier_tables(table: StatementTable) -> Iterator[IgnoredRow]:
-    """The rows below another heading further up. They have other columns, so they are not read."""
+    """Yield the rows of any tables above the main one as unreadable, because their columns differ."""
     is_in_table = False
     for number, row in enumerate(table.rows[: max(table.start - 1, 0)], start=1):
         text = _joined(row, range(len(row)))
@@ -91,62 +94,69 @@ def _earlier_tables(table: StatementTable) -> Iterator[IgnoredRow]:
 
 
 class _RowParser:
-    """Parses single rows, with what only the whole table shows: the decimal sign, the order of day and month,
-    and whether amounts have signs."""
+    """Parses single rows, using what is inferred from the whole table: the decimal separator, the order of
+    day and month, and whether amounts are signed.
+    """
 
     def __init__(self, table: StatementTable, currency: str, decimal: str) -> None:
         rows = table.rows[table.start :]
-        self._at = at = {
+        self._at = indexes = {
             field: [index for index, column in enumerate(table.columns) if column.field is field]
             for field in StatementField
         }
-        self._money = money = _money_columns(at, rows)
-        if not money or (rows and not any(_first(row, [*money, *at[StatementField.DEBIT]]) for row in rows)):
+        self._money = money = _money_columns(indexes, rows)
+        if not money or (
+            rows and not any(_first(row, [*money, *indexes[StatementField.DEBIT]]) for row in rows)
+        ):
             raise UnreadableFile(ReaderFault("/amount", "no_amounts"))
         self._likely_currency = currency
         self._heading_currency = next(filter(None, (table.columns[index].currency for index in money)), "")
-        written = {_first(row, at[StatementField.CURRENCY]).upper() for row in rows} & MINOR_DIGITS.keys()
-        usual = written.pop() if len(written) == 1 else self._heading_currency or currency
-        self._decimal = decimal or _point(rows, [index for field in _MONEY for index in at[field]], usual)
-        self._days = _Days(rows, at[StatementField.DAY])
+        written = {
+            _first(row, indexes[StatementField.CURRENCY]).upper() for row in rows
+        } & MINOR_DIGITS.keys()
+        default_currency = written.pop() if len(written) == 1 else self._heading_currency or currency
+        self._decimal = decimal or _point(
+            rows, [index for field in _MONEY for index in indexes[field]], default_currency
+        )
+        self._days = _Days(rows, indexes[StatementField.DAY])
         self._own_accounts = own_accounts(table.rows, table.start, table.columns)
         self._signed = any((amount := self._amount(row)) and amount[0] < 0 for row in rows)
-        self._recognized = {index for columns in at.values() for index in columns}
-        self._not_other = {*at[StatementField.TEXT], *at[StatementField.BALANCE]}
+        self._recognized = {index for columns in indexes.values() for index in columns}
+        self._not_other = {*indexes[StatementField.TEXT], *indexes[StatementField.BALANCE]}
         self._old_key_columns = [index for index, cell in enumerate(table.heading) if not _was_balance(cell)]
         self._old_key_counts: Counter[str] = Counter()
 
     def parse(self, number: int, row: Row) -> StatementRow:
-        at, amount, columns = self._at, self._amount(row), range(len(row))
-        text, payer = _joined(row, at[StatementField.TEXT]), _first(row, at[StatementField.PAYER])
+        indexes, amount, columns = self._at, self._amount(row), range(len(row))
+        text, payer = _joined(row, indexes[StatementField.TEXT]), _first(row, indexes[StatementField.PAYER])
         is_balance = not payer and bank_columns.is_balance(text)
         if amount is None:
             reason = IgnoreReason.NO_PAYMENT if is_balance else self._why_no_amount(row)
-        elif _not_arrived(row, at):
+        elif _not_arrived(row, indexes):
             reason = IgnoreReason.NOT_BOOKED
-        elif is_balance or not (amount[0] or _first(row, at[StatementField.DEBIT])):
+        elif is_balance or not (amount[0] or _first(row, indexes[StatementField.DEBIT])):
             reason = IgnoreReason.NO_PAYMENT
-        elif amount[0] <= 0 or _went_out(row, at[StatementField.DIRECTION], signed=self._signed):
+        elif amount[0] <= 0 or _went_out(row, indexes[StatementField.DIRECTION], signed=self._signed):
             return IgnoredRow(number, IgnoreReason.OUTGOING, _joined(row, columns), self._days.read(row))
-        elif at[StatementField.TEXT] and not text and not payer:  # a balance without a label
+        elif indexes[StatementField.TEXT] and not text and not payer:  # a balance without a label
             reason = IgnoreReason.NO_PAYMENT
         else:
-            accounts = [cell for index in at[StatementField.ACCOUNT] if (cell := _cell(row, index))]
+            accounts = [cell for index in indexes[StatementField.ACCOUNT] if (cell := _cell(row, index))]
             foreign = [account for account in accounts if not is_among(account, self._own_accounts)]
             day = self._days.read(row)
             return BankTransaction(
                 row=number,
                 amount=amount[0],
-                currency=_first(row, at[StatementField.CURRENCY]).upper()
+                currency=_first(row, indexes[StatementField.CURRENCY]).upper()
                 or amount[1]
                 or self._heading_currency,
                 day=day,
-                unreadable_day="" if day else _first(row, at[StatementField.DAY][:1]),
+                unreadable_day="" if day else _first(row, indexes[StatementField.DAY][:1]),
                 text=text,
                 payer=payer,
                 account=next(iter(foreign or accounts), ""),
                 is_own_account=not foreign and bool(accounts),
-                bank_id=_first(row, at[StatementField.BANK_ID]),
+                bank_id=_first(row, indexes[StatementField.BANK_ID]),
                 other=_joined(row, (index for index in columns if index not in self._not_other)),
                 unrecognized=_joined(row, (index for index in columns if index not in self._recognized)),
                 old_keys=tuple(_old_keys(row, self._old_key_columns, self._old_key_counts)),
@@ -157,7 +167,7 @@ class _RowParser:
         return _amount(_first(row, self._money), self._decimal, self._likely_currency)
 
     def _why_no_amount(self, row: Row) -> IgnoreReason:
-        """A row with a day or a payer is a transaction that has lost its amount, not a remark."""
+        """Classify a row without a valid amount. With a day or a payer, it is an unreadable transaction."""
         if _first(row, self._money):
             return IgnoreReason.UNREADABLE
         if _first(row, self._at[StatementField.DEBIT]):
@@ -172,58 +182,64 @@ def _names_columns(row: Row) -> bool:
     return sum(bool(cell.strip()) for cell in row) > 1 and not any(map(str.isdigit, "".join(row)))
 
 
-def _money_columns(at: Mapping[StatementField, list[int]], rows: Sequence[Row]) -> list[int]:
-    """The columns that can have money that came in. One for it alone is better than one with signs."""
-    credit = at[StatementField.CREDIT]
+def _money_columns(indexes: Mapping[StatementField, list[int]], rows: Sequence[Row]) -> list[int]:
+    """Return the columns with incoming amounts, preferring a credit column to a signed one."""
+    credit = indexes[StatementField.CREDIT]
     if credit and (
-        not at[StatementField.AMOUNT] or at[StatementField.DEBIT] or any(_first(row, credit) for row in rows)
+        not indexes[StatementField.AMOUNT]
+        or indexes[StatementField.DEBIT]
+        or any(_first(row, credit) for row in rows)
     ):
         return credit
-    filled = [index for index in at[StatementField.AMOUNT] if any(_cell(row, index) for row in rows)]
-    return (filled or at[StatementField.AMOUNT])[:1]
+    filled = [index for index in indexes[StatementField.AMOUNT] if any(_cell(row, index) for row in rows)]
+    return (filled or indexes[StatementField.AMOUNT])[:1]
 
 
 def _point(rows: Iterable[Row], money: list[int], currency: str) -> str:
-    """The decimal sign, of which all amounts of the file decide. Raises `UnreadableFile` if they do not."""
+    """Detect the decimal separator from all amounts. Raises `UnreadableFile` if it is ambiguous."""
     cells = [cell for row in rows for index in money if (cell := _cell(row, index))]
-    written = [cell for cell in cells if not isinstance(cell, NumberCell)]
-    point = detect_decimal_separator(written, MINOR_DIGITS.get(currency, 2))
-    if point is None:
-        unsure = next((cell for cell in written if (number := parse_number(cell)) and not number.sure), None)
-        if unsure is not None:
-            raise UnreadableFile(ReaderFault("/decimal", "two_readings", {"given": unsure}))
-    return point or "."
+    text_cells = [cell for cell in cells if not isinstance(cell, NumberCell)]
+    separator = detect_decimal_separator(text_cells, MINOR_DIGITS.get(currency, 2))
+    if separator is None:
+        ambiguous = next(
+            (cell for cell in text_cells if (number := parse_number(cell)) and not number.sure), None
+        )
+        if ambiguous is not None:
+            raise UnreadableFile(ReaderFault("/decimal", "two_readings", {"given": ambiguous}))
+    return separator or "."
 
 
-def _amount(cell: str, point: str, usual: str) -> tuple[Decimal, str] | None:
+def _amount(cell: str, separator: str, default_currency: str) -> tuple[Decimal, str] | None:
     """An amount with its sign, and the currency beside it; None for another text."""
     if isinstance(cell, NumberCell):
         return Decimal(cell), ""
-    amount = bank_columns.read_amount(cell, usual)
+    amount = bank_columns.read_amount(cell, default_currency)
     if amount is None:
         return None
     number, currency = amount
-    return number.readings.get(point, next(iter(number.readings.values()))), currency
+    return number.readings.get(separator, next(iter(number.readings.values()))), currency
 
 
 def _went_out(row: Row, columns: Iterable[int], *, signed: bool) -> bool:
-    """Whether a column for the direction says so. Raises `UnreadableFile` if only it could say that, in a
-    word that we do not know."""
+    """Whether a direction column marks the row as a debit.
+
+    Raises `UnreadableFile` if the marker is unknown and the amounts are unsigned.
+    """
     for cell in filter(None, (_cell(row, index) for index in columns)):
-        way = bank_columns.direction(cell)
-        if way is None and not signed:
+        sign = bank_columns.direction(cell)
+        if sign is None and not signed:
             raise UnreadableFile(ReaderFault("/direction", "unknown_direction", {"given": cell}))
-        if way == -1:
+        if sign == -1:
             return True
     return False
 
 
-def _not_arrived(row: Row, at: Mapping[StatementField, list[int]]) -> bool:
-    return any(bank_columns.has_not_arrived(_cell(row, index)) for field in _WHEN for index in at[field])
+def _not_arrived(row: Row, indexes: Mapping[StatementField, list[int]]) -> bool:
+    return any(bank_columns.has_not_arrived(_cell(row, index)) for field in _WHEN for index in indexes[field])
 
 
 class _Days:
-    """The booking days of a table. All of them decide whether day or month comes first."""
+    """Parses booking dates, inferring the order of day and month from the whole column."""
 
     def __init__(self, rows: Sequence[Row], columns: list[int]) -> None:
         self._columns = columns[:1]
@@ -263,11 +279,12 @@ def _was_balance(heading: str) -> bool:
     return "".join(filter(str.isalnum, heading.casefold())) in _OLD_BALANCES
 
 
-def _old_keys(row: Row, kept: list[int], seen: Counter[str]) -> Iterator[str]:
-    """The identities that releases before 0.2 gave the row, of all its cells but the balance: as it is, and
-    as it was while it was pending."""
-    cells = [row[index].strip() for index in kept if index < len(row)]
+def _old_keys(row: Row, key_columns: list[int], seen: Counter[str]) -> Iterator[str]:
+    """Yield the row's keys from releases before 0.2, which hashed all cells except the balance: one for
+    the row as it is, and one for its earlier pending form.
+    """
+    cells = [row[index].strip() for index in key_columns if index < len(row)]
     pending = [_ONCE_PENDING.get(cell, cell) for cell in cells]
-    for same in dict.fromkeys(("\0".join(cells), "\0".join(pending))):
-        seen[same] += 1
-        yield blake2b(f"{same}\0{seen[same]}".encode(), digest_size=16).hexdigest()
+    for content in dict.fromkeys(("\0".join(cells), "\0".join(pending))):
+        seen[content] += 1
+        yield blake2b(f"{content}\0{seen[content]}".encode(), digest_size=16).hexdigest()

@@ -1,4 +1,4 @@
-"""What the bank statement parsers return for each row: an incoming payment, or why the row is none."""
+"""The row types that the bank statement parsers return: an incoming payment, or an ignored row."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ import msgspec
 
 @dataclass(slots=True)
 class BankTransaction:
-    """An incoming payment that is booked.
+    """A booked incoming payment.
 
-    `currency` is empty if the file names none. `day` is the booking day in ISO 8601, or empty. `text` is what
-    the payer wrote, `other` all else that the row says, and `unrecognized` the part of that in columns of
-    unknown meaning. `bank_id` is the bank's own id of the booking. `old_keys`: the identities that releases
-    before 0.2 gave this row. `is_own_account`: `account` is the one that the statement is about.
-    `unreadable_day` is what the row has instead of a day.
+    `currency` is empty if the file has none. `day` is the ISO 8601 booking date; if it cannot be parsed, it
+    is empty and `unreadable_day` has the raw text. `text` is the payer's message, `other` the rest of the
+    row, and `unrecognized` the part of `other` in unknown columns. `bank_id` is the bank's transaction id.
+    `old_keys` are the row's keys from releases before 0.2. `is_own_account` means that `account` is the
+    organizer's.
     """
 
     row: int

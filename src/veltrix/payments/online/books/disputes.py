@@ -1,7 +1,7 @@
-"""Records the dispute of an online payment in the accounts that have its money, and announces its changes.
+"""Records the dispute of an online payment in the registrations that hold its money, and queues webhooks.
 
-The commands carry totals, and each of their facts leads to another check. So the accounts end up as the
-provider reports, whatever is repeated or decided late.
+The commands carry totals rather than differences, and each resulting fact triggers another check. So the
+registrations' accounts converge on the provider's state, even if commands are repeated or delayed.
 """
 
 from __future__ import annotations
@@ -36,61 +36,70 @@ class Disputes:
         self._webhooks = webhooks
 
     async def follow(self, record: Record[PaymentRecord], holdings: Mapping[str, Holding]) -> PaymentRecord:
-        """Returns the payment for the caller to store. If it has changed, the holdings may have too."""
+        """Process the dispute, and return the payment to store. If it changed, `holdings` may be outdated."""
         if record.value.dispute_status is None and record.value.dispute == record.value.announced_dispute:
             return record.value
         draft = Record(deepcopy(record.value), record.document)
         await self._announce(draft)
-        value = draft.value
-        is_lost = value.withdrawn_minor > 0 and not value.has_open_dispute
+        payment = draft.value
+        is_lost = payment.withdrawn_minor > 0 and not payment.has_open_dispute
         partitions = {partition_of(holding.event.id) for holding in holdings.values()}
         if all([await self._gateway.has_rules(partition, Since.DISPUTES) for partition in partitions]):
             await self._record(draft, holdings, is_lost=is_lost)
-            value.has_unpaid_tickets = is_lost and any(map(_has_unpaid_tickets, holdings.values()))
+            payment.has_unpaid_tickets = is_lost and any(map(_has_unpaid_tickets, holdings.values()))
         else:
-            value.is_old_dispute, value.has_unpaid_tickets = True, is_lost
-        return value
+            payment.is_old_dispute, payment.has_unpaid_tickets = True, is_lost
+        return payment
 
     async def _announce(self, draft: Record[PaymentRecord]) -> None:
-        value, document, status = draft.value, draft.document, draft.value.dispute_status
-        if value.dispute != value.announced_dispute or value.announced_status not in (None, status):
-            is_new = value.disputed and not value.announced_dispute[0]
+        payment, document, status = draft.value, draft.document, draft.value.dispute_status
+        if payment.dispute != payment.announced_dispute or payment.announced_status not in (None, status):
+            is_new = payment.disputed and not payment.announced_dispute[0]
             kind = ChangeKind.DISPUTE_OPENED if is_new else ChangeKind.DISPUTE_CHANGED
-            dispute = PublicDispute(draft.id, value.registration, *value.dispute, value.currency, status)
+            dispute = PublicDispute(
+                draft.id, payment.registration, *payment.dispute, payment.currency, status
+            )
             data = ChangeData(document.organizer, document.event, dispute=dispute)
-            await self._webhooks.queue(kind, draft.id, f"{value.dispute_changes} {value.dispute}", data)
-            value.dispute_changes += 1
-        value.announced_dispute, value.announced_status = value.dispute, value.reported_status
+            await self._webhooks.queue(kind, draft.id, f"{payment.dispute_changes} {payment.dispute}", data)
+            payment.dispute_changes += 1
+        payment.announced_dispute, payment.announced_status = payment.dispute, payment.reported_status
 
     async def _record(
         self, draft: Record[PaymentRecord], holdings: Mapping[str, Holding], *, is_lost: bool
     ) -> None:
-        value = draft.value
-        recorded_minor = sum(map(_refunded_by_hand_minor, holdings.values())) if value.is_old_dispute else 0
-        withdrawn_minor = max(0, value.withdrawn_minor - recorded_minor)
+        payment = draft.value
+        recorded_minor = sum(map(_refunded_by_hand_minor, holdings.values())) if payment.is_old_dispute else 0
+        withdrawn_minor = max(0, payment.withdrawn_minor - recorded_minor)
         offsets = _offsets(withdrawn_minor, holdings, is_lost=is_lost)
-        for identity, holding in holdings.items():
-            known = _dispute_of(holding)
-            totals = withdrawn_minor if identity == value.registration else 0, offsets[identity]
-            if totals != (known.withdrawn_minor, known.offset_minor):
-                name = f"dispute/{identity}/{holding.registration.version}/{totals}"
-                decided = await self._submit(draft, RecordDispute(identity, draft.id, *totals, is_lost), name)
+        for registration_id, holding in holdings.items():
+            dispute = _dispute_of(holding)
+            totals = (
+                withdrawn_minor if registration_id == payment.registration else 0,
+                offsets[registration_id],
+            )
+            if totals != (dispute.withdrawn_minor, dispute.offset_minor):
+                name = f"dispute/{registration_id}/{holding.registration.version}/{totals}"
+                decided = await self._submit(
+                    draft, RecordDispute(registration_id, draft.id, *totals, is_lost), name
+                )
                 if decided is None:
                     raise Unavailable("the chargeback is not recorded yet")
-                value.decided(decided)
+                payment.decided(decided)
 
 
 def _offsets(withdrawn_minor: int, holdings: Mapping[str, Holding], *, is_lost: bool) -> Counter[str]:
-    """By registration: first what is offset already, then what is refundable, and after a loss the rest."""
+    """Allocate a chargeback to registrations: first to existing offsets, then to refundable money, and, if
+    the dispute is lost, to the money that pays for tickets.
+    """
     offset, refundable, paying = [], [], []
-    for identity, holding in holdings.items():
+    for registration_id, holding in holdings.items():
         refundable_minor = holding.line.owed_minor + holding.line.undecided_minor
-        offset.append((identity, _dispute_of(holding).offset_minor))
-        refundable.append((identity, refundable_minor))
-        paying.append((identity, holding.unsent_minor - refundable_minor if is_lost else 0))
+        offset.append((registration_id, _dispute_of(holding).offset_minor))
+        refundable.append((registration_id, refundable_minor))
+        paying.append((registration_id, holding.unsent_minor - refundable_minor if is_lost else 0))
     offsets = Counter[str]()
-    for identity, part_minor in in_turn(withdrawn_minor, [*offset, *refundable, *paying]):
-        offsets[identity] += part_minor
+    for registration_id, part_minor in in_turn(withdrawn_minor, [*offset, *refundable, *paying]):
+        offsets[registration_id] += part_minor
     return offsets
 
 
@@ -111,7 +120,7 @@ def _refunded_by_hand_minor(holding: Holding) -> int:
 
 
 def _has_unpaid_tickets(holding: Holding) -> bool:
-    """Nothing is due for a cancelled course, but the days that took place are unpaid all the same."""
+    """Whether a chargeback left tickets unpaid, including past days of a cancelled course."""
     registration, parts = holding.registration, _dispute_of(holding).parts
     if parts and is_cancelled_midway(holding.event) and registration.status in SEATED:
         return payable_minor(registration) > 0 or any(part.pot is Pot.FEE for part in parts)

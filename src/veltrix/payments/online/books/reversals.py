@@ -1,4 +1,4 @@
-"""Takes test money out of the books that have recorded it as real. Each step may be repeated."""
+"""Reverses a test payment that was recorded in the books as real money. Every step is idempotent."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ async def reverse_test_payment(
     purchases: Purchases,
     statements: ProviderStatements,
 ) -> bool:
-    """Reverse the payment's entries, invoices and fees as of today. False while the rules are pinned."""
+    """Reverse the payment's entries, invoices and fees as of today.
+
+    Returns False if the partition's rules version does not support this yet.
+    """
     for registration_id, holding in holdings.items():
         command = SettleAccount(registration_id, record.id)
         if not await purchases.can_decide(holding.event.id, command):

@@ -1,7 +1,7 @@
-"""Copies the statement of each live account into the journal, daily and before an accounting export.
+"""Copies each live provider account's transactions into the journal, daily and before an accounting export.
 
-A reading takes the balances, and then goes back through the transactions until it meets the previous reading.
-Each step reads one page and may be repeated, so any process can continue.
+A "reading" fetches the balances, then pages back through the transactions until it reaches the previous
+reading. Each step reads one page and is idempotent, so any process can continue.
 """
 
 from __future__ import annotations
@@ -45,9 +45,12 @@ class _Reading(msgspec.Struct):
 
 
 class _Progress(msgspec.Struct):
-    """The `current` reading goes on at the page `after`; its pages so far add up to `listed`. `zone` is the
-    time zone for money that belongs to no event. `is_balanced`: the stored rows are known to add up to the
-    `previous` balances. `is_searched`: earlier payments were searched for test money."""
+    """The stored progress of reading one account's statement.
+
+    The `current` reading continues at the cursor `after`, and `listed` has its totals so far. `zone` is the
+    time zone for money without an event. `is_balanced` means that the stored rows add up to the `previous`
+    balances, and `is_searched` that older payments were checked for test money.
+    """
 
     since_ms: int = 0
     zone: str = "UTC"
@@ -123,8 +126,10 @@ class ProviderStatements:
         )
 
     async def read_until(self, organizer: str, until_ms: int, *, required: bool) -> dict[str, bool]:
-        """Whether each live account has shown its statement up to this time. An outage raises a `PortError`
-        if the statement is `required`."""
+        """Read all live accounts' statements up to this time, and return whether each is complete.
+
+        An outage raises `PortError` only if `required`.
+        """
         stored, now_ms = await self._accounts.of(organizer), self._clock.now_ms()
         live_ids = (
             sorted(account.id for account in stored.by_id.values() if not account.test) if stored else []
@@ -149,7 +154,7 @@ class ProviderStatements:
         return record
 
     async def _poll_suspected_tests(self, organizer: str) -> None:
-        """Have the provider asked about payments of earlier releases that may be test money."""
+        """Schedule a poll of the payments from earlier releases that may have been tests."""
         account, now_ms = await self._accounts.of(organizer), self._clock.now_ms()
         async for record in self._payments.scan(organizer):
             payment = record.value
@@ -173,7 +178,7 @@ class ProviderStatements:
             progress.since_ms = first_ms - limits.STATEMENT_LEAD_MS
         try:
             await self._read_page(organizer, record.id, progress)
-        except Rejected:  # the workbook says so
+        except Rejected:  # the accounting export reports the missing statement
             progress.after, progress.refused_ms = "", now_ms
         if not progress.after:
             await self._accounts.check_permissions(
@@ -223,7 +228,10 @@ class ProviderStatements:
             progress.since_ms = progress.current.at_ms - limits.STATEMENT_OVERLAP_MS
 
     async def _adjust(self, organizer: str, account_id: str, progress: _Progress) -> None:
-        """Store what the rows lack of the balances. Until both agree, each reading adds up all rows."""
+        """Add an adjustment row for any difference between the stored rows and the provider's balances.
+
+        Until both agree, each reading sums all stored rows.
+        """
         reading = progress.current
         unlisted = Counter(reading.balances)
         if progress.is_balanced:

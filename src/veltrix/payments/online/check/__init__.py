@@ -1,1 +1,1 @@
-"""Checks an account at a payment provider with the requests of a sale, outside the books."""
+"""Tests a payment provider account by sending the requests of a sale, without recording any money."""

@@ -1,4 +1,7 @@
-"""The API of the account check. Each organizer's last check is stored, and ends when the account is saved."""
+"""API operations that test an organizer's payment provider account.
+
+The last check is stored, and becomes invalid when the account is saved again.
+"""
 
 from __future__ import annotations
 
@@ -153,12 +156,12 @@ class AccountChecks:
         return await self.read(request, organizer)
 
     async def note_webhook(self, organizer: str, payment: str) -> None:
-        def noted(check: Check | None) -> Check | None:
+        def with_webhook(check: Check | None) -> Check | None:
             if check is None or not payment.startswith(check.id):
                 return None
             return replace(check, webhooks=check.webhooks | {payment})
 
-        await self._checks.update(organizer, _ID, noted, self._ports.clock.now_ms())
+        await self._checks.update(organizer, _ID, with_webhook, self._ports.clock.now_ms())
 
     async def _account(self, organizer: str) -> StoredProviderAccount:
         account = await self._accounts.of(organizer)

@@ -1,5 +1,8 @@
-"""The steps of an account check. With any key, they read and open checkouts that nobody pays. With a test
-key, the organizer then pays twice: the first payment is refunded, and the second is disputed."""
+"""The steps that test a payment provider account.
+
+With any API key, they probe permissions and open checkouts that stay unpaid. With a test key, the organizer
+then pays twice: the first payment is refunded, and the second is disputed.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ from veltrix.ports.payment_setup import ONLY_CURRENCY, Permission
 
 _Action = Callable[[], Awaitable[object]]
 CHECK_PAYMENT: Final = "chk_"
-"""Begins the ids of a check's payments, which the books and comparisons therefore take for another shop's."""
+"""The id prefix of a check's payments. Accounting and reconciliation treat them as another shop's."""
 
 
 class CheckState(StrEnum):
@@ -43,7 +46,7 @@ class CheckState(StrEnum):
 
 
 class Step(msgspec.Struct):
-    """`reason` names the text that says why the step has not passed. `detail` is the provider's."""
+    """A step's result. `reason` is the message key if it has not passed; `detail` is the provider's text."""
 
     name: str
     state: CheckState = CheckState.PASSED
@@ -53,9 +56,12 @@ class Step(msgspec.Struct):
 
 
 class Check(msgspec.Struct):
-    """`account_ms` is when the checked account was saved. `checkouts` has the provider's ids of the test
-    payments, and `webhooks` our ids of those that were announced. `balances` are those before the first, as
-    of the transaction `newest`. `waiting_ms` is when each step began to wait for the provider."""
+    """The stored state of a check. `account_ms` is when the checked account was saved.
+
+    `checkouts` has the provider's ids of the test payments, and `webhooks` our ids of those for which a
+    webhook arrived. `balances` are the starting balances, as of the transaction `newest`. `waiting_ms` is
+    when each step began to wait for the provider.
+    """
 
     id: str
     account_ms: int
@@ -201,7 +207,7 @@ class CheckRun:
         await self._provider.look(self._key, checkout.id)
 
     async def _paid(self, name: str, instruction: str = "") -> ProviderPayment:
-        """The test payment of this name, once the organizer has made it."""
+        """Return the named test payment, opening it if needed. Raises `_NotPassed` until it is paid."""
         checkouts = self._check.checkouts
         payment = await self._provider.look(self._key, checkouts[name]) if name in checkouts else None
         if payment is None or payment.state is ProviderPaymentState.CLOSED:
@@ -214,7 +220,7 @@ class CheckRun:
         return payment
 
     def _not_yet(self, reason: str) -> _NotPassed:
-        """Wait for the provider, and fail with this reason if that takes too long."""
+        """Return a waiting outcome, or a failure with this reason once the wait has timed out."""
         waited_ms = self._now_ms - self._check.waiting_ms.setdefault(reason, self._now_ms)
         is_late = waited_ms >= limits.ACCOUNT_CHECK_PATIENCE_MS
         return _NotPassed(reason) if is_late else _NotPassed("wait", CheckState.WAITING)
@@ -247,7 +253,7 @@ class CheckRun:
             raise self._not_yet("no_delivery")
 
     async def _balance(self) -> None:
-        """The transactions since the start include the test payment, and explain the new balance."""
+        """Check that the new transactions include the test payment and add up to the new balance."""
         check, after, payments = self._check, "", set[str]()
         unexplained = Counter(await self._provider.balances(self._key))
         unexplained.subtract(check.balances)

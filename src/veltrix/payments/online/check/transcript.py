@@ -27,7 +27,7 @@ _FREE_FORM_FIELDS: Final = (
     "individual",
     "company",
 )
-"""Others choose their content, so a listed name means nothing there."""
+"""Fields with arbitrary third-party content, in which even the names in `_KEPT_FIELDS` are not safe."""
 _OWN_VALUE: Final = re.compile(r"chk_[0-9a-f]+(-\w+)*|https?://[^@?]+/payment-notices/[\w/-]+")
 _NEXT_PAGE: Final = re.compile(r"[?&](from=\w+)")
 
