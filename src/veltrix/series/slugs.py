@@ -1,5 +1,7 @@
-"""The readable addresses of series, such as `/series/acme/pottery`. Earlier ones keep working, because
-printed posters cannot change."""
+"""Slugs for the readable URLs of series, such as `/series/acme/pottery`.
+
+Earlier slugs keep working, because printed posters cannot change.
+"""
 
 from __future__ import annotations
 

@@ -26,8 +26,11 @@ from veltrix.series.updates import AttendeeOccurrence, What
 
 
 class ChangedOccurrence(NamedTuple):
-    """`moved_from` is empty if it starts as before, and `full_refund_until` if no full refund is offered.
-    `paid_by_other`: that refund would go to somebody other than the recipient."""
+    """A changed occurrence as the mail lists it.
+
+    `moved_from` is empty if the start is unchanged, and `full_refund_until` if no full refund is offered.
+    `paid_by_other` means that the refund would not go to the recipient.
+    """
 
     url: str
     when: str
@@ -40,7 +43,7 @@ class ChangedOccurrence(NamedTuple):
 
 @dataclass(frozen=True)
 class SeriesChangedMail(DirectMail):
-    """Booked occurrences have a new time or venue, or only a new link to join."""
+    """The mail that announces a new time, venue or join link for booked occurrences."""
 
     kind = NoticeKind.SERIES_CHANGED
     title: str
@@ -58,7 +61,11 @@ class SeriesChangedMail(DirectMail):
 
 
 class CancelledOccurrence(NamedTuple):
-    """`booked_with_pass`: the visit returns to the recipient's pass. `transferred`: they only paid for it."""
+    """A cancelled occurrence as the mail lists it.
+
+    With `booked_with_pass`, the visit is credited to the recipient's pass. `transferred` means that the
+    recipient paid for the ticket but no longer holds it.
+    """
 
     url: str
     when: str
@@ -69,7 +76,7 @@ class CancelledOccurrence(NamedTuple):
 
 @dataclass(frozen=True)
 class SeriesCancelledMail(DirectMail):
-    """Booked occurrences do not take place. `refunded`: payments for them are refunded without a request."""
+    """The mail that announces cancelled occurrences. `refunded` means that refunds are automatic."""
 
     kind = NoticeKind.SERIES_CANCELLED
     title: str

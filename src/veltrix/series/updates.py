@@ -89,11 +89,11 @@ class Inclusion(msgspec.Struct):
 
 
 class SeriesUpdateParams(msgspec.Struct):
-    """What to do with the `occurrences` (their numbers), and which `fields` of `event` they get.
+    """The parameters of an update job: the action, the numbers of the `occurrences`, and the `fields` to copy
+    from `event`.
 
-    `previous_starts` and the next three are set if the same request changed `event` itself: when it began
-    before, whether to notify its attendees, whether it also differs in other fields, and whether a move
-    offers a full refund.
+    Four fields are set only if the same request edited `event` itself: `previous_starts`, `notify` (mail its
+    attendees), `by_hand` (it also differs in other fields) and `full_refund` (a move offers one).
     """
 
     series: str
@@ -107,7 +107,7 @@ class SeriesUpdateParams(msgspec.Struct):
     by_hand: bool | UnsetType = UNSET
     full_refund: bool | UnsetType = UNSET
     only_link: bool | UnsetType = UNSET
-    """Of all that attendees are notified of, only the link to join changes."""
+    """Whether the join link is the only one of `NOTIFIED_FIELDS` that changes."""
     announcement: dict[str, Any] | UnsetType = UNSET
     """`change_note` and `notify` of the first patch, which apply to all occurrences."""
     queued: Inclusion | UnsetType = UNSET
@@ -115,8 +115,11 @@ class SeriesUpdateParams(msgspec.Struct):
 
 
 class SeriesUpdateProgress(msgspec.Struct, omit_defaults=True):
-    """The first step saves the fields of the event that the others follow, and its time in the calendar.
-    `previous_starts` has, by event, when each changed occurrence began before."""
+    """The saved state of an update job.
+
+    The first step stores the source event's fields and scheduled time. `previous_starts` maps each changed
+    event to its old start.
+    """
 
     begun: bool = False
     source_fields: dict[str, Any] = msgspec.field(default_factory=dict, name="body")
@@ -183,7 +186,7 @@ class SeriesChangeNotifier(Protocol):
 
 
 def _with_code_texts(event: Event, series: Series, hashes: KeyedHashes) -> Event:
-    """Events that rules 10 wrote have only the hashes of their codes. The template has the texts."""
+    """Fill in the event's access code texts from the template. Rules version 10 stored only hashes."""
     texts = [code["code"] for code in series.template.get("access_codes", ())]
     encrypted = {hashes.access_code(text): hashes.encrypt_code(sanitize_line(text)) for text in texts}
     codes = tuple(
@@ -585,12 +588,12 @@ class SeriesUpdates:
                     people = await self._holders(booked, decrypted, sequence)
                     if what is What.CANCEL:
                         people += await self._previous_holders(booked)
-                    for person, theirs in people:
+                    for person, attendee_occurrence in people:
                         if person.email:
                             recipient = recipients.setdefault(
                                 person.email.lower(), (person.name, person.locale, [])
                             )
-                            recipient[2].append(theirs)
+                            recipient[2].append(attendee_occurrence)
         for email, (name, locale, occurrences) in recipients.items():
             await context.give_way()
             await self._mails.notify(context.organizer, email, name, locale, what, occurrences, context.id)
@@ -602,10 +605,10 @@ class SeriesUpdates:
         registration, signer, page = booked.registration, self._links.signer, self._links.page
         event = booked.view.event
 
-        def entry(seat: int | None) -> CalendarEntry | None:
+        def entry(ticket_number: int | None) -> CalendarEntry | None:
             if registration.status is not RegistrationStatus.CONFIRMED:
                 return None
-            identity = entry_identity(registration.id, seat, decrypted.person, sequence)
+            identity = entry_identity(registration.id, ticket_number, decrypted.person, sequence)
             is_cancelled = event.status is EventStatus.CANCELLED
             return CalendarEntry(event, *identity, is_cancelled, join_url_for(event, registration))
 
@@ -633,7 +636,7 @@ class SeriesUpdates:
         return people
 
     async def _previous_holders(self, booked: AttendeeOccurrence) -> list[tuple[Person, AttendeeOccurrence]]:
-        """Those who paid for the registration, each with the link to their order."""
+        """Return the previous holders who paid for the registration, each with their order link."""
         people = []
         for buyer in paying_previous_holders(booked.registration):
             if contact := await find_buyer(self._queries, booked.registration, buyer.order):
@@ -645,12 +648,15 @@ class SeriesUpdates:
 
 
 def _is_later(occurrence: Occurrence, other: Occurrence) -> bool:
-    """Occurrences are ordered as organizers see them: by their actual start."""
+    """Compare two occurrences by their actual start, which is the order that organizers see."""
     return (occurrence.starts, occurrence.at) > (other.starts, other.at)
 
 
 def _is_in_range(candidate: Occurrence, first: Occurrence, what: What) -> bool:
-    """A change also covers what was planned after `first`, because it may have moved `first` past that."""
+    """Return whether an update that starts at `first` covers `candidate`.
+
+    A change also covers occurrences scheduled after `first`, because it may have moved `first` past them.
+    """
     if what is What.CANCEL:
         return not _is_later(first, candidate)
     return candidate.at > first.at or (candidate.starts > first.at and _is_later(candidate, first))

@@ -76,16 +76,18 @@ class ApiDocs:
     async def docs(self, request: HttpRequest) -> HttpResponse:
         """The list of all operations, the results of a search, or the dialog to try one operation."""
         parameters = lenient_query(request.scope)
-        wanted, query = parameters.get("operation"), parameters.get("q", "")
-        if wanted is None:
+        operation_id, query = parameters.get("operation"), parameters.get("q", "")
+        if operation_id is None:
             words = words_of(query)
             groups = [
-                (tag, found) for tag, operations in self._groups if (found := _with_words(operations, words))
+                (tag, matches)
+                for tag, operations in self._groups
+                if (matches := _with_words(operations, words))
             ]
             return self._pages.page(request, "docs.html", query=query, hits=search(words), groups=groups)
         for _, operations in self._groups:
             for operation in operations:
-                if operation["id"] == wanted:
+                if operation["id"] == operation_id:
                     return self._pages.page(request, "api_operation.html", operation=operation)
         raise Problem("not_found")
 

@@ -36,33 +36,33 @@ _DRY_RUN: Final = re.compile(rb'(?i)(?:^|[&"])(dry[-_]?run)\b(?!"?\s*[=:]\s*"?(?
 def apply_api_rules(
     operations: Iterable[Operation], queries: Queries, locks: Locks, body_max_bytes: int
 ) -> list[Operation]:
-    """The same operations in the same order, with the rules applied to those of the API."""
-    ruled = {
+    """Return the operations in the same order, with the shared rules applied to the API operations."""
+    by_route = {
         (operation.method, operation.path): with_masked_ibans(operation)
         if operation.masks_ibans
         else operation
         for operation in operations
     }
-    registration = ruled["GET", _REGISTRATION]
-    for (method, path), operation in ruled.items():
+    registration = by_route["GET", _REGISTRATION]
+    for (method, path), operation in by_route.items():
         if method != "GET" or not path.startswith(API):
             continue
         read = operation
-        changes = [ruled[other, path] for other in (*_EDITS, "DELETE") if (other, path) in ruled]
+        changes = [by_route[other, path] for other in (*_EDITS, "DELETE") if (other, path) in by_route]
         edit = next((change for change in changes if change.method in _EDITS), None)
         if edit is not None and (edit.if_match or not edit.open_to):
             if not read.etag:
-                read, ruled[edit.method, path] = _with_etag(read, edit), _with_etag(edit, edit)
+                read, by_route[edit.method, path] = _with_etag(read, edit), _with_etag(edit, edit)
             for change in changes:
                 if not change.if_match:
-                    ruled[change.method, path] = _with_if_match(ruled[change.method, path], read, locks)
+                    by_route[change.method, path] = _with_if_match(by_route[change.method, path], read, locks)
         if "items" in _response_fields(read) and all(param.name != "limit" for param in read.query):
             read = _with_paging(read)
-        ruled[method, path] = _with_consistency(read, queries)
-    for (method, path), operation in ruled.items():
+        by_route[method, path] = _with_consistency(read, queries)
+    for (method, path), operation in by_route.items():
         if path.startswith(f"{_REGISTRATION}/") and operation.keyed and not operation.if_match:
-            ruled[method, path] = _with_if_match(operation, registration, locks)
-    return [_with_dry_run_check(operation, body_max_bytes) for operation in ruled.values()]
+            by_route[method, path] = _with_if_match(operation, registration, locks)
+    return [_with_dry_run_check(operation, body_max_bytes) for operation in by_route.values()]
 
 
 def _with_dry_run_check(operation: Operation, body_max_bytes: int) -> Operation:

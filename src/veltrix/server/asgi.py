@@ -35,7 +35,7 @@ from veltrix.web.url_repair import API, repair_url
 
 _log = get_logger("registration")
 _FILES: Final = frozenset({"/assets/{name}", "/r/worker.js"})
-"""These routes never wait: the page that needs them has waited, and they are answered from memory."""
+"""Static file routes. They skip the intake queue: their page has already waited, and they are in memory."""
 _FIRST_PAGES: Final = frozenset({"/e/{event}", "/e/{organizer}/{slug}", "/series/{organizer}/{name}"})
 _ORDER_PAGE: Final = "/r/{link}"
 
@@ -82,47 +82,48 @@ class App:
             is_other = operation is None or not operation.queued
             await self._wait_to_be_read(scope, endpoint.path, params, is_other=is_other)
             random_hex = self._random_bytes.token(ENTROPY_BYTES).hex()
-            call = HttpRequest(
+            request = HttpRequest(
                 scope, receive, params, random_hex[:32], f"00-{random_hex[:32]}-{random_hex[32:]}-00"
             )
-            if self._tracer.enabled or b"traceparent" in call.headers:
-                self._join_trace(call, random_hex[32:])
-            bind({"trace_id": call.trace_id})
+            if self._tracer.enabled or b"traceparent" in request.headers:
+                self._join_trace(request, random_hex[32:])
+            bind({"trace_id": request.trace_id})
             response: Sendable
-            method = "other" if operation is None else call.method
+            method = "other" if operation is None else request.method
             self._intake.other_requests += is_other
             try:
                 if operation is None:
-                    operation = endpoint.implicit_operation(call.method)
-                call.operation = operation
+                    operation = endpoint.implicit_operation(request.method)
+                request.operation = operation
                 if not operation.always:
-                    middleware.admit(call)
+                    middleware.admit(request)
                     if operation.scope is not None and (
-                        operation.open_to is None or (b"authorization" in call.headers and not operation.page)
+                        operation.open_to is None
+                        or (b"authorization" in request.headers and not operation.page)
                     ):
-                        await middleware.identify(call, operation)
-                response = await operation.handler(call)
+                        await middleware.identify(request, operation)
+                response = await operation.handler(request)
                 if not isinstance(response, HttpResponse):  # a stream or download
-                    middleware.end_on_revocation(response, call, operation)
+                    middleware.end_on_revocation(response, request, operation)
             except ClientDisconnected:
                 return
             except Exception as error:
-                response = await self._error_response(error, operation, endpoint.path, call)
+                response = await self._error_response(error, operation, endpoint.path, request)
             finally:
                 self._intake.other_requests -= is_other
             if isinstance(response, EventStreamResponse):  # counted at its start: it may last for days
                 self._meters.answered(endpoint.path, method, response.status, now() - began_s)
-                await response.send(call, send)
+                await response.send(request, send)
                 return
             if isinstance(response, HttpResponse):
-                response = self._finish(call, response)
+                response = self._finish(request, response)
             if endpoint.path in _FILES and operation is not None:
-                await self._allow_repeats(call, operation, response.status, send)
-            await response.send(call, send)
+                await self._allow_repeats(request, operation, response.status, send)
+            await response.send(request, send)
             ended_s = now()
             self._meters.answered(endpoint.path, method, response.status, ended_s - began_s)
             if self._tracer.enabled:
-                self._record_span(call, f"{method} {endpoint.path}", response.status, began_s, ended_s)
+                self._record_span(request, f"{method} {endpoint.path}", response.status, began_s, ended_s)
         finally:
             middleware.active -= 1
             if self._state.stopping:
@@ -140,7 +141,7 @@ class App:
     async def _allow_repeats(
         self, request: HttpRequest, operation: Operation, status: int, send: Send
     ) -> None:
-        """Files never change while the process runs."""
+        """Let the HTTP server replay a static file's response. Files never change while the process runs."""
         if (
             request.method == "GET"
             and status in (200, 304)
@@ -151,6 +152,10 @@ class App:
     def _admit_repeat(
         self, operation: Operation, status: int, scope: Scope, headers: Mapping[bytes, bytes]
     ) -> bytes:
+        """Admit and count a replayed response.
+
+        Return its trace id, or b"" if the request needs full handling.
+        """
         is_traced = self._tracer.enabled or b"traceparent" in headers
         if is_traced or not (operation.always or self._middleware.try_admit(scope, headers)):
             return b""
@@ -232,7 +237,7 @@ class App:
 
 
 def _stage(scope: Scope, route: str) -> Stage:
-    """The stage of a request that is no registration. Whoever reloads a page has arrived before."""
+    """Return the intake stage of a request that is not an order. A page reload is not a new arrival."""
     if route == _ORDER_PAGE:
         return Stage.RESULT
     if route not in _FIRST_PAGES or scope["method"] == "POST" or b"step=" in scope["query_string"]:

@@ -1,4 +1,4 @@
-"""Follows the published facts, passes them to caches and features, and notices when some were lost."""
+"""Subscribes to the feed of facts (published state changes), passes them to listeners, and detects gaps."""
 
 from __future__ import annotations
 

@@ -70,7 +70,10 @@ _STANDARD_FIELDS: Final = {
 
 
 def _requires(*fields: str, **constraints: Any) -> Schema:
-    """Some validators take a schema with `properties` to be closed, unless it says otherwise."""
+    """Return a schema that requires these fields.
+
+    It allows additional properties explicitly, because some validators otherwise forbid them.
+    """
     properties = dict.fromkeys(fields, constraints)
     return {"required": list(fields), "properties": properties, "additionalProperties": True}
 

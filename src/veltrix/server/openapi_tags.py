@@ -41,7 +41,7 @@ TAG_DESCRIPTIONS: Final = {
     "Notices": "Sent mails and webhooks (notices), and the change feed (facts).",
     "Probes": "Health checks.",
 }
-"""In the order in which readers see them."""
+"""The description of each tag, in display order."""
 
 _PATH_PARTS: Final = {
     "Bank statements": "/bank-statements /payment-questions /payments/uploads",

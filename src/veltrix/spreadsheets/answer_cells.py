@@ -118,13 +118,13 @@ class AnswerColumn:
 
     def _parse_boolean(self, text: str) -> bool | None:
         word = text.casefold().strip().rstrip(".!")
-        assert self._question is not None, "it has a kind"
+        assert self._question is not None, "only columns with a question have a parser"
         # Form tools export a ticked box as its label.
         labels = {fold_name(label) for label in self._question.labels}
         return True if fold_name(text) in labels else _BOOLEANS.get(word or text)
 
     def _parse_choice(self, text: str) -> str | None:
-        assert self._question is not None, "it has a kind"
+        assert self._question is not None, "only columns with a question have a parser"
         return text if text in self._question.choices else self._keys.get(comparison_key(text))
 
     def _parse_choices(self, text: str) -> list[str]:

@@ -1,5 +1,8 @@
 """Maps the columns of an imported spreadsheet to registration fields: by well-known headings in several
-languages, by the labels of form questions, by the organizer's choice, or by guessing from the cells."""
+languages, by the labels of form questions, by the organizer's choice, or by guessing from the cells.
+
+The field `categories` holds ticket types. A layout describes another product's export format (`layouts.py`).
+"""
 
 from __future__ import annotations
 
@@ -87,7 +90,7 @@ _ATTENDEE_NAMES: Final = (
 _VAGUE_NAMES: Final = [
     layout_key(heading) for heading in (*_ATTENDEE_NAMES, "guestname", "gastname", "guest", "gast", "gäste")
 ]
-"""Headings of names only if a list has no better one, the best first."""
+"""Fallback headings for the name column, in order of preference."""
 
 
 def normalize_heading(text: str) -> str:
@@ -120,8 +123,9 @@ def column_index(column: str) -> int:
 
 @dataclass(slots=True)
 class ColumnMapping:
-    """`fields` has the column index of each field, and `headings` its heading as written. `ignored` are the
-    unmapped columns."""
+    """The columns of a file: the index (`fields`) and original heading of each field, and the unmapped
+    columns.
+    """
 
     fields: dict[str, int] = field(default_factory=dict)
     headings: dict[str, str] = field(default_factory=dict)
@@ -204,7 +208,10 @@ class HeadingMatcher:
     def _add_by_stem(
         self, fields: list[str | None], heading: list[str], columns: Sequence[list[str]], rows: int
     ) -> None:
-        """The first rows may have no cancellation or payment, but they have addresses."""
+        """Assign unmapped columns by the word stems of their headings, if the sample cells agree.
+
+        Samples may be empty for cancellations and payments, but not for addresses.
+        """
         for index, (text, cells) in enumerate(zip(heading, columns, strict=True)):
             if fields[index] is not None:
                 continue
@@ -220,7 +227,9 @@ class HeadingMatcher:
                 fields[index] = name
 
     def _drop_implausible(self, fields: list[str | None], columns: Sequence[list[str]]) -> None:
-        """A column "Tickets" may count them, and a second column "Mail" may say who wants some."""
+        """Unmap columns whose cells contradict the heading: "Tickets" with counts, or a second "Mail"
+        without addresses.
+        """
         for index, (name, cells) in enumerate(zip(fields, columns, strict=True)):
             is_number = name == "categories" and all(
                 cell.isdigit() and not self.is_ticket(cell) for cell in cells
@@ -230,7 +239,7 @@ class HeadingMatcher:
                 fields[index] = None
 
     def _name_column(self, heading: list[str], columns: Sequence[list[str]]) -> int | None:
-        """The best of the columns with names under a vague heading. A guest's comes last."""
+        """Return the most likely name column among those with vague headings. Guest names rank last."""
         ranks = {}
         for index, (text, cells) in enumerate(zip(heading, columns, strict=True)):
             key = layout_key(text)
@@ -243,7 +252,9 @@ class HeadingMatcher:
     def _add_by_topic(
         self, fields: list[str | None], heading: list[str], columns: Sequence[list[str]], rows: int
     ) -> None:
-        """Numbers under a heading about people count tickets, and answers about attending are the status."""
+        """Assign unmapped columns by topic: counts of people become quantities, and attendance answers the
+        status.
+        """
         counts: dict[Topic, int] = {}
         for index, (text, cells) in enumerate(zip(heading, columns, strict=True)):
             topic = topic_of(text) if fields[index] is None else None
@@ -253,14 +264,14 @@ class HeadingMatcher:
                 fields[index] = "status"
         if "quantity" in fields:
             return
-        if Topic.PEOPLE in counts:  # the others are among them
+        if Topic.PEOPLE in counts:  # the total includes the other counts
             fields[counts[Topic.PEOPLE]] = "quantity"
         elif Topic.ADULTS in counts:
             fields[counts[Topic.ADULTS]] = "quantity"
             if Topic.CHILDREN in counts and "guests" not in fields:
                 fields[counts[Topic.CHILDREN]] = "guests"
         elif Topic.GUESTS in counts and "guests" not in fields:
-            cells = columns[counts[Topic.GUESTS]]  # if nobody has none, they count themselves
+            cells = columns[counts[Topic.GUESTS]]  # never 0 or empty: it includes the respondent
             fields[counts[Topic.GUESTS]] = "guests" if "0" in cells or len(cells) < rows else "quantity"
 
     def _is_status(self, cell: str) -> bool:
@@ -398,7 +409,9 @@ def guess_fields(
 
 
 def _without_account_columns(heading: list[str], rows: list[list[str]]) -> list[str]:
-    """Form tools export the name and address of the account that answered, even if all were anonymous."""
+    """Blank the headings of the account name and address columns that form tools export even for anonymous
+    responses.
+    """
     addresses = [index for index, text in enumerate(heading) if standard_field_of(text) == "email"]
     has_addresses = any("@" in cell for row in rows for cell in row)
     if not addresses or not has_addresses or "@" in "".join(filled_cells(rows, addresses[0])):

@@ -1,4 +1,6 @@
-"""Judges columns whose heading alone does not say what they are, by its words and by their cells."""
+"""Heuristics that classify spreadsheet columns with non-standard headings, by heading words and cell
+values.
+"""
 
 from __future__ import annotations
 
@@ -89,7 +91,7 @@ def is_count(cell: str) -> bool:
 
 
 def are_counts(cells: Sequence[str]) -> bool:
-    """Small whole numbers that do not number the rows."""
+    """Return whether the cells are mostly small integers, and not just row numbers."""
     running = [str(number) for number in range(1, len(cells) + 1)]
     return mostly(is_count, cells) and (len(cells) < _RUNNING_NUMBERS_MIN or list(cells) != running)
 
@@ -106,7 +108,9 @@ def is_noteworthy(topics: Sequence[Topic], cell: str, meaning: Meaning | None) -
 
 
 def _words(heading: str) -> set[str]:
-    """`Number of guests` counts them, but `Guest number` and `Guest #` do not."""
+    """Return a heading's normalized words. "Number of" is dropped, so that "Number of guests" differs from
+    "Guest number".
+    """
     heading = re.sub(r"\b([dl])['’]", r"\1 ", heading.replace("#", " number "), flags=re.IGNORECASE)
     text = re.sub(r"(?:number|no\.?|#) of\b", "", fold_name(heading))
     return set(map(layout_key, re.findall(r"[^\W_]+", text)))

@@ -10,15 +10,15 @@ REGISTRATION_COLUMNS: Final = (
     "hold_deadline", "decided_at", "changed_at", "version", "erased",
 )  # fmt: skip
 MONEY_COLUMNS: Final = ("total_minor", "paid_minor", "due_minor", "currency", "reference")
-"""At the end of an export by registration."""
+"""The money columns at the end of an export by registration."""
 DRAW_COLUMNS: Final = ("entry", "draw_place")
-"""After those, if the event has a draw."""
+"""The columns that follow `MONEY_COLUMNS` if the event has a draw."""
 SEAT_COLUMNS: Final = (
     "registration", "arrival", "registration_status", "number", "category", "status", "amount_minor",
     "currency", "ticket", "checked_in_at", "name", "email", "contact_name", "contact_email", "erased",
 )  # fmt: skip
 DAY_PREFIX: Final = "days."
-"""With a day's key, at the end of an export by seat: when the ticket was checked in on that day."""
+"""The prefix of the per-day check-in time columns at the end of an export by ticket."""
 AMOUNT_COLUMNS: Final = {
     "amount_minor": "price",
     "total_minor": "total",
@@ -52,6 +52,6 @@ ROW_IDENTITY_COLUMNS: Final = (
 
 
 def is_export(heading: list[str]) -> bool:
-    """Whether a header row is that of an export, by registration or by seat."""
+    """Whether a header row is that of an export, by registration or by ticket."""
     names = {cell.strip() for cell in heading}
     return {"arrival", "status", "erased"} <= names and bool({"id", "registration"} & names)

@@ -11,26 +11,30 @@ from veltrix.spreadsheets.standing import amount_in, count_in
 
 
 def field_by_cells(heading: str, cells: Sequence[str]) -> str | None:
-    """The field of a column that has these filled cells."""
+    """Guess a column's field from its heading and non-empty cells, or return None."""
     if not cells or has_cue("other_subject", heading):
         return None
     words, topics = ordinary_layout().meanings(), topics_in(heading)
     meanings = {cell: status_meaning(cell, words) for cell in set(cells)}
-    is_known, found = mostly(meanings.get, cells), set(meanings.values())
+    is_known, seen_meanings = mostly(meanings.get, cells), set(meanings.values())
     if has_cue("payment", heading):
         is_received = has_cue("received", heading) and (
             mostly(amount_in, cells) or (is_known and not has_cue("deposit", heading))
         )
-        return "paid" if is_received or Meaning.PAID in found else None
+        return "paid" if is_received or Meaning.PAID in seen_meanings else None
     if are_counts([str(count_in(cell)) for cell in cells]):
         return _counted(heading, topics)
     if has_cue("companions", heading):
-        return "guests" if found <= {Meaning.YES, Meaning.NO} else None
-    if is_known and Meaning.PAID in found and found.isdisjoint((Meaning.ATTENDING, Meaning.ENDED)):
+        return "guests" if seen_meanings <= {Meaning.YES, Meaning.NO} else None
+    if (
+        is_known
+        and Meaning.PAID in seen_meanings
+        and seen_meanings.isdisjoint((Meaning.ATTENDING, Meaning.ENDED))
+    ):
         return "paid"
-    if has_cue("status", heading) and any(found):
+    if has_cue("status", heading) and any(seen_meanings):
         return "status"
-    speaks_of_attending = Meaning.ATTENDING in found or (
+    speaks_of_attending = Meaning.ATTENDING in seen_meanings or (
         Topic.ATTENDING in topics and has_cue("event", heading)
     )
     if is_known and (speaks_of_attending or any(has_cue("attending", cell) for cell in meanings)):
@@ -42,7 +46,7 @@ def field_by_cells(heading: str, cells: Sequence[str]) -> str | None:
 
 
 def _counted(heading: str, topics: Sequence[Topic]) -> str | None:
-    """Whether numbers count the whole party, or those who come along."""
+    """Return "quantity" if the column counts the whole party, "guests" if only companions, else None."""
     if has_cue("whole_party", heading):
         return "quantity"
     if has_cue("companions", heading):

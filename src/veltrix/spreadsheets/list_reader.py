@@ -64,7 +64,7 @@ def read_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None:
 
 
 def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None:
-    """Read a `ReadOptions` and the file after it; write an `FileOverview`."""
+    """Read a `ReadOptions` and the file after it; write a `FileOverview`."""
     options = msgspec.json.decode(source.readline(), type=ReadOptions)
     overview = FileOverview(FileReport())
     try:
@@ -108,7 +108,9 @@ def seen_column(heading: list[str], rows: list[list[str]], index: int, field: st
 def _unknown_tickets(
     tickets: TicketNames, rows: list[list[str]], fields: list[str | None], index: int
 ) -> list[str]:
-    """The names in a column that are no category. None of them if it has too many to be about tickets."""
+    """Return the column's values that match no ticket type, or [] if it is too varied to hold ticket
+    types.
+    """
     columns = {"categories": index} | (
         {"variation": fields.index("variation")} if "variation" in fields else {}
     )
@@ -125,7 +127,7 @@ def _unknown_tickets(
 def _statuses(
     layout: Layout, options: ReadOptions, rows: list[list[str]], index: int
 ) -> dict[str, ChosenStatus | None]:
-    """The values of a column as statuses. None of them if it has too many for that."""
+    """Suggest a status for each value in the column, or return {} if it has too many distinct values."""
     values = dict.fromkeys(row[index].strip() if index < len(row) else "" for row in rows)
     if len(values) > limits.IMPORT_STATUSES_MAX:
         return {}
@@ -241,8 +243,8 @@ def _convert_rows(
         index = columns.fields.get(name, len(row))
         return row[index].strip() if index < len(row) else ""
 
-    by_seat, usable = "registration" in columns.fields, dict[int, list[str]]()
-    id_field, status_field = ("registration", "registration_status") if by_seat else ("id", "status")
+    by_ticket, usable = "registration" in columns.fields, dict[int, list[str]]()
+    id_field, status_field = ("registration", "registration_status") if by_ticket else ("id", "status")
 
     def new_result(number: int) -> ParsedRow:
         result = ParsedRow(number, file.header_row + number, registration=cell(usable[number], id_field))
@@ -258,7 +260,7 @@ def _convert_rows(
     def is_erased(result: ParsedRow) -> bool:
         return bool(result.registration) and cell(usable[result.row], "erased").casefold() == "true"
 
-    if by_seat:
+    if by_ticket:
         for _, group in groupby(usable, lambda number: cell(usable[number], id_field)):
             numbers = list(group)
             if not is_erased(result := new_result(numbers[0])):

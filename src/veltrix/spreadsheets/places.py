@@ -1,4 +1,4 @@
-"""Finds the reserved seats and time slots that the cells of an imported list name."""
+"""Finds the reserved seats (field `spot`) and time slots that the cells of an imported list name."""
 
 from __future__ import annotations
 
@@ -25,13 +25,13 @@ class PlaceNames:
             for name in key, " ".join(key.split("/")[-2:]):
                 self._spots[_words(name)].add(key)
 
-    def find(self, category: str, cells: Mapping[str, str], warnings: list[ReaderFault]) -> dict[str, str]:
+    def find(self, type_key: str, cells: Mapping[str, str], warnings: list[ReaderFault]) -> dict[str, str]:
         """The `spot` and the `slot` of one ticket or add-on. An unknown or ambiguous name adds a warning."""
         candidates, place = {}, {}
         if cells["spot"]:
             name = " ".join(filter(None, map(cells.get, ("section", "row", "spot"))))
             candidates["spot", name] = self._spots[_words(name)]
-        if cells["slot"] and (slots := self._slots.get(category)):
+        if cells["slot"] and (slots := self._slots.get(type_key)):
             time = _local_time(cells["slot"])
             candidates["slot", cells["slot"]] = {
                 key for key, starts in slots.items() if key == cells["slot"] or time in (starts, starts[10:])
@@ -47,17 +47,17 @@ class PlaceNames:
 
 def seat_cells(cells: Mapping[str, str], index: int, count: int) -> dict[str, str]:
     """A row's cells for one of its `count` tickets and add-ons. A single time slot applies to all."""
-    own = {"number": str(index + 1), **cells}
+    result = {"number": str(index + 1), **cells}
     for field in "spot", "slot", "addon_to":
         text = cells.get(field, "")
         values = text.split(";" if ";" in text else ",", count - 1)
         default = text if field == "slot" else ""
-        own[field] = values[index].strip() if index < len(values) else default
-    return own
+        result[field] = values[index].strip() if index < len(values) else default
+    return result
 
 
 def _words(name: str) -> tuple[str, ...]:
-    """`A9`, `/A/09` and `Row A, seat 9` have the same words."""
+    """Normalize a seat name to words, so that `A9`, `/A/09` and `Row A, seat 9` are equal."""
     return tuple(
         word.lstrip("0")
         for word in re.findall(r"\d+|[^\W\d]+", fold_name(plain_text(name)))
@@ -66,7 +66,7 @@ def _words(name: str) -> tuple[str, ...]:
 
 
 def _local_time(text: str) -> str | None:
-    """`2031-10-04T14:00`, or `T14:00` if the text has no date."""
+    """Parse a time as `2031-10-04T14:00`, or as `T14:00` if the text has no date."""
     day = _ISO_DAY.match(text)
     clock = None if text.isdecimal() else parse_clock(text[day.end() :] if day else text)
     return None if clock is None else f"{day[1] if day else ''}T{clock:%H:%M}"

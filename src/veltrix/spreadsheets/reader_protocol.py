@@ -51,7 +51,7 @@ class ImportQuestion(msgspec.Struct):
 
 
 class ReadOptions(msgspec.Struct):
-    """How to read a file. `categories` has the titles by key.
+    """How to read a file. `categories` has the titles of the ticket types by key.
 
     `charset` is the declared encoding. `unknown_columns` is `refuse`, `ignore`, or empty to decide by the
     file. `columns` maps column letters to fields, if the organizer chose a mapping; `category` is then the
@@ -60,12 +60,12 @@ class ReadOptions(msgspec.Struct):
     `addons` has the tickets that each add-on is available for; an empty list means all. `starts` is the day
     of the event. `dates` is `day_first` or `month_first`, if the organizer specified it.
 
-    `tickets` has the category that the organizer chose for a ticket name; empty to leave its rows out.
+    `tickets` has the ticket type that the organizer chose for a ticket name; empty to leave its rows out.
     `arrangement` is for rows that say nothing about payment. `again`: people who cancelled are not left out.
     `seats_max`: an order with more tickets becomes several registrations. `prices` are those of the
-    categories, in major units.
+    ticket types, in major units.
 
-    `spots` are the keys of the seating plan. `slots` has the local start of each time slot, by category and
+    `spots` are the keys of the seating plan. `slots` has the local start of each time slot, by type and
     key. `place_fields` are those of `PLACE_FIELDS` that the event uses. `file_fields` are not read, because a
     list has only the names of uploaded files.
     """
@@ -144,7 +144,7 @@ class ParsedRow(msgspec.Struct):
     """A row as a registration request body.
 
     `row` counts from the heading, `sheet_row` from the top of the sheet. `unknown_categories`: texts that
-    match no ticket category. In a re-imported export, `registration` is the row's registration id, and
+    match no ticket type. In a re-imported export, `registration` is the row's registration id, and
     `ended` whether it was cancelled, expired or refused. `left_out`: why the row is not to be registered.
     `amount_paid`: what was paid elsewhere, in major units, if the list states it.
     """

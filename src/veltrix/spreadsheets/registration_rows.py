@@ -1,5 +1,9 @@
 """Converts the rows of an imported spreadsheet to registration request bodies: parses names, e-mail
-addresses, ticket categories and answers. Runs in the reader process (`list_reader.py`)."""
+addresses, ticket types and answers.
+
+Runs in the reader process (`list_reader.py`). A row's standing is its attendance, payment and party size
+(`standing.py`).
+"""
 
 from __future__ import annotations
 
@@ -57,7 +61,10 @@ class ListRow(NamedTuple):
 
 
 class _UnusedColumn(NamedTuple):
-    """`pointer` names it in a warning. `looks_like` is a missing field that its cells suggest."""
+    """An unmapped column.
+
+    `pointer` names it in warnings; `looks_like` is a missing field that its cells suggest.
+    """
 
     position: int
     pointer: str
@@ -92,8 +99,11 @@ class RowConverter:
         *,
         own: bool,
     ) -> None:
-        """`usual`: the day and month order that the file's origin suggests. `own`: the file has the API's own
-        CSV format, so names are taken as written."""
+        """Prepare the column parsers.
+
+        `usual` is the date order that the file's origin suggests. With `own`, the file has the API's CSV
+        format, so names are taken as written.
+        """
         self._columns, self._prices, layout = columns, options.prices, recognize_layout(heading)
         self._addons, self._is_product = options.addons, bool(layout.name)
         questions = {question.key: question for question in options.questions}
@@ -143,18 +153,18 @@ class RowConverter:
         orders: dict[object, tuple[list[ListRow], int]] = {}
         for number, row in rows:
             cells = self._cells(row)
-            categories, _ = self._tickets.parse(cells)
-            price = sum((self._prices.get(category, Decimal()) for category in categories), Decimal())
+            type_keys, _ = self._tickets.parse(cells)
+            price = sum((self._prices.get(type_key, Decimal()) for type_key in type_keys), Decimal())
             standing = self._standing(row, cells, price)
             if self._tickets.is_left_out(cells):
-                given = {"given": ticket_name(cells)[:SHOWN_CHARS]}
-                standing.left_out = ReaderFault("/categories", "ticket_left_out", given)
+                params = {"given": ticket_name(cells)[:SHOWN_CHARS]}
+                standing.left_out = ReaderFault("/categories", "ticket_left_out", params)
             list_row = ListRow(number, cells, standing)
             if not cells.get("order") or standing.left_out:
                 groups.append([list_row])
                 continue
             key = (cells["order"], cells.get("buyer_email", "").casefold())
-            tickets = standing.tickets * sum(category not in self._addons for category in categories)
+            tickets = standing.tickets * sum(type_key not in self._addons for type_key in type_keys)
             group, taken = orders.get(key, ([], 0))
             if not group or (
                 tickets and (taken + tickets > self._seats_max or _owes(group[0]) != _owes(list_row))
@@ -167,7 +177,9 @@ class RowConverter:
         return groups
 
     def _warn_of_second_answers(self, rows: list[ListRow]) -> None:
-        """People who change their mind fill in a form again."""
+        """Warn about people who have both an attending and a declining row, as after submitting a form
+        twice.
+        """
 
         def identity(row: ListRow) -> tuple[str, ...]:
             return tuple(map(str.casefold, self._person(row.cells, "")))
@@ -178,8 +190,8 @@ class RowConverter:
             if row.standing.left_out and row.standing.left_out.field == "/status" and row.cells.get("status")
         }
         for row in rows if declined else ():
-            if not row.standing.left_out and (given := declined.get(identity(row))):
-                row.standing.warnings.append(ReaderFault("/status", "also_declined", given))
+            if not row.standing.left_out and (params := declined.get(identity(row))):
+                row.standing.warnings.append(ReaderFault("/status", "also_declined", params))
 
     def convert_order(self, rows: Sequence[ListRow], result: ParsedRow) -> dict[str, Any]:
         """The request body for one of `group_orders`. All else that the rows say is added to `result`."""
@@ -187,19 +199,19 @@ class RowConverter:
         contact = _contact(self._person(rows[0].cells, "buyer_"), attendees)
         if rows[0].standing.left_out and attendees[0].name:
             contact = _Person(attendees[0].name, attendees[0].email or contact.email)
-        seats: list[_Ticket] = []
+        tickets: list[_Ticket] = []
         answers: dict[str, Any] = {}
         for (_, cells, standing), person in zip(rows, attendees, strict=True):
-            categories, unknown = self._tickets.parse(cells)
+            type_keys, unknown = self._tickets.parse(cells)
             result.unknown_categories += unknown
             result.faults += standing.faults
             result.warnings += [warning for warning in standing.warnings if warning not in result.warnings]
-            row_answers, seat_answers = self._parse_answers(cells, result)
+            row_answers, ticket_answers = self._parse_answers(cells, result)
             answers = row_answers | answers
-            for index, key in enumerate(categories * standing.tickets):
-                attendee = _attendee(person, contact) if index < len(categories) else None
-                own_cells = seat_cells(cells, index, len(categories) * standing.tickets)
-                self._add_seat(seats, key, seat_answers, attendee, own_cells, result)
+            for index, key in enumerate(type_keys * standing.tickets):
+                attendee = _attendee(person, contact) if index < len(type_keys) else None
+                own_cells = seat_cells(cells, index, len(type_keys) * standing.tickets)
+                self._add_seat(tickets, key, ticket_answers, attendee, own_cells, result)
         amounts = [row.standing.amount for row in rows if row.standing.amount]
         result.left_out = rows[0].standing.left_out
         result.arrangement = Arrangement.PAID_ELSEWHERE if amounts else rows[0].standing.arrangement
@@ -214,16 +226,16 @@ class RowConverter:
         cells = {f"metadata.{key}": text[:_NOTE_CHARS] for key, text in notes.items()}
         for row in reversed(rows):
             cells |= {name: text for name, text in row.cells.items() if text}
-        return self._build_body(cells, contact, seats, answers)
+        return self._build_body(cells, contact, tickets, answers)
 
     def convert_seat_rows(self, rows: Sequence[list[str]], result: ParsedRow) -> dict[str, Any]:
-        """The request body for the rows of one registration in an export by seat."""
-        seats: list[_Ticket] = []
+        """Build the request body from the rows of one registration in an export by ticket."""
+        tickets: list[_Ticket] = []
         first_cells: dict[str, str] = {}
         answers: dict[str, Any] = {}
         for row in rows:
             cells = self._cells(row)
-            row_answers, seat_answers = self._parse_answers(cells, result)
+            row_answers, ticket_answers = self._parse_answers(cells, result)
             if not first_cells:
                 first_cells, answers = cells, row_answers
             if (
@@ -231,9 +243,9 @@ class RowConverter:
                 and cells.get("registration_status") not in ENDED_STATUSES
             ):
                 continue
-            categories, unknown = self._tickets.parse(cells)
+            type_keys, unknown = self._tickets.parse(cells)
             result.unknown_categories += unknown
-            for key in categories:
+            for key in type_keys:
                 name, email = cells.get("name", ""), cells.get("email", "")
                 is_guest = email not in ("", first_cells.get("contact_email", ""))
                 attendee = {"name": unescape_cell(name)} | (
@@ -242,20 +254,20 @@ class RowConverter:
                 has_attendee = is_guest or name != first_cells.get("contact_name", "")
                 own_cells = seat_cells(cells, 0, 1)
                 self._add_seat(
-                    seats, key, seat_answers, attendee if has_attendee else None, own_cells, result
+                    tickets, key, ticket_answers, attendee if has_attendee else None, own_cells, result
                 )
-        return self._build_body(first_cells, self._person(first_cells, "contact_"), seats, answers)
+        return self._build_body(first_cells, self._person(first_cells, "contact_"), tickets, answers)
 
     def _standing(self, row: list[str], cells: dict[str, str], price: Decimal) -> Standing:
-        """With a warning for each cell that looks relevant, but is in no chosen column."""
+        """Read a row's standing, with a warning for each relevant cell in an unmapped column."""
         unused = [(column, cell) for column in self._unused if (cell := _cell(row, column.position))]
         further = {name: _cell(row, index) for name, index in self._further_cancelled.items()}
         about_payment = {column.pointer: cell for column, cell in unused if column.may_say_unpaid}
         cells = cells | ({"status": ""} if self._exported else further)
         standing = self._standings.read(cells, price, about_payment)
         if further_addresses := addresses_in(cells.get("email", ""))[1:]:
-            given = {"given": ", ".join(further_addresses)[:SHOWN_CHARS]}
-            standing.warnings.append(ReaderFault("/email", "further_address", given))
+            params = {"given": ", ".join(further_addresses)[:SHOWN_CHARS]}
+            standing.warnings.append(ReaderFault("/email", "further_address", params))
         warned = {warning.field for warning in standing.warnings}
         standing.warnings += [
             ReaderFault(f"/{column.pointer}", "unused_column", {"given": cell[:SHOWN_CHARS]})
@@ -302,14 +314,14 @@ class RowConverter:
         return _Person(name, extract_email(addresses_in(email)[0]))
 
     def _build_body(
-        self, cells: Mapping[str, str], person: _Person, seats: list[_Ticket], answers: dict[str, Any]
+        self, cells: Mapping[str, str], person: _Person, tickets: list[_Ticket], answers: dict[str, Any]
     ) -> dict[str, Any]:
         contact = person._asdict()
         metadata = {key.partition(".")[2]: unescape_cell(text) for key, text in cells.items()
                     if text and key.startswith("metadata.")}  # fmt: skip
         body: dict[str, Any] = {
             "contact": contact,
-            "seats": [seat.body for seat in seats],
+            "seats": [ticket.body for ticket in tickets],
             "answers": answers,
             "metadata": metadata,
         }
@@ -323,23 +335,23 @@ class RowConverter:
     def _parse_answers(
         self, cells: Mapping[str, str], result: ParsedRow
     ) -> tuple[dict[str, Any], dict[str, Any]]:
-        """The answers for the registration and for each of its seats."""
+        """The answers for the registration and for each of its tickets."""
         answers: dict[str, Any] = {}
-        seat_answers: dict[str, Any] = {}
+        ticket_answers: dict[str, Any] = {}
         for name, column in self._answer_columns.items():
             if text := cells.get(name, ""):
                 key = name.removeprefix("answers.")
                 try:
-                    (seat_answers if key in self._seat_questions else answers)[key] = column.read(text)
+                    (ticket_answers if key in self._seat_questions else answers)[key] = column.read(text)
                 except AmbiguousCell as error:
                     pointer = f"/{name.replace('.', '/', 1)}"
                     result.faults.append(ReaderFault(pointer, error.code, {"given": text[:SHOWN_CHARS]}))
-        return answers, seat_answers
+        return answers, ticket_answers
 
     def _add_seat(
         self,
-        seats: list[_Ticket],
-        category: str,
+        tickets: list[_Ticket],
+        type_key: str,
         answers: dict[str, Any],
         attendee: dict[str, str] | None,
         cells: Mapping[str, str],
@@ -347,26 +359,26 @@ class RowConverter:
     ) -> None:
         """Add a ticket, or attach an add-on to a compatible ticket that does not have it yet: preferably the
         one that the list names, or else one of the same attendee."""
-        place = self._places.find(category, cells, result.warnings)
-        if category in self._addons:
-            allowed_tickets = self._addons[category]
+        place = self._places.find(type_key, cells, result.warnings)
+        if type_key in self._addons:
+            allowed_tickets = self._addons[type_key]
             field = "timed_addons" if "slot" in place else "addons"
-            addon = {"category": category, "slot": place["slot"]} if "slot" in place else category
-            latest_first = reversed(seats)
-            for _, seat in sorted(
+            addon = {"category": type_key, "slot": place["slot"]} if "slot" in place else type_key
+            latest_first = reversed(tickets)
+            for _, body in sorted(
                 latest_first,
                 key=lambda ticket: (
                     ticket.number != cells["addon_to"],
                     ticket.body.get("attendee") != attendee,
                 ),
             ):
-                fits = not allowed_tickets or seat["category"] in allowed_tickets
-                if fits and addon not in seat.get(field, ()):
-                    seat.setdefault(field, []).append(addon)
+                fits = not allowed_tickets or body["category"] in allowed_tickets
+                if fits and addon not in body.get(field, ()):
+                    body.setdefault(field, []).append(addon)
                     return
-        seats.append(_Ticket(cells["number"], {"category": category, "answers": answers or None, **place}))
+        tickets.append(_Ticket(cells["number"], {"category": type_key, "answers": answers or None, **place}))
         if attendee is not None:
-            seats[-1].body["attendee"] = attendee
+            tickets[-1].body["attendee"] = attendee
 
 
 def addresses_in(cell: str) -> list[str]:
@@ -394,8 +406,10 @@ def _owes(row: ListRow) -> bool:
 
 
 def _contact(buyer: _Person, attendees: Sequence[_Person]) -> _Person:
-    """The buyer. What the list lacks of them is that of the attendee who is most likely the buyer.
-    Without any name, the address is the name."""
+    """Return the buyer, completed from the attendee who is most likely the buyer.
+
+    The address replaces a missing name.
+    """
     email = buyer.email or next((person.email for person in attendees if person.email), "")
     if buyer.name and (buyer.email or not any(person.name and person.email for person in attendees)):
         return _Person(buyer.name, email)
@@ -406,7 +420,7 @@ def _contact(buyer: _Person, attendees: Sequence[_Person]) -> _Person:
 
 
 def _attendee(person: _Person, contact: _Person) -> dict[str, str] | None:
-    """A seat's attendee, unless that is the contact."""
+    """A ticket's attendee, unless that is the contact."""
     if person.email and person.email.casefold() != contact.email.casefold():
         return {"name": person.name or contact.name, "email": person.email}
     return {"name": person.name} if person.name.casefold() not in ("", contact.name.casefold()) else None

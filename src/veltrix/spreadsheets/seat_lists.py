@@ -42,7 +42,10 @@ def heading_score(cells: list[str]) -> int:
 
 
 class SeatSheet:
-    """`columns` has the field of each column, and `unused` the text of other cells by names such as `B7`."""
+    """Parses a sheet of seats.
+
+    After `read`, `columns` has each column's field, and `unused` the ignored cells by name, such as `B7`.
+    """
 
     def __init__(self, rows: list[list[str]], skipped_lines: int) -> None:
         self._lines = {
@@ -57,7 +60,10 @@ class SeatSheet:
         self._spellings: dict[tuple[str, str], str] = {}
 
     def read(self, chosen: dict[str, str]) -> list[FileRow]:
-        """`chosen` has the fields by column letter, or is empty to guess them. Raises `UnreadableFile`."""
+        """Return the hall's rows.
+
+        `chosen` maps column letters to fields, or is empty to guess them. Raises `UnreadableFile`.
+        """
         if not self._lines:
             return []
         start, heading = self._heading()
@@ -120,7 +126,10 @@ class SeatSheet:
         return entries
 
     def _tell_counts_from_numbers(self, entries: _Entries) -> None:
-        """`A,12` is twelve seats under the heading "Seats", unless other lines have numbers or ranges."""
+        """Decide whether the seat column has counts or seat numbers.
+
+        Under the heading "Seats", `A,12` is twelve seats, unless other lines have numbers or ranges.
+        """
         counts = [whole_number(entry["seat"] or entry["count"]) for entry in entries.values()]
         rows = {(entry["section"], entry["row"], entry["area"]) for entry in entries.values()}
         has_line_per_row = len(rows) == len(entries)
@@ -135,8 +144,10 @@ class SeatSheet:
             raise UnreadableFile(_DOUBT)
 
     def _drawn_rows(self) -> list[FileRow]:
-        """A line for each row: its name, then its seats, with empty cells as aisles. A line with a single
-        cell names a section."""
+        """Parse the sheet as a drawing: each line has a row's name and seats, with empty cells as aisles.
+
+        A line with a single cell names a section.
+        """
         rows, section, titles = list[FileRow](), "", dict[int, str]()
         for number, cells in self._lines.items():
             first, *others = (index for index, cell in enumerate(cells) if cell)
@@ -211,7 +222,7 @@ def _listed_rows(entries: _Entries) -> list[FileRow]:
 
 
 def _prefix(entry: dict[str, str]) -> str:
-    """If every seat begins with its row, `3-7` is a label and no range."""
+    """Return the row prefix of a seat label. If all seats have it, `3-7` is a label and not a range."""
     return f"{entry['row'].removeprefix(TABLE_MARK)}-"
 
 

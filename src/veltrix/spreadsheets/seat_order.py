@@ -13,9 +13,9 @@ _AISLE_WIDTH: Final = 1.5
 """Seats that are this many times further apart than is usual in their row have an aisle between them."""
 _TABLE_SEATS: Final = range(3, 25)
 _TABLE_GAP_MAX: Final = 0.36
-"""The longest gap's share of the way around a table. The open side of a semicircle has 0.39."""
+"""The largest share of a table's perimeter that one gap may have. A semicircle's open side has 0.39."""
 _TABLE_ROUNDNESS_MIN: Final = 0.04
-"""The area inside the seats, divided by the square of the way around them. A circle has 0.08."""
+"""The minimum of the enclosed area divided by the squared perimeter. A circle has 0.08."""
 
 
 class FileSeat(NamedTuple):
@@ -38,7 +38,7 @@ class FileSeat(NamedTuple):
 
 
 def are_numbered_as_neighbours(left: FileSeat, right: FileSeat) -> bool:
-    """Odd and even numbers may be on different sides of a row."""
+    """Return whether two seat numbers differ by at most 2, which allows for odd and even sides of a row."""
     return abs(left.numbers[-1] - right.numbers[0]) <= 2
 
 
@@ -65,7 +65,7 @@ def around_table(seats: list[FileSeat]) -> list[FileSeat] | None:
     centre = sum(seat.point for seat in seats) / len(seats)
     ring = sorted(seats, key=lambda seat: cmath.phase(seat.point - centre))
     closed, first = [*ring, ring[0]], ring.index(seats[0])
-    area = sum(one.x * other.y - other.x * one.y for one, other in pairwise(closed)) / 2
+    area = sum(left.x * right.y - right.x * left.y for left, right in pairwise(closed)) / 2
     gaps = _gaps(closed)
     is_table = max(gaps) < _TABLE_GAP_MAX * sum(gaps) and area > _TABLE_ROUNDNESS_MIN * sum(gaps) ** 2
     return ring[first:] + ring[:first] if is_table else None

@@ -55,7 +55,7 @@ def fields_of(headings: list[str]) -> list[str]:
 
 
 def row_name(text: str) -> str:
-    """`A` for `Row A`, and `#3` for `Table 3`."""
+    """Normalize a row label: `Row A` becomes `A`, and `Table 3` becomes `#3`."""
     match = _ROW_WORD.fullmatch(text)
     if match and (field := _FIELDS.get(layout_key(match[1]))) in ("row", "table"):
         return table_name(match[2]) if field == "table" else match[2]

@@ -28,7 +28,7 @@ from veltrix.spreadsheets.workbook_reader import is_workbook
 
 
 class FilePlan(msgspec.Struct):
-    """A plan that has `faults` still has its `columns`, so that the organizer can choose their fields."""
+    """A parsed seating plan. `columns` is set even with `faults`, so that the organizer can map them."""
 
     rows: list[FileRow] = []
     faults: list[ReaderFault] = []
@@ -60,7 +60,7 @@ class _PretixZone(msgspec.Struct):
 
 
 class _PretixPlan(msgspec.Struct):
-    """pretix's API has the plan in `layout`."""
+    """A pretix seating plan. Responses of pretix's API nest it in `layout`."""
 
     zones: list[_PretixZone] = []
     layout: _PretixPlan | None = None
@@ -95,7 +95,7 @@ def _read_sheet(raw: bytes, options: ReadOptions, plan: FilePlan) -> None:
 
 
 def _pretix_rows(zones: list[_PretixZone]) -> list[FileRow]:
-    """Zones become sections, whose rows run from the top. Parts of a row with the same name are joined."""
+    """Convert zones to sections with their rows from top to bottom, joining rows of the same name."""
     rows = []
     for zone in zones:
         by_name: dict[str, list[FileSeat]] = defaultdict(list)

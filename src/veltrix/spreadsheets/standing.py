@@ -1,4 +1,8 @@
-"""Reads from a row of an imported list whether the person attends, has paid, and for how many."""
+"""Reads the standing of a row in an imported list: whether the person attends, has paid, and needs how many
+tickets.
+
+An `Arrangement` says how the imported order is paid.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from veltrix.spreadsheets.reader_protocol import ChosenStatus, Guess, ReaderFaul
 
 SHOWN_CHARS: Final = 80
 FURTHER_CANCELLED: Final = "unused/"
-"""Before the heading of a second column of cancellations, as its field."""
+"""The field name prefix of additional cancellation columns; the heading follows it."""
 _DATE: Final = re.compile(
     r"\b(?:\d{1,4}[./-]\d{1,2}(?:[/-]\d{1,4}|\.(?:\d{2,4})?)|[0-3]\d/[0-3]\d"
     r"|(?:\d{1,2}\.? [^\W\d]{3,9}\.?|[^\W\d]{3,9}\.? \d{1,2},) \d{4})(?:[T ].*)?$"
@@ -39,8 +43,11 @@ _UNPAID: Final = (Meaning.NO, Meaning.UNPAID, Meaning.UNDECIDED)
 
 @dataclass(slots=True)
 class Standing:
-    """`left_out` says why the row is not registered. `amount` is what was paid elsewhere, as written.
-    `full_amount` is its value, if it certainly is the row's whole payment."""
+    """The attendance and payment of one row.
+
+    `left_out` says why the row is not registered. `amount` is what was paid elsewhere, as written.
+    `full_amount` is its value, if that is certainly the row's whole payment.
+    """
 
     tickets: int = 1
     arrangement: Arrangement | None = None
@@ -88,16 +95,19 @@ class StandingReader:
         return Meaning(chosen) if chosen else status_meaning(text, self._meanings)
 
     def meaning(self, text: str) -> Meaning | None:
-        """None for an unknown word."""
+        """Return the meaning of a cell, or None for an unknown word."""
         return self._meanings.get(layout_key(text)) if text else Meaning.BLANK
 
     def says_unpaid(self, text: str) -> bool:
-        """Also after a way of paying, as in "Check - Payment Not Received"."""
+        """Return whether a cell means unpaid, also after a method, as in "Check - Payment Not Received"."""
         return self.meaning(text.rpartition(" - ")[2]) is Meaning.UNPAID
 
-    def read(self, cells: Mapping[str, str], price_here: Decimal, unused: Mapping[str, str]) -> Standing:
-        """`price_here` is what the row's ticket costs at this event. `unused` has the cells of other columns
-        that may be about payment, by pointer: "unpaid" there overrules what is only inferred."""
+    def read(self, cells: Mapping[str, str], event_price: Decimal, unused: Mapping[str, str]) -> Standing:
+        """Return a row's standing.
+
+        `event_price` is what its ticket costs at this event. `unused` has the unmapped cells that may concern
+        payment; "unpaid" there overrides an inferred payment.
+        """
         standing, status = Standing(), self._statuses[cells.get("status", "")]
         ended = self._ended_by(cells, status)
         if ended and not self._options.again:
@@ -111,7 +121,7 @@ class StandingReader:
             payment = Meaning.UNPAID
             standing.warnings.append(_fault(unpaid, "not_paid", unused))
         chosen = self._options.arrangement
-        if not ended and (part := self._part_paid(cells, status, standing.tickets, price_here)):
+        if not ended and (part := self._part_paid(cells, status, standing.tickets, event_price)):
             standing.arrangement, standing.part_paid, standing.amount = (
                 Arrangement.PAY_LATER,
                 part,
@@ -125,7 +135,7 @@ class StandingReader:
             standing.amount = next((text for text in amounts if text != "1" and amount_in(text)), "")
             price = amount_in(cells.get("price", "")) if standing.tickets == 1 else None
             standing.full_amount = max(Decimal(), _amount_paid(cells) or price or Decimal())
-            if _may_be_part_payment(cells, standing.tickets, price_here):
+            if _may_be_part_payment(cells, standing.tickets, event_price):
                 standing.warnings.append(_fault("paid", "part_payment", cells))
         elif payment is Meaning.FREE:
             standing.arrangement = Arrangement.FREE
@@ -133,7 +143,7 @@ class StandingReader:
             standing.arrangement = chosen
         if (
             self._is_guessed
-            and price_here
+            and event_price
             and standing.arrangement
             and payment in (Meaning.PAID, Meaning.FREE)
             and not standing.part_paid
@@ -142,7 +152,7 @@ class StandingReader:
         return standing
 
     def _check_status(self, cells: Mapping[str, str], status: Meaning | None, standing: Standing) -> None:
-        """Whoever has not clearly said yes is left out, or has a warning."""
+        """Leave out the row, or add a warning, unless its status clearly says that the person attends."""
         if self._chosen and self._chosen.get(layout_key(cells.get("status", ""))) == "":
             standing.left_out = _fault("status", "ticket_left_out", cells)
         elif status is Meaning.UNDECIDED or (status is None and self._options.guess is Guess.CELLS):
@@ -153,16 +163,16 @@ class StandingReader:
             standing.warnings.append(_fault("status", "unknown_status", cells))
 
     def _part_paid(
-        self, cells: Mapping[str, str], status: Meaning | None, tickets: int, price_here: Decimal
+        self, cells: Mapping[str, str], status: Meaning | None, tickets: int, event_price: Decimal
     ) -> Decimal | None:
         """The amount paid, if more is due. A list's price above that of a ticket here is the row's total."""
         paid, price = _amount_paid(cells), amount_in(cells.get("price", ""))
-        if not paid or paid < 0 or not price_here:
+        if not paid or paid < 0 or not event_price:
             return None
         if price and paid < price:
             return paid
-        is_settled = status is Meaning.PAID or self._is_prepaid or (price or 0) > price_here
-        return paid if not is_settled and _may_be_part_payment(cells, tickets, price_here) else None
+        is_settled = status is Meaning.PAID or self._is_prepaid or (price or 0) > event_price
+        return paid if not is_settled and _may_be_part_payment(cells, tickets, event_price) else None
 
     def _ended_by(self, cells: Mapping[str, str], status: Meaning | None) -> str:
         """The field that says that the person cancelled or declined, if any."""
@@ -225,7 +235,7 @@ def is_entry(text: str, meanings: Mapping[str, Meaning]) -> bool:
 
 
 def _is_dated(text: str, meanings: Mapping[str, Meaning]) -> bool:
-    """A date, alone or after a mark or a way of paying: "bar 12.11.", but not "bis 12.11."."""
+    """Return whether a cell is a payment date, as in "bar 12.11." (cash) but not "bis 12.11." (due by)."""
     date = _DATE.search(text[:SHOWN_CHARS])
     if date is None:
         return False
@@ -233,10 +243,10 @@ def _is_dated(text: str, meanings: Mapping[str, Meaning]) -> bool:
     return not before or meanings.get(layout_key(before)) in (*_PAID, Meaning.METHOD)
 
 
-def _may_be_part_payment(cells: Mapping[str, str], tickets: int, price_here: Decimal) -> bool:
+def _may_be_part_payment(cells: Mapping[str, str], tickets: int, event_price: Decimal) -> bool:
     """Whether the amount paid covers neither the prices here nor the list's price for each ticket."""
     paid, price = _amount_paid(cells), amount_in(cells.get("price", ""))
-    return paid is not None and paid < tickets * (min(price, price_here) if price else price_here)
+    return paid is not None and paid < tickets * (min(price, event_price) if price else event_price)
 
 
 def _amount_paid(cells: Mapping[str, str]) -> Decimal | None:
@@ -256,7 +266,7 @@ def count_in(text: str, alone: int = 1) -> int | None:
 
 
 def amount_in(text: str) -> Decimal | None:
-    """The amount in a cell. `1.250` is not a fraction of a cent."""
+    """Parse the amount in a cell. An ambiguous `1.250` is read as 1250."""
     number = parse_number(text) if text else None
     return None if number is None else max(number.readings.values(), key=abs)
 

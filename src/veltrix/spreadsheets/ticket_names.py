@@ -1,4 +1,4 @@
-"""Finds the ticket categories that a cell of an imported list names."""
+"""Finds the ticket types that a cell of an imported list names. The import field is called `categories`."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ def ticket_name(cells: Mapping[str, str]) -> str:
 
 
 class TicketNames:
-    """In the exports of other products, a cell is one name, whatever words it has."""
+    """Matches ticket names by key or title.
+
+    In most other products' exports a cell is one name, not a list.
+    """
 
     def __init__(self, options: ReadOptions, layout: Layout) -> None:
         self._categories = keys_by_text(options.categories)
@@ -33,7 +36,7 @@ class TicketNames:
         return bool(self._chosen) and self._chosen.get(comparison_key(ticket_name(cells))) == ""
 
     def parse(self, cells: Mapping[str, str]) -> tuple[list[str], list[str]]:
-        """The categories of a row, one for each seat, by key or title; and the texts that match none."""
+        """Return the type key of each ticket in a row, and the texts that match no ticket type."""
         text = ticket_name(cells)
         if not text:
             return [] if self._default is None else [self._default], []
@@ -48,8 +51,8 @@ class TicketNames:
         unknown: list[str] = []
         for part in filter(None, map(str.strip, _LIST_SEPARATOR.split(text))):
             counted = _COUNTED.fullmatch(part)
-            if counted and (category := self._categories.get(comparison_key(counted[2]))):
-                keys += [category] * int(counted[1])
+            if counted and (type_key := self._categories.get(comparison_key(counted[2]))):
+                keys += [type_key] * int(counted[1])
                 continue
             part_match = self._categories.get(comparison_key(part))
             words = [part] if part_match is not None else part.split()

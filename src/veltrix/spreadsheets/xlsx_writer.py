@@ -69,7 +69,7 @@ def write_export(source: BinaryIO, output: BinaryIO, folder: str) -> None:
         if isinstance(part, SheetSpec):
             sheet = _SheetWriter(book, part)
         else:
-            assert sheet is not None, "an order comes first"
+            assert sheet is not None, "a SheetSpec precedes the rows"
             sheet.add(part)
     book.close()
 

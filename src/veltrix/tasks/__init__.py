@@ -1,1 +1,1 @@
-"""What waits for an organizer: the list of tasks, its notifications, and the search across events."""
+"""The organizers' to-do list (tasks), its notifications, and the search across events."""

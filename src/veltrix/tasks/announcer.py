@@ -1,4 +1,4 @@
-"""Sends an organization's news to its members and webhook endpoints."""
+"""Sends news (open tasks and the daily sales summary) to an organization's members and webhook endpoints."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from veltrix.texts import CONSOLE_LANGUAGES
 
 
 class Subscriber(NamedTuple):
-    """`language` is empty unless the member has chosen one."""
+    """A team member and their mail subscriptions. `language` is empty unless the member has chosen one."""
 
     member: Member
     key: ApiKey
@@ -42,7 +42,10 @@ class Team(Protocol):
 
 
 class News(msgspec.Struct):
-    """`at_ms` identifies it within its organization, and `language` is that of the newest event."""
+    """One batch of notifications.
+
+    `at_ms` identifies it in its organization; `language` is the newest event's.
+    """
 
     at_ms: int
     language: str
@@ -61,7 +64,7 @@ class _NewsMail(DirectMail):
 
 @dataclass(frozen=True)
 class TasksMail(_NewsMail):
-    """`tasks` are the first of `total`."""
+    """The mail about open tasks. It lists the first `tasks` out of `total`."""
 
     kind = NoticeKind.TASKS
     tasks: Sequence[PublicTask]
@@ -95,7 +98,7 @@ class NewsAnnouncer:
         return bool(subscribers or await self.webhooks.endpoints_for(organizer, ChangeKind.TASKS_WAITING))
 
     async def announce(self, organizer: str, news: News, listing: Listing) -> None:
-        """A repetition sends nothing twice."""
+        """Queue the webhooks and mails for this news. Idempotent."""
         url = f"{self.settings.current.base_url}/console"
         if news.tasks:
             data = ChangeData(organizer, tasks=self._worded(news.tasks, listing, _formatter(news)))

@@ -1,4 +1,7 @@
-"""Finds the tasks that take queries for each event. `TaskList` stores the results."""
+"""Finds the organizer's to-do items (tasks) that need queries for each event.
+
+`TaskList` caches the results.
+"""
 
 from __future__ import annotations
 
@@ -45,8 +48,11 @@ class EventCauses:
     accounts: AccountStore
 
     async def count(self, event: Event) -> tuple[list[Task], int, int, list[int]] | None:
-        """The tasks that only a fact can change, the real money paid, the test tickets, and the hours in
-        which holds for a bank transfer end without a grace period. None while the index is loading."""
+        """Compute what changes only with a fact of the event, or return None while the index is loading.
+
+        The result has the tasks, the real money paid, the number of test tickets, and the hours in which bank
+        transfer holds expire without a grace period.
+        """
         async with self.indexes.open(event.id) as index:
             totals = await index.totals(event.id)
             if not totals.complete:
@@ -81,16 +87,16 @@ class EventCauses:
             tasks.append(await self._missing_files(event))
         if event.status is EventStatus.CANCELLED and not event.spec.archived:
             tasks.append(Task(TaskKind.MONEY_KEPT, event.id, money.get("payers", 0)))
-        practice = totals.counted["practice"]
-        paid_minor = money.get("paid", 0) - practice.get("paid", 0)
-        return [task for task in tasks if task.count], paid_minor, practice.get("tickets", 0), expiries_ms
+        test_mode = totals.counted["practice"]
+        paid_minor = money.get("paid", 0) - test_mode.get("paid", 0)
+        return [task for task in tasks if task.count], paid_minor, test_mode.get("tickets", 0), expiries_ms
 
     async def _missing_files(self, event: Event) -> Task:
         orders = {order: None async for order, file in active_files(self.ports, event, SEATED) if file.is_due}
         return Task.of(TaskKind.MISSING_FILES, event.id, [*reversed(orders)], event.spec.starts_ms())
 
     async def _overdue_transfers(self, event: Event, index: PeopleSearch) -> Task:
-        """The deadline is that of the oldest order."""
+        """Return the task for overdue bank transfers, with the oldest order's deadline."""
         cases = (await index.find(PeopleQuery(Filter(event.id), pending=Pending.TRANSFER))).registrations
         oldest = await self.ports.queries.registration(cases[-1]) if cases else None
         return Task.of(
@@ -98,7 +104,10 @@ class EventCauses:
         )
 
     async def _refunds(self, event: Event, index: PeopleSearch) -> Task:
-        """Leaves out what a provider refunds automatically, among the newest orders."""
+        """Return the task for owed refunds.
+
+        Among the newest orders, automatic provider refunds are left out.
+        """
         owed = await index.find(PeopleQuery(Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))))
         cases = [
             registration
@@ -116,7 +125,7 @@ class EventCauses:
         )
 
     async def poll(self, event: Event, expiries_ms: Sequence[int]) -> AsyncIterator[Task]:
-        """The tasks whose causes no fact announces."""
+        """Yield the tasks whose causes publish no fact, and so must be polled."""
         spec = event.spec
         if spec.ends_ms() > self.ports.clock.now_ms():
             bounced = sorted(await self.bounces.bounced_registrations(event.id))
@@ -147,7 +156,7 @@ class EventCauses:
         return any(checked_until_ms < expiry_ms <= soon_ms for expiry_ms in expiries_ms)
 
     async def _undeliverable_invitations(self, event: Event) -> list[str]:
-        """The numbers of those without an answer."""
+        """Return the numbers of the undeliverable invitations that have no answer."""
         failed = []
         async for block in self.invitations.blocks(event.organizer, event.id):
             states = await deliveries_of(self.deliveries, block.invitations)

@@ -22,7 +22,10 @@ class Indexes:
 
     @asynccontextmanager
     async def open(self, event: str) -> AsyncIterator[PeopleSearch]:
-        """A small event gets a temporary index, so that it evicts no large one from the shared index."""
+        """Yield the event's search index.
+
+        A small event gets a temporary one, so that it evicts no large event from the shared index.
+        """
         first = await self.ports.queries.registrations(Filter(event), -1, limits.SHARED_INDEX_MIN_ROWS)
         temporary = PeopleIndex(self.ports.queries, self.ports.vault, self.notes)
         try:

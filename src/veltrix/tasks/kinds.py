@@ -1,4 +1,7 @@
-"""The kinds of task. A task is derived from its cause and never closed by hand."""
+"""The kinds of task on an organizer's to-do list.
+
+A task is derived from its cause and never closed by hand.
+"""
 
 from __future__ import annotations
 
@@ -24,16 +27,19 @@ _MAIL_ACCOUNT_PAGE: Final = "/console/mail-account"
 class Notify(Enum):
     ALWAYS = auto()
     BY_WEBHOOK = auto()
-    """A mail about broken mail would arrive only when it is no longer true."""
+    """Notify only by webhook, because a mail about broken mail would arrive after the repair."""
     NEVER = auto()
-    """The organizer has chosen this state."""
+    """Do not notify, because the organizer has chosen this state."""
 
 
 @dataclass(frozen=True, slots=True)
 class TaskSpec:
-    """`path` is the page that solves the task: one of its event, unless it begins with `/console`. `role` is
-    the least that can solve it. `detail` fills `{said}` in its text. A task without an event is hidden from
-    members who are limited to single events, unless it is `for_everybody`."""
+    """How a kind of task is shown and announced.
+
+    `path` is the page that resolves it, relative to the event unless it begins with `/console`. `role` is the
+    lowest role that can resolve it. `detail` fills `{said}` in its text. A task without an event is hidden
+    from members who are limited to single events, unless it is `for_everybody`.
+    """
 
     path: str
     role: Role = Role.MANAGER
@@ -166,7 +172,7 @@ class Task(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @classmethod
     def of(cls, kind: TaskKind, event: str, cases: Sequence[str], deadline_ms: int = 0) -> Self:
-        """`cases` begin with the newest."""
+        """Create a task from the ids of its cases, newest first."""
         return cls(kind, event, len(cases), tuple(cases[: limits.TASK_CASES_MAX]), deadline_ms)
 
     @property

@@ -1,4 +1,4 @@
-"""Decides what an organization should hear: new and long-open tasks, near deadlines, and a day's sales."""
+"""Selects the notifications for an organization: new and long-open tasks, near deadlines, and daily sales."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ from veltrix.tasks.task_list import Listing
 
 
 class Notified(msgspec.Struct):
-    """The last notification of an open task. `recalled_ms` is the deadline that needs no further one."""
+    """The last notification of an open task.
+
+    `recalled_ms` is the deadline whose reminder was already sent.
+    """
 
     event: str
     at_ms: int
@@ -33,7 +36,7 @@ class Sale(msgspec.Struct):
 
 
 class Heard(msgspec.Struct):
-    """What an organization has heard. `sold` has the tickets and payments of its events at `summary_ms`."""
+    """What an organization was notified of. `sold` has each event's tickets and payments at `summary_ms`."""
 
     tasks: dict[str, Notified] = {}
     tasks_ms: int = 0
@@ -41,7 +44,7 @@ class Heard(msgspec.Struct):
     summary_ms: int = 0
 
     def take_tasks(self, listing: Listing, now_ms: int) -> list[Task]:
-        """The tasks to notify of now, which from here on count as heard."""
+        """Return the tasks that are due for a notification, and mark them as notified."""
         tasks = {task.id: task for task in listing.tasks if task.kind.spec.notify is not Notify.NEVER}
         self.tasks = {
             name: last for name, last in self.tasks.items() if name in tasks or last.event in listing.outdated
@@ -77,7 +80,7 @@ class Heard(msgspec.Struct):
 
 
 def occupancy(view: EventView) -> tuple[int, int]:
-    """The seats for tickets that are taken, and all of them."""
+    """Return the taken seats and the capacity of the event's ticket pools, without add-ons."""
     ticket_types = view.event.spec.categories
     keys = set(
         counted_pools(ticket_type.pools for ticket_type in ticket_types if ticket_type.addon_to is None)
@@ -87,7 +90,7 @@ def occupancy(view: EventView) -> tuple[int, int]:
 
 
 def _is_news(task: Task, last: Notified | None, now_ms: int) -> bool:
-    """Further cases are collected while earlier ones are still open."""
+    """Return whether a task is due for a notification. New cases are batched while earlier ones are open."""
     if last is None or (task.is_near_deadline(now_ms) and last.recalled_ms != task.deadline_ms):
         return True
     if last.cases.issuperset(task.cases):

@@ -27,7 +27,7 @@ _log = get_logger("registration")
 
 
 class _Review(msgspec.Struct):
-    """No process begins another review before `earliest_ms`."""
+    """An organization's stored review state. No process begins another review before `earliest_ms`."""
 
     heard: Heard
     earliest_ms: int = 0

@@ -149,19 +149,23 @@ class TaskOperations:
             if cursor and position > cursor:
                 continue
             async with self.indexes.open(event.id) as index:
-                found = await index.find(PeopleQuery(Filter(event.id), text, limit=limits.SEARCH_ALL_ORDERS))
-                invited = await self._invited(event, index, text) if found.complete else []
+                matches = await index.find(
+                    PeopleQuery(Filter(event.id), text, limit=limits.SEARCH_ALL_ORDERS)
+                )
+                invited = await self._invited(event, index, text) if matches.complete else []
             is_enough = now_s() > until_s or len(result.events) >= limits.SEARCH_ALL_EVENTS
-            if not found.complete or (is_enough and position != cursor):
+            if not matches.complete or (is_enough and position != cursor):
                 result.next_cursor = encode_cursor("search", key.organizer, position)
                 break
-            if (orders := await self._orders(found.registrations)) or invited:
+            if (orders := await self._orders(matches.registrations)) or invited:
                 label = event_label(event, self._formatter(request))
-                result.events.append(FoundInEvent(event.id, label, found.total, orders, invited))
+                result.events.append(FoundInEvent(event.id, label, matches.total, orders, invited))
         return result
 
     async def _orders(self, ids: tuple[str, ...]) -> list[FoundOrder]:
-        registrations = [found for name in ids if (found := await self.ports.queries.registration(name))]
+        registrations = [
+            order for order_id in ids if (order := await self.ports.queries.registration(order_id))
+        ]
         decrypted = await decrypt_registrations(self.ports.vault, registrations)
         return [
             FoundOrder(registration.id, registration.status, data.person.name, data.person.email)
@@ -170,17 +174,17 @@ class TaskOperations:
         ]
 
     async def _invited(self, event: Event, index: PeopleSearch, text: str) -> list[FoundInvitation]:
-        guests, found = None, []
+        guests, matches = None, []
         async for block in self.invitations.blocks(event.organizer, event.id):
             for invitation in reversed(block.invitations):
                 if not matches_words(invitation, text):
                     continue
                 guests = guests or await index.guest_list(event.id)
                 if (answer := answer_of(invitation, guests)) is not InvitationAnswer.YES:
-                    found.append(FoundInvitation(invitation.name, invitation.email, answer))
-                    if len(found) == limits.SEARCH_ALL_ORDERS:
-                        return found
-        return found
+                    matches.append(FoundInvitation(invitation.name, invitation.email, answer))
+                    if len(matches) == limits.SEARCH_ALL_ORDERS:
+                        return matches
+        return matches
 
     def _formatter(self, request: HttpRequest) -> Formatter:
         return Formatter(request.language, self.ports.clock.now_ms())

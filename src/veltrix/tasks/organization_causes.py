@@ -1,4 +1,4 @@
-"""Finds the tasks whose causes are cheap to read for all of an organizer's events at once."""
+"""Finds the to-do items (tasks) whose causes are cheap to read for all of an organizer's events at once."""
 
 from __future__ import annotations
 
@@ -136,7 +136,10 @@ class OrganizationCauses:
                 yield Task(TaskKind.UPLOADS_FULL, event.id)
 
     async def _payments(self, organizer: str, upcoming: Sequence[EventView]) -> AsyncIterator[Task]:
-        """A task has the next deadline of its cases. A transfer must be assigned before its event starts."""
+        """Yield the tasks for payment problems, each with its next deadline.
+
+        An unmatched transfer is due when its event starts.
+        """
         deadlines = defaultdict[tuple[TaskKind, str], dict[str, int]](dict)
         refunds_of = defaultdict[tuple[TaskKind, str], set[str]](set)
         for payment in await self.payments.problems.indexed(organizer):
@@ -165,7 +168,10 @@ class OrganizationCauses:
             yield msgspec.structs.replace(task, refunds_of=frozenset(refunds_of[kind, event]))
 
     async def _waiting_refunds(self, organizer: str) -> AsyncIterator[Task]:
-        """All events share the balance, so a task leads to the page of one of its payments."""
+        """Yield the tasks for refunds that wait for the provider balance.
+
+        All events share that balance, so a task links to the event of one of its payments.
+        """
         amounts = defaultdict[tuple[TaskKind, str, str], dict[str, int]](dict)
         for entry in await self.payments.problems.waiting.entries(organizer):
             value = entry.value
@@ -241,7 +247,7 @@ def _has_vat(event: Event) -> bool:
 
 
 def _payable_prices(event: Event) -> Iterator[tuple[int, str]]:
-    """An add-on is paid alone only with a free ticket."""
+    """Yield the prices that may be paid on their own. Add-ons count only if there is a free ticket."""
     tickets = [ticket_type for ticket_type in event.spec.categories if ticket_type.addon_to is None]
     for ticket_type in tickets if all(ticket.price_minor for ticket in tickets) else event.spec.categories:
         if ticket_type.price_minor:

@@ -1,7 +1,7 @@
-"""The one list of an organizer's tasks.
+"""Builds an organizer's to-do list of tasks.
 
-What takes queries for each event is stored as a snapshot, and counted again after a fact of that event. The
-snapshots are only a cache: without them, as after an update, everything is found again from its cause.
+Tasks that need queries for each event are stored as a snapshot, and recounted after a fact of that event.
+Snapshots are only a cache: without them, as after an upgrade, all tasks are derived again.
 """
 
 from __future__ import annotations
@@ -29,11 +29,14 @@ from veltrix.tasks.kinds import Task, TaskKind
 from veltrix.tasks.organization_causes import UPCOMING, OrganizationCauses
 
 _ID: Final = str(zlib.crc32(" ".join(sorted(TaskKind)).encode()))
-"""A release with other kinds has its own snapshots."""
+"""The id of the snapshot record. It depends on the task kinds, so releases do not share incompatible data."""
 
 
 class Snapshot(msgspec.Struct, frozen=True, omit_defaults=True):
-    """All but `polled` includes the decisions before `next_offset`."""
+    """An event's cached tasks and totals.
+
+    All fields but `polled` reflect the decisions before `next_offset`.
+    """
 
     next_offset: int = -1
     counted_ms: int = 0
@@ -48,7 +51,7 @@ _UNCOUNTED: Final = Snapshot()
 
 
 class Listing(NamedTuple):
-    """The most urgent tasks come first. Those of `outdated` events are the last known ones."""
+    """The tasks by urgency, with their events. For `outdated` events, the tasks are the last known ones."""
 
     tasks: list[Task]
     views: dict[str, EventView]
@@ -57,14 +60,17 @@ class Listing(NamedTuple):
 
 
 def _by_urgency(tasks: Iterable[Task]) -> list[Task]:
-    """Among equally urgent tasks, each kind appears before any repeats, so that a series hides nothing."""
+    """Sort by urgency and deadline.
+
+    Each kind appears once before any repeats, so that a series hides nothing.
+    """
     by_deadline = sorted(tasks, key=lambda task: task.deadline_ms or math.inf)
     first = {task.kind: task for task in reversed(by_deadline)}
     return sorted(by_deadline, key=lambda task: (not task.kind.spec.urgent, task is not first[task.kind]))
 
 
 def _each_refund_once(tasks: list[Task]) -> Iterator[Task]:
-    """A failed refund is owed too, but is listed as such only after its failure has been dismissed."""
+    """Remove from the owed refunds those that another task already lists as failed."""
     covered = {registration for task in tasks for registration in task.refunds_of}
     for task in tasks:
         if task.kind is TaskKind.REFUNDS:
@@ -116,7 +122,10 @@ class TaskList:
         return listing._replace(tasks=[task for task in listing.tasks if task.event in ("", event.id)])
 
     async def of_organizer(self, organizer: str) -> Listing:
-        """For a request: refreshes changed events and those with polled tasks, for a moment."""
+        """List the tasks for a request.
+
+        Within a time limit, refresh changed events and those with polled tasks.
+        """
         views, stored = (
             [view async for view in all_events(self._queries, organizer)],
             await self._load(organizer),
@@ -132,7 +141,9 @@ class TaskList:
         return await self._listing(organizer, views, stored | changes)
 
     async def review(self, organizer: str, give_way: Callable[[], Awaitable[None]]) -> Listing:
-        """For the background: also polls every event, and makes up for facts that this process missed."""
+        """List the tasks in the background: poll every event, and catch up on facts that this process
+        missed.
+        """
         views, stored = (
             [view async for view in all_events(self._queries, organizer)],
             await self._load(organizer),
@@ -154,8 +165,11 @@ class TaskList:
         return offset >= snapshot.next_offset != view.next_offset
 
     def _needs_count(self, view: EventView, snapshot: Snapshot) -> bool:
-        """An event in a rush is counted afterwards, or every few minutes. Restarts count a past event at most
-        once a day."""
+        """Return whether to recount an event now.
+
+        A busy event is recounted once quiet, or every few minutes. After restarts, a past event is recounted
+        at most once a day.
+        """
         now_ms = self._clock.now_ms()
         if self._is_outdated(view, snapshot):
             _, changed_ms = self._last_facts.get(view.event.id, (-1, 0))
@@ -184,10 +198,10 @@ class TaskList:
 
     async def _listing(self, organizer: str, views: list[EventView], stored: dict[str, Snapshot]) -> Listing:
         snapshots = {view.event.id: stored.get(view.event.id, _UNCOUNTED) for view in views}
-        found = await self._organization.find(organizer, views)
+        candidates = await self._organization.find(organizer, views)
         for snapshot in snapshots.values():
-            found += snapshot.counted + snapshot.polled
-        tasks = {task.id: task for task in _each_refund_once(found) if task.count}
+            candidates += snapshot.counted + snapshot.polled
+        tasks = {task.id: task for task in _each_refund_once(candidates) if task.count}
         return Listing(
             _by_urgency(tasks.values()),
             {view.event.id: view for view in views},

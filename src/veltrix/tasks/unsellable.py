@@ -19,8 +19,10 @@ def unsellable_seats(spec: EventSpec) -> int:
 
 
 def unsellable_slot_places(spec: EventSpec) -> int:
-    """The places that exceed the limits of the slots' categories. If people come only for their slots, each
-    place may need a ticket too."""
+    """Count the slot places beyond the limits of their ticket types.
+
+    If people come only for their slots, each place may need a ticket too.
+    """
     keys = spec.timed_categories
     if not keys:
         return 0
@@ -35,8 +37,10 @@ def unsellable_slot_places(spec: EventSpec) -> int:
 
 
 def _ticket_limit(spec: EventSpec, ticket_types: Sequence[TicketType]) -> int:
-    """An upper bound for the sales of these categories together: each sale takes a place in the smallest pool
-    of its category, and in every pool that all of them share."""
+    """Return an upper bound for the combined sales of these ticket types.
+
+    Each sale takes a place in its type's smallest pool, and in every pool that all types share.
+    """
     capacities = {pool.key: pool.capacity for pool in spec.pools}
     smallest = {min(ticket_type.pools, key=capacities.__getitem__) for ticket_type in ticket_types}
     shared = (

@@ -12,13 +12,16 @@ from veltrix.texts import texts
 
 
 def event_label(event: Event, fmt: Formatter) -> str:
-    """With the day, which tells the dates of a series apart."""
+    """Return the event's title and day, which distinguishes the occurrences of a series."""
     spec = event.spec
     return f"{spec.title.best(fmt.language)} · {fmt.day(spec.starts_ms(), spec.time_zone)}"
 
 
 def public_task(task: Task, view: EventView | None, fmt: Formatter, base_url: str) -> PublicTask:
-    """`view` is the task's event, or the one on whose page an organization's task is shown."""
+    """Translate a task for display.
+
+    `view` is its event, or the event whose page shows an organization's task.
+    """
     spec, words = task.kind.spec, texts(fmt.language, "console")["tasks"][task.kind]
     event = view.event if view else None
     subject = event_label(event, fmt) if event and task.event else ""

@@ -20,13 +20,16 @@ _FOLDER: Final = Path(__file__).parent
 CATALOGUES: Final = ("attendees", "organizers")
 DEFAULT: Final = "en"
 STANDARD_LANGUAGES: Final = ("en", "de", "fr")
-"""They have every text. Organizers offer them unless they choose others."""
+"""The fully translated languages, which organizers offer unless they choose others."""
 _UNBREAKABLE_SPACES: Final = re.compile(" (?:(?=[:;!?»%€])|(?<=« ))")
 _PLACEHOLDER: Final = re.compile(r"{(\w+)}")
 
 
 def _languages(catalogue: str) -> tuple[str, ...]:
-    """A file that is not named after a language is ignored. `scripts/catalogues.py check` reports it."""
+    """List a catalogue's languages.
+
+    Files with other names are ignored; `scripts/catalogues.py check` reports them.
+    """
     names = {path.stem for path in (_FOLDER / catalogue).glob("*.po")} - {DEFAULT}
     if not names.issubset(STANDARD_LANGUAGES):
         from babel.localedata import locale_identifiers  # loading it would delay every start
@@ -56,7 +59,7 @@ def is_model_translated(language: str) -> bool:
 
 @cache
 def direction(language: str) -> str:
-    """`ltr` or `rtl`."""
+    """Return the language's text direction: `ltr` or `rtl`."""
     return babel_locale(language).text_direction
 
 

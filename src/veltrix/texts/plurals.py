@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from babel import Locale
 
 _SAMPLE_NUMBERS: Final = range(200)
-"""Enough to meet each plural category that translators fill in."""
+"""Sample numbers that cover every plural category that translators fill in."""
 
 
 class PluralText(dict[str, str]):

@@ -30,8 +30,10 @@ class ApplePasses:
     id."""
 
     def __init__(self, certificates: bytes, key: bytes) -> None:
-        """`certificates`: the pass certificate, then Apple's intermediate one (PEM). Raises
-        `InvalidWalletCredentials`."""
+        """Load the PEM `certificates` (the pass certificate, then Apple's intermediate) and the key.
+
+        Raises `InvalidWalletCredentials`.
+        """
         try:
             certificate, *intermediates = x509.load_pem_x509_certificates(certificates)
         except ValueError:

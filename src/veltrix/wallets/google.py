@@ -34,7 +34,7 @@ class GooglePasses:
     """Signs links with the operator's service account."""
 
     def __init__(self, issuer: str, account: bytes) -> None:
-        """`account`: the service account's key file (JSON). Raises `InvalidWalletCredentials`."""
+        """Load the service account's JSON key file. Raises `InvalidWalletCredentials`."""
         if not _ISSUER.fullmatch(issuer):
             raise InvalidWalletCredentials("the issuer id is no number")
         try:

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple, Protocol
 
 
 class WalletPassContent(NamedTuple):
-    """A ticket in the reader's language.
+    """A ticket in the reader's language. `seat` is its number, and `category` its type as text.
 
     `starts_at` and `ends_at` are in RFC 3339. `code` is the text of the QR code, `ticket` the ticket code
     below it; both are empty once the ticket is not valid. `holder` increases with each ticket transfer.

@@ -1,4 +1,7 @@
-"""Faults as sentences for the fields of forms. The API has them in two parts, without a subject."""
+"""Turns validation errors (faults) into sentences for HTML forms.
+
+The API reports each as two fragments without a grammatical subject: the error and its remedy.
+"""
 
 from __future__ import annotations
 
@@ -19,31 +22,31 @@ def form_error(fault: FieldFault, language: str) -> str:
     if fault.code in words["own"] and not is_in_cents:
         return str(words["own"][fault.code].format_map(params))
     text, stop = fault_text(fault.code, language), words["full_stop"]
-    what, remedy = text.fault.format_map(params), text.remedy.format_map(params)
+    message, remedy = text.fault.format_map(params), text.remedy.format_map(params)
     if is_in_cents:
         if set(remedy) & set("123456789"):
             return f"{words['amount']}{stop}"
-        what = words["amount"]
+        message = words["amount"]
     else:
-        what = _with_subject(what, fault.code, words)
-    if ": " in what or ": " in remedy:
-        return f"{what}{stop} {_capitalized(remedy)}{stop}"
-    return str(words["joined"].format(fault=what, remedy=remedy))
+        message = _with_subject(message, fault.code, words)
+    if ": " in message or ": " in remedy:
+        return f"{message}{stop} {_capitalized(remedy)}{stop}"
+    return str(words["joined"].format(fault=message, remedy=remedy))
 
 
 def _has_minor_units(fault: FieldFault) -> bool:
-    """Whether the fault's numbers are cents, which nobody types."""
+    """Return whether the fault's numbers are in minor units, which forms must not show."""
     numbers = [fault.params[name] for name in _BOUNDS & fault.params.keys()]
     return fault.field.endswith("_minor") and bool(numbers) and MoneyParam not in map(type, numbers)
 
 
-def _with_subject(what: str, code: str, words: Mapping[str, Any]) -> str:
-    """A fault that begins with a value or an article has a subject already."""
-    if not what[:1].islower():
-        return what
-    if what.split(maxsplit=1)[0] in words["articles"].split():
-        return _capitalized(what)
-    return f"{words['address' if code.startswith('email_') else 'subject']} {what}"
+def _with_subject(message: str, code: str, words: Mapping[str, Any]) -> str:
+    """Prepend a grammatical subject, unless the message begins with a value or an article."""
+    if not message[:1].islower():
+        return message
+    if message.split(maxsplit=1)[0] in words["articles"].split():
+        return _capitalized(message)
+    return f"{words['address' if code.startswith('email_') else 'subject']} {message}"
 
 
 def _capitalized(text: str) -> str:

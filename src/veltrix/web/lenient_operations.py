@@ -30,4 +30,4 @@ UNCHECKED_QUERIES: Final = frozenset({
 })  # fmt: skip
 
 OPTIONAL_BODIES: Final = frozenset({"beginJob", "payOnline", "writeInvoice"})
-"""These accept a request without a body."""
+"""The operations that accept a request without a body."""

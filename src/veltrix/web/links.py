@@ -36,7 +36,7 @@ class LinkClaim(NamedTuple):
 
 
 class TicketClaim(NamedTuple):
-    """The seat and holder version that a ticket code proves."""
+    """The ticket number (`seat`) and holder version that a ticket code proves."""
 
     seat: int
     holder: int
@@ -90,7 +90,7 @@ class Links:
         return f"{self.base_url}/i/{self.signer.invitation(event, number, person)}"
 
     def unsubscribe_page(self, organizer: str, address: str, category: str) -> str:
-        """`address` is the hash of the recipient's."""
+        """Return the unsubscribe URL. `address` is the hash of the recipient's e-mail address."""
         token = self.signer.choice(organizer, address, category)
         return f"{self.base_url}/u/{quote(organizer, safe='')}/{category}/{token}"
 
@@ -126,7 +126,7 @@ class Links:
         return None
 
     def verify_ticket(self, event: str, text: str, floors: Iterable[int] = (1,)) -> TicketClaim | None:
-        """The seat and holder version of a ticket code of the event, tried upwards from each floor."""
+        """Verify a ticket code of the event, trying holder versions upwards from each of `floors`."""
         ticket = self.signer.read_ticket(text)
         if ticket is None:
             return None

@@ -16,10 +16,10 @@ OUTAGE_CODES: Final = ("unavailable", "outcome_unknown", "overloaded")
 
 
 class Patience:
-    """How long a request waits for the end of an outage. This base class, the API's, does not wait."""
+    """A request's retry policy during an outage. This base class, which the API uses, never retries."""
 
     async def pause(self) -> bool:
-        """Wait before the next attempt. False means that there must be none."""
+        """Wait before the next attempt, or return False to give up."""
         return False
 
     def new_key(self) -> str:

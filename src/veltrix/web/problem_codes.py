@@ -72,8 +72,10 @@ REFUSALS: Final[dict[str, int]] = {
     Refusal.SPOT_NOT_OFFERED: 422,
     Refusal.SPOT_TAKEN: 409,
 }
-"""Decided by the business rules, in order of precedence. A retry with the same Idempotency-Key gets the same
-response."""
+"""The errors that the business rules decide, in order of precedence.
+
+A retry with the same Idempotency-Key gets the same response.
+"""
 
 REJECTIONS: Final[dict[str, int]] = {
     "malformed_json": 400,
@@ -172,7 +174,7 @@ REJECTIONS: Final[dict[str, int]] = {
     "upgrade_in_progress": 503,
     "unavailable": 503,
 }
-"""Returned before anything is appended to the log: syntax, size, rate, load, and unknown resources."""
+"""The errors returned before anything is appended to the log: syntax, size, rate, load, unknown resources."""
 
 STATUS: Final = {str(code): status for code, status in (REFUSALS | REJECTIONS).items()}
 

@@ -65,8 +65,10 @@ class PublicPath:
         return replace(response, body=body, headers=headers)
 
     def _add_prefix_in_html(self, body: bytes) -> bytes:
-        """Replacing bytes is safe: templates escape quotation marks, so user content cannot look like an
-        attribute."""
+        """Prefix the URLs in HTML.
+
+        Replacing bytes is safe, because templates escape quotation marks in user content.
+        """
         for start in _URL_ATTRIBUTE_STARTS:
             body = body.replace(start, start[:-1] + self._bytes + b"/")
         return _REFRESH_START.sub(lambda start: start[0] + self._bytes, body)

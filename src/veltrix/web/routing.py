@@ -112,7 +112,7 @@ class InProcessRouter:
         self._router: Router | None = None
 
     def bind(self, router: Router) -> None:
-        """Called once, when all handlers exist."""
+        """Set the router, once all handlers exist."""
         assert self._router is None, "the router is bound only once"
         self._router = router
 

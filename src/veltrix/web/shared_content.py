@@ -18,7 +18,7 @@ from veltrix.domain import limits
 from veltrix.web.requests import Headers, HttpRequest, HttpResponse
 
 _CODINGS: Final = (b"br", b"gzip")
-"""In the order of preference."""
+"""The supported content codings, in order of preference."""
 _WEIGHT: Final = re.compile(rb";q=([01](?:\.[0-9]{0,3})?)$")
 _STEP_BYTES: Final = 128 * 1024
 BROTLI_FASTEST: Final = 1

@@ -1,4 +1,4 @@
-"""Constructs what receives, serves and deletes the files that answer questions."""
+"""Constructs the services that receive, serve and delete files uploaded as answers to form questions."""
 
 from __future__ import annotations
 

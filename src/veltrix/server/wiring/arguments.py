@@ -1,4 +1,4 @@
-"""What an operation gets by declaring an argument of its type: the event or registration in its path."""
+"""Loaders that inject the event or registration in a request's path into handler arguments, by type."""
 
 from __future__ import annotations
 

@@ -9,7 +9,7 @@ from veltrix.site.event.preloading import EventPreloader
 
 
 def fact_follower(base: Foundation, features: Features, preloader: EventPreloader) -> FactFollower:
-    """The caches come first, so that features see them up to date."""
+    """Build the follower with all its listeners. Caches come first, so that features see them up to date."""
     registrations = features.registrations
     return FactFollower(
         base.ports.feed,

@@ -93,7 +93,7 @@ from veltrix.site.tickets.wallet_updates import WalletUpdates
 
 
 class JobParts:
-    """Background jobs, and what they work with."""
+    """The job runner, with the temporary files and API client that jobs use."""
 
     def __init__(self, base: Foundation) -> None:
         self.runner = JobRunner(
@@ -146,7 +146,7 @@ class MailParts:
 
 
 class RegistrationParts:
-    """Registering, acting on a registration, and live updates."""
+    """The services that create, change and stream registrations."""
 
     def __init__(self, base: Foundation, invoices: InvoiceService) -> None:
         self.invitation_links = InvitationLinks(base.ports.queries, base.stores.invitations)
@@ -230,7 +230,7 @@ class BankRefundParts:
 
 
 class SeriesParts:
-    """Generating and changing occurrences, rebooking, and selling passes."""
+    """The services that generate and change occurrences, rebook orders and sell passes."""
 
     def __init__(
         self,
@@ -292,7 +292,7 @@ class SeriesParts:
 
 
 class PassParts:
-    """Using a pass for visits."""
+    """The services that book visits with a pass."""
 
     def __init__(self, base: Foundation, registrations: RegistrationParts) -> None:
         self.visits = PassVisits(
@@ -318,7 +318,7 @@ class PassParts:
 
 
 class BookingParts:
-    """Several occurrences that are booked at once."""
+    """The services for bookings, which order several occurrences at once."""
 
     def __init__(
         self,
@@ -483,7 +483,7 @@ def _measurements(base: Foundation) -> Measurements:
 
 
 class Features:
-    """All areas, each after those that it needs."""
+    """The services of all features, constructed in dependency order."""
 
     def __init__(self, base: Foundation) -> None:
         self.jobs = JobParts(base)
@@ -606,7 +606,7 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
     holdings = HoldingLookup(base.ports.queries, base.event_cache)
     rebookings = rebooking_records(base.ports.documents, base.signer, base.ports.entropy)
     legacy = LegacyFailures(base.event_cache, base.submitter.gateway, holdings, rebookings, purchases.submit)
-    practice_tickets = TestModeCleanup(records, base.stores.practice, purchases.submit, base.ports.clock)
+    test_mode_cleanup = TestModeCleanup(records, base.stores.practice, purchases.submit, base.ports.clock)
     return OnlinePayments(
         base.ports,
         base.links,
@@ -617,7 +617,7 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
         FailedRefunds(
             holdings, legacy, UnresolvedRefundIndex(base.ports.documents, base.ports.clock, base.meters)
         ),
-        practice_tickets,
+        test_mode_cleanup,
         mails.payers,
         base.record_webhooks,
         base.stores.retries,

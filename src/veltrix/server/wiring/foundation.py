@@ -93,7 +93,10 @@ from veltrix.web.routing import InProcessRouter
 
 @dataclass(frozen=True, slots=True)
 class Externals:
-    """What the process gives to the registration service. None: this process runs without it."""
+    """The external dependencies of the registration service.
+
+    An optional one is None if the process lacks it.
+    """
 
     ports: Ports
     signer: Signer
@@ -104,11 +107,11 @@ class Externals:
     notification: NotificationPorts
     console: ConsolePorts | None
     people: PeopleSearch | None
-    """None: people are searched in this process's memory."""
+    """The search index. If None, people are searched in this process's memory."""
     calibrator: Calibrator | None = None
     beacon: Beacon | None = None
     http_processes: int | None = None
-    """Those of this machine. None in a cluster."""
+    """The number of HTTP processes on this machine, or None in a cluster."""
 
 
 class Stores:
@@ -153,7 +156,7 @@ class Stores:
 
 
 class Billing:
-    """What keeps invoices in line with charges. It observes the journal."""
+    """The services that observe the journal and keep invoices consistent with charges."""
 
     def __init__(
         self,
@@ -184,7 +187,7 @@ class Billing:
 
 
 class Foundation:
-    """Each attribute comes after those that it needs."""
+    """The infrastructure that all features share, constructed in dependency order."""
 
     def __init__(self, externals: Externals, settings: Settings) -> None:
         self.ports = ports = externals.ports

@@ -1,4 +1,4 @@
-"""Constructs what invites people to events."""
+"""Constructs the services and handlers for event invitations."""
 
 from __future__ import annotations
 

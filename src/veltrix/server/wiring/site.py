@@ -73,7 +73,7 @@ def page_renderer(base: Foundation, features: Features) -> Pages:
 
 
 class PublicEvents:
-    """What public pages know about events, and the worker that loads it in advance."""
+    """The event lists and views for public pages, and the worker that preloads them."""
 
     def __init__(self, base: Foundation, features: Features, pages: Pages) -> None:
         ports = base.ports
@@ -97,7 +97,7 @@ class PublicEvents:
 def site_handlers(
     base: Foundation, features: Features, pages: Pages, public_events: PublicEvents
 ) -> list[object]:
-    """The pages that need no notification."""
+    """Construct the page handlers, except those of `preference_pages` and `address_pages`."""
     refunds = RefundStatus(base.stores.payments, base.booked_occurrences)
     rebooking = RebookingPart(
         base.ports.vault,
@@ -108,7 +108,7 @@ def site_handlers(
         refunds,
         base.booked_occurrences,
     )
-    friends = BouncedAttendeesSection(base.ports.vault, base.mail_reach)
+    bounced_attendees = BouncedAttendeesSection(base.ports.vault, base.mail_reach)
     invitations = features.registrations.invitation_links
     companions = CompanionSection(base.ports.queries, pages, invitations, base.submitter.gateway)
     passes = _pass_part(base, features, pages)
@@ -127,11 +127,11 @@ def site_handlers(
         ).together,
         "by_transfer": _reservations(base, features).transfer_path,
         "companion_tickets": companions.tickets,
-        "unreached": friends.unreached,
+        "unreached": bounced_attendees.unreached,
         "refund_failed": refunds.refund_failed,
         "invoices": InvoicePart(pages, features.invoices).part,
     }
-    own_page = RegistrationRenderer(
+    renderer = RegistrationRenderer(
         base.settings,
         base.mail_reach,
         pages,
@@ -143,9 +143,9 @@ def site_handlers(
     )
     return [
         pages,
-        *_event_pages(base, features, pages, public_events, own_page),
-        *_registration_pages(base, features, pages, own_page, friends),
-        *_series_pages(base, features, pages, own_page, rebooking),
+        *_event_pages(base, features, pages, public_events, renderer),
+        *_registration_pages(base, features, pages, renderer, bounced_attendees),
+        *_series_pages(base, features, pages, renderer, rebooking),
         *_ticket_pages(base, features, pages),
     ]
 
@@ -172,7 +172,7 @@ def _event_pages(
     features: Features,
     pages: Pages,
     public_events: PublicEvents,
-    own_page: RegistrationRenderer,
+    renderer: RegistrationRenderer,
 ) -> list[object]:
     """The pages before registering."""
     registrations, ports = features.registrations, base.ports
@@ -184,7 +184,7 @@ def _event_pages(
         features.seat_availability,
     )  # fmt: skip
     bookings = BookingPages(
-        ports, base.settings, base.signer, base.event_cache, pages, own_page, lists.series,
+        ports, base.settings, base.signer, base.event_cache, pages, renderer, lists.series,
         features.bookings.operations, views, features.bookings.actions, codes, features.seat_availability,
     )  # fmt: skip
     return [
@@ -222,16 +222,16 @@ def _registration_pages(
     base: Foundation,
     features: Features,
     pages: Pages,
-    own_page: RegistrationRenderer,
-    friends: BouncedAttendeesSection,
+    renderer: RegistrationRenderer,
+    bounced_attendees: BouncedAttendeesSection,
 ) -> list[object]:
     """A registration's page and its forms."""
     actions, payments = features.registrations.actions, features.online_payments
-    pay_pages = PayPages(base.ports.clock, pages, actions, own_page, payments)
+    pay_pages = PayPages(base.ports.clock, pages, actions, renderer, payments)
     added, questions = features.registrations.added_tickets, _added_questions(base, features, pages)
     return [
         RegistrationPages(
-            base.ports.clock, base.settings, base.signer, pages, actions, payments, own_page, added, questions
+            base.ports.clock, base.settings, base.signer, pages, actions, payments, renderer, added, questions
         ),
         SlotChoicePages(base.ports.queries, pages, actions, questions),
         SeatChoicePages(features.seat_availability, pages, actions),
@@ -244,7 +244,7 @@ def _registration_pages(
             base.submitter,
             pages,
             actions,
-            own_page,
+            renderer,
             features.registrations.offers,
         ),
         RefundAccountPages(
@@ -252,10 +252,10 @@ def _registration_pages(
             _transferred_tickets(base),
             RefundFormLoader(base.refund_accounts, base.booked_occurrences),
             pages,
-            own_page,
+            renderer,
         ),
         EditRegistrationPages(base.ports.vault, base.ports.clock, pages, actions, features.corrections),
-        AttendeeBouncePages(base.ports.vault, pages, own_page, features.corrections, friends),
+        AttendeeBouncePages(base.ports.vault, pages, renderer, features.corrections, bounced_attendees),
         pay_pages,
         CheckoutRedirect(
             base.settings, base.signer, pages, actions, pay_pages, _reservations(base, features)
@@ -271,7 +271,7 @@ def _registration_pages(
             payments,
         ),
         SimulatedCheckoutPages(pages, base.stores.practice),
-        InvoicePages(pages, actions, own_page, features.invoices),
+        InvoicePages(pages, actions, renderer, features.invoices),
     ]
 
 
@@ -291,7 +291,7 @@ def _series_pages(
     base: Foundation,
     features: Features,
     pages: Pages,
-    own_page: RegistrationRenderer,
+    renderer: RegistrationRenderer,
     rebooking: RebookingPart,
 ) -> list[object]:
     """Rebooking and passes."""
@@ -303,11 +303,11 @@ def _series_pages(
             base.system_commands,
             pages,
             actions,
-            own_page,
+            renderer,
             series.rebooking,
             rebooking,
         ),
-        VisitPages(features.seat_availability, pages, actions, own_page, features.passes.operations),
+        VisitPages(features.seat_availability, pages, actions, renderer, features.passes.operations),
         PassPages(
             base.ports.vault,
             base.ports.clock,
@@ -348,7 +348,7 @@ def _ticket_pages(base: Foundation, features: Features, pages: Pages) -> list[ob
 
 
 def preference_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
-    """Choosing which mails to get, and getting tickets again."""
+    """Construct the pages for mail preferences and for resending tickets."""
     notification = base.notification
     actions, hashes = features.registrations.actions, AddressHashes.from_secret(base.signer.secret)
     resending = ResendTicketsOperations(

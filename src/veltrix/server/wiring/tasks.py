@@ -22,7 +22,10 @@ from veltrix.tasks.task_list import TaskList
 
 
 class TaskParts:
-    """Notifications lead to the console, so a process without one has no `notifier`."""
+    """The organizers' to-do list and its API.
+
+    `notifier` is None without the console, to which its mails link.
+    """
 
     def __init__(
         self,

@@ -29,7 +29,10 @@ _log = get_logger("registration")
 
 
 class Announcement(NamedTuple):
-    """`body` is the organizer's note, or the HTML of a message."""
+    """A notice on a page.
+
+    `body` is the organizer's note or a message's HTML; `instead` names the old values.
+    """
 
     headline: str
     body: str
@@ -38,7 +41,7 @@ class Announcement(NamedTuple):
 
     @property
     def is_folded(self) -> bool:
-        """A message that is longer than any note would push the tickets off the screen."""
+        """Whether to collapse the body, because a long message would push the tickets off the screen."""
         return len(self.body) > limits.CHANGE_NOTE_MAX_CHARS
 
 
@@ -68,23 +71,23 @@ class HolderAnnouncements:
         self._pins = pins
         self._previews = previews
 
-    async def load(self, subject: RegistrationAccess, name: str, fmt: Formatter) -> list[Announcement]:
+    async def load(self, access: RegistrationAccess, name: str, fmt: Formatter) -> list[Announcement]:
         """The changes since the reader registered, and the messages pinned for the reader."""
-        event, registration = subject.entry.event, subject.registration
+        event, registration = access.entry.event, access.registration
         changes = [change for change in event.changes if change.at_ms >= registration.decided_ms]
         announcements = []
         if changes and registration.status in ACTIVE:
-            schedule = party_schedule(event.spec, registration, [subject.seat] if subject.seat else ())
+            schedule = party_schedule(event.spec, registration, [access.seat] if access.seat else ())
             announcements = _of_changes(changes, event, fmt, own_moves(event, schedule, changes[0].version))
         try:
-            messages = await self._pins.find(event, registration, subject.seat)
+            messages = await self._pins.find(event, registration, access.seat)
         except PortError as error:  # tickets must still open
             _log.warning("pinned_messages_not_read", event=event.id, error=str(error))
             return announcements
         for message in messages:
             drafts = {draft.locale: draft for draft in message_drafts(message.body.texts)}
             draft = drafts[best_tag((fmt.language, event.spec.title.default), drafts) or next(iter(drafts))]
-            link = f"{self._links.base_url}/r/{subject.link}"
-            if shown := self._previews.on_page(draft, event, registration, subject.seat, name, link):
-                announcements.append(Announcement(shown[0], Markup(shown[1])))  # noqa: S704 - rendered Markdown
+            link = f"{self._links.base_url}/r/{access.link}"
+            if rendered := self._previews.on_page(draft, event, registration, access.seat, name, link):
+                announcements.append(Announcement(rendered[0], Markup(rendered[1])))  # noqa: S704 - rendered Markdown
         return announcements

@@ -14,14 +14,14 @@ from veltrix.domain.events.event import Event
 WIDTH: Final = 960
 HEIGHT: Final = 600
 _PALETTE: Final = ("#3b3fb6", "#0f766e", "#c2410c", "#a21caf", "#0369a1", "#be123c", "#6d28d9")
-"""For organizers who have not chosen a colour."""
+"""The default colours, for organizers who have not chosen one."""
 _LIGHTNESS_MAX: Final = 0.52  # white text stays readable on the picture
 _DARKENING_FACTOR: Final = 0.72
 _HUE_SHIFTS: Final = (-0.12, -0.08, -0.05, 0.04)  # across the gradient, as fractions of the colour wheel
 
 
 def event_cover(event: Event, colour: str) -> str:
-    """The dates of a series share its cover."""
+    """Return the event's cover as SVG. All occurrences of a series share one cover."""
     return cover_svg(event.spec.series.id if event.spec.series else event.id, colour)
 
 

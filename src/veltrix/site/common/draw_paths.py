@@ -1,4 +1,4 @@
-"""Where the pages about a draw are."""
+"""URL paths of the pages about a draw (a lottery for tickets)."""
 
 from __future__ import annotations
 
@@ -6,5 +6,5 @@ from veltrix.domain.events.event import Event
 
 
 def draw_page_path(event: Event) -> str:
-    """The public page "How the draw works". An order's own, "Check the draw", is `/r/{link}/draw`."""
+    """Return the path of the public page "How the draw works". The page for one order is `/r/{link}/draw`."""
     return f"/e/{event.organizer}/{event.spec.slug}/draw"

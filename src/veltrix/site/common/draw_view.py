@@ -1,4 +1,7 @@
-"""What the pages of an event and of an order say about a draw."""
+"""View models and status texts for a draw (a lottery for tickets) on event and order pages.
+
+An entry is an order's participation in the draw, and the beacon is the public source of randomness.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,10 @@ BEFORE_RESULT: Final = frozenset({RegistrationStatus.UNVERIFIED, RegistrationSta
 
 
 class DrawView(NamedTuple):
-    """`closes` is the last moment to enter, and `path` the page that explains and checks the draw."""
+    """A draw on the event page.
+
+    `closes` is the entry deadline, and `path` the page that explains the draw.
+    """
 
     is_open: bool
     is_done: bool
@@ -28,7 +34,7 @@ class DrawView(NamedTuple):
 
 
 class FollowedDraw(NamedTuple):
-    """What `draw_follow.js` compares with the proof at `path`."""
+    """The state that `draw_follow.js` compares with the proof at `path` to detect progress."""
 
     path: str
     phase: DrawPhase
@@ -36,8 +42,11 @@ class FollowedDraw(NamedTuple):
 
 
 class EntryView(NamedTuple):
-    """An order's part in a draw. `code` is empty unless it is on the list, `time` once entries have closed,
-    and `place` before the draw. `why_waiting` explains its result."""
+    """An entry on the order page.
+
+    `code` is set only for listed entries, `time` only until entries close, and `place` only after the draw.
+    `why_waiting` explains a waitlisted result.
+    """
 
     code: str
     time: str
@@ -80,7 +89,10 @@ def followed_draw(event: Event, now_ms: int) -> FollowedDraw | None:
 
 
 def has_won(registration: Registration, event: Event) -> bool:
-    """Whether its holder got their seats at their turn. Version 1 of the protocol stores no outcome."""
+    """Return whether the holder won in the draw itself.
+
+    Protocol version 1 stores no outcome, so it is inferred.
+    """
     entry, progress = registration.entry, event.draw
     if (
         not (entry and entry.place and progress)
@@ -121,7 +133,7 @@ def entry_view(registration: Registration, event: Event, fmt: Formatter) -> Entr
 
 
 def is_withdrawn_entry(registration: Registration, event: Event) -> bool:
-    """Whether it was cancelled before the draw decided it."""
+    """Return whether the entry was cancelled before the draw decided it."""
     entry, finished_ms = registration.entry, event.draw and event.draw.finished_ms
     if registration.status is not RegistrationStatus.CANCELLED or not entry or entry.place:
         return False
@@ -129,7 +141,7 @@ def is_withdrawn_entry(registration: Registration, event: Event) -> bool:
 
 
 def ended_entry_heading(registration: Registration, language: str) -> str:
-    """Says whether the entrant or the organizer ended the entry."""
+    """Return the heading that says whether the entrant or the organizer ended the entry."""
     entry = registration.entry
     by_organizer = entry and EntryOutcome.CANCELLED in (entry.outcome, entry.removal)
     return str(texts(language, "pages")["entry"]["removed" if by_organizer else "withdrawn"])

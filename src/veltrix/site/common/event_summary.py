@@ -17,8 +17,11 @@ _MAP_SEARCH_URL: Final = "https://www.google.com/maps/search/?api=1&query="
 
 
 class EventVenue(NamedTuple):
-    """`map` is a map link if people may attend in person; `is_remote`: they may attend from elsewhere.
-    `title` is the `place` for pages, and says if the event is online."""
+    """An event's venue, formatted for display.
+
+    `map` is a map link if people may attend in person. `title` is `place`, plus a note if the event is
+    online.
+    """
 
     place: str
     address: str
@@ -38,7 +41,7 @@ def event_venue(spec: EventSpec, language: str) -> EventVenue:
 
 
 class RemoteTimes(NamedTuple):
-    """For readers in other zones: the start and end of each day that is not over, and their zone in words."""
+    """The time zone and the periods of the remaining days, for display to visitors in other zones."""
 
     zone: str
     zone_name: str

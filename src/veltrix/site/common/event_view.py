@@ -62,12 +62,15 @@ class PaymentOption(NamedTuple):
 
 
 class EventPageView(NamedTuple):
-    """An event in one language.
+    """The view model of an event's page, in one language.
 
-    `closed` says why registration is not possible, if so. `opens` says when registration opens, if that is in
-    the future. `full`: no seat is left. `waits`: submitting the form joins the waitlist. `takes_code`: the
-    event has access codes; `needs_code`: registration requires one. `returning` is the cancellation policy:
-    deadline and refund, if set. `names`: the form asks for each ticket's attendee.
+    - `closed`: why registration is not possible; empty if it is.
+    - `opens`: when registration opens, if in the future.
+    - `waits`: submitting the form joins the waitlist.
+    - `takes_code`, `needs_code`: an access code is accepted, or required.
+    - `returning`: the cancellation policy.
+    - `names`: the form asks for each ticket's attendee.
+    - `seat_questions`, `seats_most`: the per-ticket questions, and the maximum tickets per order.
     """
 
     id: str
@@ -109,10 +112,10 @@ class EventPageView(NamedTuple):
         """The tickets on sale, and their later price steps."""
         return _with_later_steps(self.on_sale, self.tickets)
 
-    def ticket_of(self, category: str) -> str:
-        """The ticket on sale of which this category is a price step; empty if there is none."""
-        tickets = sorted(self.on_sale, key=lambda ticket: ticket.key != category)
-        return next((ticket.key for ticket in tickets if category in ticket.steps), "")
+    def ticket_of(self, type_key: str) -> str:
+        """Return the key of the ticket type on sale that has this price step, or ""."""
+        tickets = sorted(self.on_sale, key=lambda ticket: ticket.key != type_key)
+        return next((ticket.key for ticket in tickets if type_key in ticket.steps), "")
 
     @property
     def applies(self) -> bool:
@@ -121,13 +124,15 @@ class EventPageView(NamedTuple):
 
     @property
     def enctype(self) -> str | None:
-        """That of a form with the questions."""
+        """The form's `enctype` attribute: multipart if a question asks for a file."""
         has_files = any(question.kind == "file" for question in (*self.questions, *self.seat_questions))
         return "multipart/form-data" if has_files else None
 
     def is_for_children(self, ticket: str) -> bool:
         """Whether this ticket type has an age limit for children, for whom the buyer answers."""
-        return any(asked.is_for_children and asked.is_asked((ticket,)) for asked in self.seat_questions)
+        return any(
+            question.is_for_children and question.is_asked((ticket,)) for question in self.seat_questions
+        )
 
     @property
     def asks_friends(self) -> bool:
@@ -318,12 +323,8 @@ def _opens_ms(spec: EventSpec, now_ms: int, tickets: Sequence[TicketTypeView]) -
     windows = [
         ticket_type.window or Window() for ticket_type in spec.categories if ticket_type.key in shown_keys
     ]
-    categories_open_ms = _next_open_ms(windows or (Window(),), now_ms)
-    return (
-        None
-        if event_opens_ms is None or categories_open_ms is None
-        else max(event_opens_ms, categories_open_ms)
-    )
+    types_open_ms = _next_open_ms(windows or (Window(),), now_ms)
+    return None if event_opens_ms is None or types_open_ms is None else max(event_opens_ms, types_open_ms)
 
 
 def _next_open_ms(windows: Sequence[Window], now_ms: int) -> int | None:
@@ -342,7 +343,7 @@ def _with_later_steps(
 def _max_seats(
     spec: EventSpec, on_sale: Sequence[TicketTypeView], pools: Sequence[PoolView], *, may_wait: bool
 ) -> int:
-    """The most seats that one registration can have, by the event's rules and by what is available."""
+    """Return the maximum number of tickets per order, given the event's rules and availability."""
     upper_bounds = [spec.seats_per_registration, limits.SEATS_PER_REGISTRATION_MAX]
     if spec.seats_per_person is not None:
         upper_bounds.append(spec.seats_per_person)
@@ -365,7 +366,7 @@ _FINGERPRINT_MAX_CHARS: Final = 16_384
 
 def terms_fingerprint(spec: EventSpec) -> str:
     """Fingerprint what the page shows, for the hidden field: `name=hash` for each term, plus the price for
-    ticket categories (`.key`)."""
+    ticket types (`.key`)."""
     hashes = {
         "title": _hash_text(spec.title),
         "when": _hash(spec.starts_local, spec.ends_local, spec.time_zone),
@@ -374,7 +375,7 @@ def terms_fingerprint(spec: EventSpec) -> str:
     }
     for ticket_type in spec.categories:
         if ticket_type.hidden:
-            continue  # the page source must not reveal hidden categories
+            continue  # the page source must not reveal hidden ticket types
         hashes[f".{ticket_type.key}"] = (
             f"{_hash_text(ticket_type.title)}-{ticket_type.price_minor}{ticket_type.currency}"
         )
@@ -385,7 +386,7 @@ def describe_changes(
     seen: str, terms: str, spec: EventSpec, chosen: Collection[str], fmt: Formatter
 ) -> list[str]:
     """One sentence for each change between the fingerprints `seen` and `terms` (the current one). Only the
-    `chosen` ticket categories are compared. `spec` has its texts in the reader's language."""
+    `chosen` ticket types are compared. `spec` has its texts in the reader's language."""
     language = fmt.language
     words = texts(language, "pages")
     venue = spec.venue.best(language) if spec.venue else words["no_place"]

@@ -1,11 +1,13 @@
 """Converts the registration form's fields to API request bodies, and validation errors back to field names.
 
-The fields of the first seat begin with `s0.`. Its add-ons are `s0.a.KEY`, or `s0.g.GROUP` if only one of a
+In field names and bodies, `seats` are tickets, `category` is a ticket type's key, and `spot` is a seat.
+
+The fields of the first ticket begin with `s0.`. Its add-ons are `s0.a.KEY`, or `s0.g.GROUP` if only one of a
 group can be chosen. `s0.price.TICKET` is the price that the buyer chooses. Answers are `s0.q.KEY` or `q.KEY`,
 with a field `….CHOICE` for each option of a multiple choice. `s0.drawn` names the ticket and add-ons whose
 questions the page rendered. With `s0.later`, the attendee answers them later.
 
-`n.KEY` is the quantity of a ticket or add-on; `apply_quantities` and `assign_addons` turn them into seats.
+`n.KEY` is the quantity of a ticket type or add-on, which `apply_quantities` and `assign_addons` expand.
 """
 
 from __future__ import annotations
@@ -66,44 +68,46 @@ def read_form(raw: bytes) -> dict[str, str]:
 
 
 def requested_seat_count(values: dict[str, str], maximum: int) -> int:
-    """The number of seats that the form requests, clamped to between 1 and `maximum`."""
+    """Return the number of tickets that the form requests, clamped to between 1 and `maximum`."""
     match = re.match(r"\s*(\d{1,3})(?!\d)", values.get("seats", ""))
     return min(max(int(match[1]), 1), maximum) if match else 1
 
 
 def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
-    """Rewrite the seat fields in `values` to match the quantity fields, and return the indexes of the new
-    seats.
+    """Rewrite the ticket fields in `values` to match the quantities, and return the new tickets' indexes.
 
-    Seats keep their input, with another category if necessary. A seat at a later price step counts for its
-    ticket. The first seat always stays, because it is the contact's; without a ticket, its category is "".
+    Tickets keep their input, with another type if necessary. A later price step counts towards the quantity
+    of the earlier one. The first ticket always stays, because it is the contact's; its type is "" if nothing
+    is selected.
     """
     addon_fields = {QUANTITY_PREFIX + addon.key for addon in spec.categories if addon.addon_to is not None}
     if not any(name.startswith(QUANTITY_PREFIX) for name in values.keys() - addon_fields):
         return []
-    tickets = [ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None]
-    unassigned = [key for key in tickets for _ in range(_quantity(values, key) * seat_count(spec, key))]
+    admission_keys = [ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None]
+    unassigned = [
+        key for key in admission_keys for _ in range(_quantity(values, key) * seat_count(spec, key))
+    ]
     unassigned = unassigned[: limits.SEATS_PER_REGISTRATION_MAX]
-    seats: list[tuple[int, str]] = []
-    while (category := values.get(f"s{len(seats)}.category")) is not None:
-        requested = category if category in unassigned else _earlier_step_among(unassigned, category, spec)
+    rows: list[tuple[int, str]] = []
+    while (type_key := values.get(f"s{len(rows)}.category")) is not None:
+        requested = type_key if type_key in unassigned else _earlier_step_among(unassigned, type_key, spec)
         if requested:
             unassigned.remove(requested)
-        seats.append((len(seats), category if requested else ""))
-    for position, (index, category) in enumerate(seats):
-        if not category and unassigned:
-            seats[position] = index, unassigned.pop(0)
-    if seats and not seats[0][1]:
-        last_seat = next((seat for seat in reversed(seats) if seat[1]), None)
-        if last_seat is not None:
-            seats.remove(last_seat)
-            seats[0] = 0, last_seat[1]
-    kept_seats = [seat for seat in seats if seat[1] or not seat[0]]
-    _renumber_seats(values, [index for index, _ in kept_seats])
-    categories = [category for _, category in kept_seats] + unassigned or [""]
-    values |= {f"s{index}.category": category for index, category in enumerate(categories)}
-    values["seats"] = str(len(categories))
-    return list(range(len(kept_seats), len(categories)))
+        rows.append((len(rows), type_key if requested else ""))
+    for position, (index, type_key) in enumerate(rows):
+        if not type_key and unassigned:
+            rows[position] = index, unassigned.pop(0)
+    if rows and not rows[0][1]:
+        last_row = next((row for row in reversed(rows) if row[1]), None)
+        if last_row is not None:
+            rows.remove(last_row)
+            rows[0] = 0, last_row[1]
+    kept_rows = [row for row in rows if row[1] or not row[0]]
+    _renumber_seats(values, [index for index, _ in kept_rows])
+    type_keys = [type_key for _, type_key in kept_rows] + unassigned or [""]
+    values |= {f"s{index}.category": type_key for index, type_key in enumerate(type_keys)}
+    values["seats"] = str(len(type_keys))
+    return list(range(len(kept_rows), len(type_keys)))
 
 
 def _quantity(values: Mapping[str, str], key: str) -> int:
@@ -114,87 +118,92 @@ def _quantity(values: Mapping[str, str], key: str) -> int:
 def assign_addons(
     values: dict[str, str], tickets: Mapping[int, str], addons: Sequence[TicketTypeView]
 ) -> bool:
-    """Give the seats as many of each add-on as its quantity field says, and return whether all have found a
-    ticket. Seats keep what they have, as far as possible. `tickets` has the categories by index."""
+    """Distribute the requested add-ons over the tickets, and return whether all could be assigned.
+
+    Existing assignments are kept where possible. `tickets` maps indexes to ticket type keys.
+    """
     missing = {}
     for addon in (addon for addon in addons if QUANTITY_PREFIX + addon.key in values):
         missing[addon.key] = _quantity(values, addon.key)
-        for seat, ticket in tickets.items():
-            name = addon_field(seat, addon.key, addon.group)
+        for index, ticket in tickets.items():
+            name = addon_field(index, addon.key, addon.group)
             if values.get(name) == addon.key and addon.fits(ticket) and missing[addon.key]:
                 missing[addon.key] -= 1
             elif values.get(name) == addon.key:
                 del values[name]
     # Add-ons that go with few tickets choose first.
     for addon in sorted(addons, key=lambda addon: sum(map(addon.fits, tickets.values()))):
-        for seat, ticket in tickets.items():
-            name = addon_field(seat, addon.key, addon.group)
+        for index, ticket in tickets.items():
+            name = addon_field(index, addon.key, addon.group)
             if missing.get(addon.key) and addon.fits(ticket) and not values.get(name):
                 values[name] = addon.key
                 missing[addon.key] -= 1
     return not any(missing.values())
 
 
-def _earlier_step_among(keys: Iterable[str], category: str, spec: EventSpec) -> str:
-    later = spec.category(category)
+def _earlier_step_among(keys: Iterable[str], type_key: str, spec: EventSpec) -> str:
+    later = spec.category(type_key)
     return next((key for key in dict.fromkeys(keys) if later in price_steps(spec, key)), "")
 
 
 def _renumber_seats(values: dict[str, str], kept_indexes: list[int]) -> None:
-    """Keep only these seats' fields, numbered from 0."""
+    """Keep only these tickets' fields, numbered from 0."""
     if (
         any(position != index for position, index in enumerate(kept_indexes))
         or f"s{len(kept_indexes)}.category" in values
     ):
         fields = [(name, _SEAT_FIELD.fullmatch(name)) for name in values]
-        seat_fields = {name: (int(match[1]), match[2]) for name, match in fields if match}
-        seat_values = {name: values.pop(name) for name in seat_fields}
-        for name, (index, field) in seat_fields.items():
+        ticket_fields = {name: (int(match[1]), match[2]) for name, match in fields if match}
+        ticket_values = {name: values.pop(name) for name in ticket_fields}
+        for name, (index, field) in ticket_fields.items():
             if index in kept_indexes:
-                values[f"s{kept_indexes.index(index)}.{field}"] = seat_values[name]
+                values[f"s{kept_indexes.index(index)}.{field}"] = ticket_values[name]
 
 
 def copy_first_seat(values: dict[str, str], name: str, ticket_types: Iterable[TicketType]) -> None:
-    """Copy the first seat's answers and free add-ons to the seat whose button `name` (such as `s1.same`) was
-    pressed. Files and paid add-ons must be chosen for each ticket."""
+    """Copy the first ticket's answers and free add-ons to the ticket whose button `name` (such as `s1.same`)
+    was pressed.
+
+    Files and paid add-ons must be chosen for each ticket.
+    """
     match = re.fullmatch(r"(s[0-9]{1,2}\.)same", name)
     if match is None:
         return
     free_keys = {ticket_type.key for ticket_type in ticket_types if not ticket_type.may_cost}
 
-    def copyable_fields(seat: str) -> dict[str, str]:
-        addon_prefixes = (f"{seat}a.", f"{seat}g.")
+    def copyable_fields(prefix: str) -> dict[str, str]:
+        addon_prefixes = (f"{prefix}a.", f"{prefix}g.")
         return {
             field: text
             for field, text in values.items()
-            if (field.startswith(f"{seat}q.") and not file_name(text))
+            if (field.startswith(f"{prefix}q.") and not file_name(text))
             or (field.startswith(addon_prefixes) and text in free_keys)
         }
 
-    first_seat_fields = copyable_fields("s0.")
+    first_ticket_fields = copyable_fields("s0.")
     for field in copyable_fields(match[1]):
         del values[field]
     values |= {
-        match[1] + field_name.removeprefix("s0."): text for field_name, text in first_seat_fields.items()
+        match[1] + field_name.removeprefix("s0."): text for field_name, text in first_ticket_fields.items()
     }
 
 
 def addons_chosen(
-    values: Mapping[str, str], seat: int, ticket_types: Iterable[TicketType | TicketTypeView]
+    values: Mapping[str, str], index: int, ticket_types: Iterable[TicketType | TicketTypeView]
 ) -> list[str]:
-    """The add-ons among these categories that are chosen for a seat."""
+    """Return the keys of the add-ons that are chosen for the ticket at this index."""
     chosen = []
     for ticket_type in ticket_types:
         if ticket_type.addon_to is not None:
-            name = addon_field(seat, ticket_type.key, ticket_type.group)
+            name = addon_field(index, ticket_type.key, ticket_type.group)
             if values.get(name) == ticket_type.key:
                 chosen.append(ticket_type.key)
     return sorted(chosen)
 
 
-def addon_field(seat: int, key: str, group: str | None) -> str:
+def addon_field(index: int, key: str, group: str | None) -> str:
     """The name of the field that chooses an add-on."""
-    return f"s{seat}.a.{key}" if group is None else f"s{seat}.g.{group}"
+    return f"s{index}.a.{key}" if group is None else f"s{index}.g.{group}"
 
 
 def register_body_from_form(
@@ -203,36 +212,36 @@ def register_body_from_form(
     """The API request body for these fields. `language` is the page's, and `locale` that of mails. Raises
     `Problem` invalid_body."""
     count = requested_seat_count(values, limits.SEATS_PER_REGISTRATION_MAX)
-    seats = []
+    tickets = []
     for index in range(count):
-        category, addons = values.get(f"s{index}.category", ""), addons_chosen(values, index, spec.categories)
-        seat: dict[str, object] = {"category": category}
-        if seat_count(spec, category) > 1:
-            seat["joins_group"] = True
+        type_key, addons = values.get(f"s{index}.category", ""), addons_chosen(values, index, spec.categories)
+        ticket: dict[str, object] = {"category": type_key}
+        if seat_count(spec, type_key) > 1:
+            ticket["joins_group"] = True
         if addons:
-            seat["addons"] = addons
-        if spot := values.get(f"s{index}.spot"):
-            seat["spot"] = spot
+            ticket["addons"] = addons
+        if seat_id := values.get(f"s{index}.spot"):
+            ticket["spot"] = seat_id
         if spec.programme:
-            seat |= slot_request(values, index, category, spec)
+            ticket |= slot_request(values, index, type_key, spec)
             addons = [*addons, *(slot.row.categories[0] for slot in addon_slots(values, index, spec))]
-        price = values.get(price_field(index, category), "").strip()
+        price = values.get(price_field(index, type_key), "").strip()
         if price:
-            seat["price_minor"] = _parse_chosen_price(price, index, spec.category(category), language)
+            ticket["price_minor"] = _parse_chosen_price(price, index, spec.category(type_key), language)
         name, email = (values.get(f"s{index}.{field}", "").strip() for field in ("attendee", "email"))
         if name or email:
-            seat["attendee"] = {"name": name, "email": email} if email else {"name": name}
-        questions = [question for question in spec.form.questions if is_asked(question, (category, *addons))]
+            ticket["attendee"] = {"name": name, "email": email} if email else {"name": name}
+        questions = [question for question in spec.form.questions if is_asked(question, (type_key, *addons))]
         if values.get(f"s{index}.later"):
-            seat |= {"attendee": None, "answers": None, "answers_later": True}
-        elif not spec.is_donation(category):
-            seat["answers"] = (
+            ticket |= {"attendee": None, "answers": None, "answers_later": True}
+        elif not spec.is_donation(type_key):
+            ticket["answers"] = (
                 parse_form_answers(values, f"s{index}.q.", questions, QuestionScope.SEAT, language) or None
             )
-        seats.append(seat)
+        tickets.append(ticket)
     body: dict[str, Any] = {
         "contact": {"name": values.get("name", ""), "email": values.get("email", ""), "locale": locale},
-        "seats": seats,
+        "seats": tickets,
         "answers": parse_form_answers(
             values, "q.", spec.form.questions, QuestionScope.REGISTRATION, language
         ),
@@ -252,12 +261,12 @@ def register_body_from_form(
         raise invalid_body(parse_msgspec_error(str(error))) from None
 
 
-def _parse_chosen_price(text: str, seat: int, ticket_type: TicketType | None, language: str) -> int:
-    """Parse the price that the buyer entered for a seat. Raises `Problem` invalid_body."""
+def _parse_chosen_price(text: str, index: int, ticket_type: TicketType | None, language: str) -> int:
+    """Parse the price that the buyer entered for a ticket. Raises `Problem` invalid_body."""
     currency = "EUR" if ticket_type is None else ticket_type.currency
     minor = parse_amount(text, currency, language)
     if isinstance(minor, ParseFailure):
-        raise invalid_body(FieldFault(f"/seats/{seat}/price_minor", minor.code, minor.params))
+        raise invalid_body(FieldFault(f"/seats/{index}/price_minor", minor.code, minor.params))
     return minor
 
 
@@ -271,10 +280,10 @@ def chosen_prices(
         if ticket_type.minimum_minor is not None
     }
     prices = (
-        parse_amount(values.get(price_field(seat, key), ""), currencies[key], language)
+        parse_amount(values.get(price_field(index, key), ""), currencies[key], language)
         if key in currencies
         else None
-        for seat, key in enumerate(tickets)
+        for index, key in enumerate(tickets)
     )
     return [price if isinstance(price, int) and price >= 0 else None for price in prices]
 
@@ -287,18 +296,18 @@ def ticket_choices(
     return [
         TicketChoice(
             key,
-            tuple(addons_chosen(values, seat, (addon for addon in spec.categories if addon.adds_to(key))))
+            tuple(addons_chosen(values, index, (addon for addon in spec.categories if addon.adds_to(key))))
             if not spec.is_donation(key)
             else (),
-            prices[seat],
+            prices[index],
         )
-        for seat, key in enumerate(tickets)
+        for index, key in enumerate(tickets)
     ]
 
 
-def price_field(seat: int, key: str) -> str:
+def price_field(index: int, key: str) -> str:
     """The name of the field for a price that the buyer chooses."""
-    return f"s{seat}.price.{key}"
+    return f"s{index}.price.{key}"
 
 
 def parse_form_answers(
@@ -372,13 +381,13 @@ def answers_to_fields(prefix: str, answers: Mapping[str, Answer], form: Form) ->
     return fields
 
 
-def lacks_fields(values: Mapping[str, str], seat: int, spec: EventSpec) -> bool:
-    """Whether a seat's ticket has questions or add-ons that the page did not show, or does not allow the
+def lacks_fields(values: Mapping[str, str], index: int, spec: EventSpec) -> bool:
+    """Whether a ticket has questions or add-ons that the page did not show, or does not allow the
     chosen add-ons. That happens when a visitor without JavaScript chooses another ticket."""
-    rendered_for = values.get(f"s{seat}.drawn")
+    rendered_for = values.get(f"s{index}.drawn")
     if rendered_for is None:
         return False
-    ticket, addons = values.get(f"s{seat}.category", ""), addons_chosen(values, seat, spec.categories)
+    ticket, addons = values.get(f"s{index}.category", ""), addons_chosen(values, index, spec.categories)
     offered = {ticket_type.key for ticket_type in spec.categories if ticket_type.adds_to(ticket)}
     if not offered.issuperset(addons):
         return True
@@ -413,10 +422,10 @@ def field_for_pointer(pointer: str) -> str:
     if parts == ["access_code"]:
         return "code"
     if parts[:1] == ["seats"] and len(parts) > 2:
-        seat, name = f"s{parts[1]}.", parts[2]
+        prefix, name = f"s{parts[1]}.", parts[2]
         if name == "answers" and len(parts) > 3:
-            return f"{seat}q.{parts[3]}"
-        return f"{seat}email" if name == "attendee" and parts[3:] == ["email"] else seat + name
+            return f"{prefix}q.{parts[3]}"
+        return f"{prefix}email" if name == "attendee" and parts[3:] == ["email"] else prefix + name
     return parts[0] if len(parts) == 1 else ""
 
 
@@ -432,10 +441,10 @@ def is_decided(problem: Problem) -> bool:
     return "decision" in problem.members or problem.code == "key_reused"
 
 
-def seat_questions(form: Form, categories: Collection[str]) -> list[Question]:
-    """The per-seat questions that apply to a seat with these categories."""
+def seat_questions(form: Form, type_keys: Collection[str]) -> list[Question]:
+    """Return the per-ticket questions that apply to these ticket types and add-ons."""
     return [
         question
         for question in form.questions
-        if question.scope is QuestionScope.SEAT and is_asked(question, categories)
+        if question.scope is QuestionScope.SEAT and is_asked(question, type_keys)
     ]

@@ -37,7 +37,7 @@ class RenderedPage(NamedTuple):
 
 @dataclass(slots=True)
 class _Entry:
-    """`sale_changes_ms`: when a sale on the page next opens or closes."""
+    """A cached page. `sale_changes_ms` is when a sale on the page next opens or closes."""
 
     content: SharedContent
     sources: object
@@ -83,7 +83,7 @@ class PageCache:
             self._entries.move_to_end(key)
         else:
             entry = await self._render(key, render, sources, now_ms)
-        # Proxies count whole seconds, and keep a page up to one more. Browsers always ask.
+        # Proxies count whole seconds, and keep a page up to one more. Browsers always revalidate.
         shared_s = max(0, min(limits.PAGE_SHARED_S, (entry.sale_changes_ms - now_ms) / 1000 - 1))
         return entry.content.respond(request, b"public, max-age=0, s-maxage=%d" % shared_s)
 
@@ -126,7 +126,9 @@ def _sale_changes_ms(spec: EventSpec) -> Iterator[int | None]:
 
 @lru_cache(maxsize=512)
 def _normalized_languages(accept_language: bytes) -> bytes:
-    """The best tag of each language, without weights: browsers say the same in many ways."""
+    """Reduce Accept-Language to the best tag of each language, so that equivalent headers share a cache
+    key.
+    """
     tags: dict[str, str] = {}
     for tag in parse_accept_language(accept_language):
         tags.setdefault(tag.partition("-")[0].lower(), tag)

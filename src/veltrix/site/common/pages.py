@@ -57,7 +57,7 @@ from veltrix.web.url_repair import lenient_query, url_language
 _HTML: Final = b"text/html; charset=utf-8"
 FORM_MEDIA_TYPES: Final = ("application/x-www-form-urlencoded",)
 RERENDER_FIELD: Final = "redraw"
-"""The name of the buttons that only render a form again: in another language, or with more seats."""
+"""The name of the buttons that only render a form again: in another language, or with more tickets."""
 _KIT_SCRIPT: Final = ScriptPart("body", ("kit.js",))
 _BUNDLES: Final[dict[str, Bundle]] = {
     "checkout.js": (
@@ -131,7 +131,7 @@ class Pages:
         open_to=Audience.EVERYBODY, always=True,
     )  # fmt: skip
     async def asset(self, request: HttpRequest) -> HttpResponse:
-        """A static file. Its URL changes with its content. Refusing it would cost more than sending it."""
+        """Serve a static file by its content-versioned URL. Rate limiting would cost more than sending it."""
         return self._files.asset(request)
 
     def file(self, name: str) -> HttpResponse:
@@ -142,20 +142,20 @@ class Pages:
     async def queue_position(self, request: HttpRequest) -> HttpResponse:
         """Show a command's queue position, or redirect to the registration once the command is decided."""
         receipt, fingerprint = self._decisions.receipt(request)
-        settled = None
+        decided = None
         with suppress(PortError):  # the command is safe in the log
-            settled = await self._decisions.wait_for_decision(receipt, fingerprint, 0.0)
-        if settled is None:
+            decided = await self._decisions.wait_for_decision(receipt, fingerprint, 0.0)
+        if decided is None:
             position = self._submitter.gateway.progress[receipt.partition].queue_position(receipt.offset)
             is_entry = "entry" in lenient_query(request.scope)  # its position would look like its chance
             return self.page(request, "place_in_line.html", place=position, is_entry=is_entry)
-        if settled.decision.kind != "register":  # other results may belong to somebody else
+        if decided.decision.kind != "register":  # other results may belong to somebody else
             raise Problem("unknown_decision")
         try:
-            return self.redirect_to_order(request, settled)
+            return self.redirect_to_order(request, decided)
         except Problem as refusal:
-            event = settled.decision.event
-            await self.load_branding(request, settled.decision.organizer, event)
+            event = decided.decision.event
+            await self.load_branding(request, decided.decision.organizer, event)
             return self.render_form(request, "order_refused.html", {}, refusal, event_id=event)
 
     def render_form(
@@ -210,36 +210,36 @@ class Pages:
             values = await self.fields_with_files(request, event)
         else:
             values = await self.fields(request)
-        subject = await self._registrations.resolve_for_page(request)
-        await self.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
-        return values, subject
+        access = await self._registrations.resolve_for_page(request)
+        await self.load_branding(request, access.entry.event.organizer, access.entry.event.id)
+        return values, access
 
-    def request(self, subject: RegistrationAccess, name: str, values: dict[str, str]) -> RequestIdentity:
+    def request(self, access: RegistrationAccess, name: str, values: dict[str, str]) -> RequestIdentity:
         """Build the `RequestIdentity` for a registration's form, whose field `key` is the Idempotency-Key.
         Raises `Problem` weak_key."""
         key = values.get("key", "")
         if not is_strong_key(key):
             raise Problem("weak_key")
         return RequestIdentity(
-            f"POST /r/{{link}}/{name}", subject.link or "", key[:256], False, Actor.REGISTRANT
+            f"POST /r/{{link}}/{name}", access.link or "", key[:256], False, Actor.REGISTRANT
         )
 
     async def submit_and_redirect(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         identity: RequestIdentity,
         command: Command,
         content: str,
     ) -> HttpResponse:
         """Submit a command, wait for its decision, and redirect to the registration's page, which shows a
         confirmation. Raises `Problem` if the command is refused."""
-        request_content = fingerprint_content((identity.route, subject.registration.id, content))
-        envelope = self._submitter.envelope(identity, subject.entry, command, request_content)
-        subject.add_preconditions(envelope)
-        await self._submitter.mail_limit.check_change(envelope, subject.entry.event, subject.registration)
-        await self._submitter.announcer.announce(envelope.organizer, subject.registration, command)
-        outcome = await self._submitter.submit_form(request, envelope, subject.entry.partition)
+        request_content = fingerprint_content((identity.route, access.registration.id, content))
+        envelope = self._submitter.envelope(identity, access.entry, command, request_content)
+        access.add_preconditions(envelope)
+        await self._submitter.mail_limit.check_change(envelope, access.entry.event, access.registration)
+        await self._submitter.announcer.announce(envelope.organizer, access.registration, command)
+        outcome = await self._submitter.submit_form(request, envelope, access.entry.partition)
         done = identity.route.rpartition("/")[2]
         if isinstance(command, Cancel | ChooseAddOn) and command.seat is not None:
             done += f"&seat={command.seat}"
@@ -247,24 +247,24 @@ class Pages:
             done = "pending"
         elif outcome.decision.outcome is not Outcome.ACCEPTED:
             raise self._submitter.refused(request, outcome)
-        return self.redirect(request, f"/r/{subject.link}", f"&done={done}")
+        return self.redirect(request, f"/r/{access.link}", f"&done={done}")
 
-    def registration_path(self, request: HttpRequest, settled: DecidedCommand) -> str:
+    def registration_path(self, request: HttpRequest, decided: DecidedCommand) -> str:
         """The path of an accepted registration's page. Raises the `Problem` of a refused one."""
-        own_fact = settled.own
+        own_fact = decided.own
         if (
-            settled.decision.outcome is not Outcome.ACCEPTED
+            decided.decision.outcome is not Outcome.ACCEPTED
             or own_fact is None
             or own_fact.fact.registration is None
         ):
-            raise self._submitter.refused(request, settled)
+            raise self._submitter.refused(request, decided)
         registration = own_fact.fact.registration
         return f"/r/{self._signer.link(registration.id, registration.holder)}"
 
-    def redirect_to_order(self, request: HttpRequest, settled: DecidedCommand) -> HttpResponse:
+    def redirect_to_order(self, request: HttpRequest, decided: DecidedCommand) -> HttpResponse:
         """Redirect to a new order's online payment, or to its page. Raises the `Problem` of a refused one."""
-        path = self.registration_path(request, settled)
-        order = None if settled.own is None else settled.own.fact.registration
+        path = self.registration_path(request, decided)
+        order = None if decided.own is None else decided.own.fact.registration
         if order is None or not awaits_online_payment(order) or missed_slots(order):
             return self.redirect(request, path, "&done=register")
         return self.redirect(request, f"{path}/checkout", "&form=1")
@@ -275,7 +275,7 @@ class Pages:
         return HttpResponse(303, b"", [(b"location", location.encode()), *SECURITY_HEADERS], _HTML)
 
     async def load_branding(self, request: HttpRequest, organizer: str, event: str = "") -> None:
-        """Load the organizer's branding for the event into `call.branding`, which the templates use."""
+        """Load the organizer's branding for the event into `request.branding`, which the templates use."""
         request.branding = await self._brandings.find(organizer, event)
         request.mail_state = await self.mail_states.of(organizer)
 

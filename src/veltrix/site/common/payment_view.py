@@ -74,7 +74,10 @@ class RefundPreview(NamedTuple):
 def payment_view(
     statement: Statement, zone: str, fmt: Formatter, *, is_cancelled: bool = False, awaits_decision: bool
 ) -> PaymentView | None:
-    """None if nothing is or was to be paid. `awaits_decision`: the reader paid for a cancelled event."""
+    """Build the payment section, or return None if there was never anything to pay.
+
+    `awaits_decision` means that the event is cancelled and the organizer has yet to decide about a refund.
+    """
     if not statement.total_minor and not statement.payments and not statement.own_minor:
         return None
 
@@ -126,16 +129,21 @@ def bank_transfer_view(
 
 
 def with_transfer_code(view: BankTransferView, due_minor: int, currency: str) -> BankTransferView:
-    """Only transfers in euros have a code."""
+    """Add the QR code for banking apps. Only transfers in euros have one."""
     code = transfer_code(view.account, due_minor, view.reference) if currency == SEPA_CURRENCY else ""
     return view._replace(qr=Markup(qr_code(code).svg())) if code else view  # noqa: S704 - only a path
 
 
 class CancellationPreview(NamedTuple):
-    """What cancelling some seats adds to the holder's refunds (by method) and fees. `is_undecided`: the
-    organizer decides about their money. `concerns_others`: a previous holder's money may be refunded.
-    `has_paid`: the holder has paid something themselves. `owed_minor` is theirs already. The other tickets
-    lose `lost_discount_minor`. `offset_minor` is not refunded, because a bank has taken it."""
+    """The additional refunds (by method) and fees that cancelling some tickets would cause.
+
+    - `is_undecided`: the organizer decides about the refund.
+    - `concerns_others`: a previous holder may be refunded.
+    - `has_paid`: the current holder has made a payment.
+    - `owed_minor`: the refund that is already owed.
+    - `lost_discount_minor`: the discount that the other tickets lose.
+    - `offset_minor`: the amount withheld because of a chargeback.
+    """
 
     refunds: Counter[str]
     fee_minor: int
@@ -177,7 +185,10 @@ def preview_cancellation(
 def describe_cancellation(
     preview: CancellationPreview, currency: str, account_hint: str, fmt: Formatter
 ) -> RefundPreview:
-    """`account_hint` says to which account a bank transfer goes. Amounts of other payers are not named."""
+    """Describe a cancellation's refund, without other payers' amounts.
+
+    `account_hint` names the receiving bank account.
+    """
     text = texts(fmt.language, "pages")
     remarks = [text["back_rest_to_payer"]] if preview.concerns_others else []
     if preview.offset_minor:
@@ -208,8 +219,11 @@ def describe_cancellation(
 
 
 def paid_phrases(statement: Statement, fmt: Formatter, *, is_cancelled: bool = False) -> list[str]:
-    """Refunds with a time have sentences of their own. What others paid is named only to explain a debt: a
-    new holder gets the ticket, not its price."""
+    """Return the phrases that summarize payments and fees. `_sent_refunds` covers dated refunds.
+
+    Other people's payments are quantified only to explain an amount due, so a new holder does not learn the
+    price.
+    """
     sources = {line.payment.source for line in statement.payments}
     is_one_method = len(sources) == 1 and not statement.others_minor
     method = _METHODS.get(sources.pop(), _BY_HAND) if is_one_method else _BY_HAND
@@ -236,7 +250,7 @@ def paid_phrases(statement: Statement, fmt: Formatter, *, is_cancelled: bool = F
 
 
 def _refunds_by_method(statement: Statement) -> Counter[str]:
-    """What is owed or being sent, by the name that its way has in texts."""
+    """Sum the refunds that are owed or being sent, keyed by the method's name in the text catalogue."""
     amounts = Counter[str]()
     for line in statement.payments:
         failed_minor = line.failed_minor if line.refund_source is MoneySource.PROVIDER else 0

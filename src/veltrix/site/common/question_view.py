@@ -13,8 +13,11 @@ from veltrix.texts import texts
 
 
 class QuestionView(NamedTuple):
-    """`hint` is the organizer's help text, and the limits. `condition_text` explains `only_if` to visitors
-    without JavaScript, who see all questions."""
+    """A question ready for rendering.
+
+    `hint` has the help text and limits. `condition_text` explains `only_if` to visitors without JavaScript,
+    who see all questions.
+    """
 
     key: str
     label: str
@@ -29,7 +32,7 @@ class QuestionView(NamedTuple):
     is_for_children: bool
 
     def is_asked(self, chosen: Collection[str]) -> bool:
-        """Whether the question applies to a ticket and add-ons of these categories."""
+        """Whether the question applies to a ticket and add-ons of these types."""
         return not self.asked_with or any(key in chosen for key in self.asked_with)
 
 

@@ -1,5 +1,9 @@
 """Builds the view model of the page behind a registration's link: status, tickets, add-ons, payment and
-refunds. Ticket pages and wallet passes use the same view."""
+refunds.
+
+Ticket pages and wallet passes use the same view. In field names, `seats` are tickets and add-ons, `category`
+is the ticket type, `spot` the reserved seat, and `ticket` the ticket code.
+"""
 
 from __future__ import annotations
 
@@ -215,9 +219,11 @@ def offers_addons(event: Event, registration: Registration) -> bool:
 
 
 class RegistrationViewBuilder:
-    """Builds a `RegistrationPageView`. `single` is the seat number if the link gives access to only one
-    ticket. `ahead` is the number of registrations ahead on the waitlist. Callers set the public attributes
-    before calling `view`."""
+    """Builds a `RegistrationPageView`.
+
+    `only_ticket` is the ticket number if the link gives access to only one ticket. `ahead` is the number of
+    orders ahead on the waitlist. Callers set the public attributes before calling `view`.
+    """
 
     def __init__(
         self,
@@ -228,7 +234,7 @@ class RegistrationViewBuilder:
         links: Links,
         language: str,
         now_ms: int,
-        only_seat: int | None = None,
+        only_ticket: int | None = None,
         ahead: int | None = None,
     ) -> None:
         self._registration = registration
@@ -240,7 +246,7 @@ class RegistrationViewBuilder:
         self._text: Mapping[str, str] = texts(language, "pages")
         self._now_ms = now_ms
         self._fmt = Formatter(language, now_ms)
-        self._only_seat = only_seat
+        self._only_seat = only_ticket
         self._waitlist_ahead = ahead
         self._can_change = can_change(registration, event)
         self._is_locked = _is_locked_entry(registration, event, now_ms)
@@ -251,11 +257,11 @@ class RegistrationViewBuilder:
         self.holds_pass = False
         """Whether the holder has the pass that this occurrence was booked with."""
         self.accepts_real_payments = True
-        """Whether the organizer can take real online payments, as opposed to practice mode."""
+        """Whether the organizer can take real online payments, as opposed to test mode."""
         self.chargebacks: dict[str, int] = {}
         """What a refund would be offset against, by payment id."""
         self.places: Mapping[int, int] = {}
-        """How many are ahead of each waitlisted add-on, by seat number."""
+        """How many are ahead of each waitlisted add-on, by ticket number."""
         self.summed_occurrences: Sequence[BookedOccurrence] = (BookedOccurrence(registration, event),)
         """The occurrences of a booking whose payments are shown as one sum."""
 
@@ -269,13 +275,16 @@ class RegistrationViewBuilder:
 
     @property
     def reader(self) -> Person | None:
-        """None if the reader's data was erased, or not entered yet."""
+        """The person viewing the page, or None if their data was erased or not entered yet."""
         data = self._personal_data
         return data.person if self._only_seat is None else data.seats.get(self._only_seat)
 
     def circumstances(self) -> object:
-        """What callers have loaded for a registration that is not part of a booking, and its deadline as
-        precisely as the view shows it. The waitlist position is left to `lead`."""
+        """Return the cache key part for an order outside a booking: the public attributes and the displayed
+        deadline.
+
+        The waitlist position is excluded; see `lead`.
+        """
         spec, deadline_ms = self._event.spec, self._registration.hold_deadline_ms
         deadline = deadline_ms and (
             deadline_ms < spec.ends_ms(),
@@ -289,45 +298,45 @@ class RegistrationViewBuilder:
         _, _, lead = self._status()
         return lead
 
-    def seat_identity(self, index: int, seat: Ticket, *, is_valid: bool) -> TicketIdentity:
-        event, spot = self._event, self._registration.spot_of(seat)
-        ticket = self._signer.ticket(event.id, seat.number, seat.holder) if is_valid else ""
+    def seat_identity(self, index: int, ticket: Ticket, *, is_valid: bool) -> TicketIdentity:
+        event, seat_id = self._event, self._registration.spot_of(ticket)
+        code = self._signer.ticket(event.id, ticket.number, ticket.holder) if is_valid else ""
         return TicketIdentity(
-            *self._attendee(index, seat),
-            ticket,
-            Markup(ticket and self._links.ticket_qr_code(event.id, ticket).svg()),  # noqa: S704 - only a path
-            ticket_spots_label(event.spec, [spot], self._language) if spot else "",
+            *self._attendee(index, ticket),
+            code,
+            Markup(code and self._links.ticket_qr_code(event.id, code).svg()),  # noqa: S704 - only a path
+            ticket_spots_label(event.spec, [seat_id], self._language) if seat_id else "",
         )
 
     def view(self) -> RegistrationPageView:
-        registration, only_seat = self._registration, self._only_seat
+        registration, only_ticket = self._registration, self._only_seat
         status, status_text, lead = self._status()
-        seats = [
+        tickets = [
             self._seat_view(index, ticket)
             for index, ticket in enumerate(registration.seats)
             if ticket.addon is UNSET
-            and (ticket.number == only_seat if only_seat else not ticket.is_of_former_holder)
+            and (ticket.number == only_ticket if only_ticket else not ticket.is_of_former_holder)
         ]
-        if only_seat is not None and status in ACTIVE and not seats[0].active:
+        if only_ticket is not None and status in ACTIVE and not tickets[0].active:
             status, status_text, lead = RegistrationStatus.CANCELLED, self._text["status_returned"], ""
         person = self.reader
         active = self._can_change and status in ACTIVE
-        payment = None if only_seat is not None else self._payment_view()
+        payment = None if only_ticket is not None else self._payment_view()
         return RegistrationPageView(
             status=status.value,
             status_text=status_text,
             lead=lead,
             name=person.name if person else "",
             email=person.email if person else "",
-            seats=seats,
+            seats=tickets,
             payment=payment,
-            refunds_others=only_seat is None and refunds_previous_holder(self._event, registration),
+            refunds_others=only_ticket is None and refunds_previous_holder(self._event, registration),
             pay_by=self._payment_deadline() if active else "",
             paid_otherwise=self._paid_otherwise() if active else "",
             is_pending=active and self._is_pending(payment),
-            may_confirm=active and only_seat is None and self._may_confirm(),
+            may_confirm=active and only_ticket is None and self._may_confirm(),
             may_change=active and person is not None and not self._is_locked,
-            may_cancel=active and only_seat is None and self._may_cancel(registration.active_seats()),
+            may_cancel=active and only_ticket is None and self._may_cancel(registration.active_seats()),
             permissions=list(self._permissions()),
             missing_files=self._missing_files() if active else [],
             missing_answers=self._missing_answers() if active else [],
@@ -335,17 +344,19 @@ class RegistrationViewBuilder:
             back=self._refund_preview(registration.active_seats()),
             practice=registration.is_practice,
             waiting=list(self._waitlist_hints()) if status is RegistrationStatus.WAITLISTED else [],
-            visit=self._visit_deadline_text() if active and only_seat is None else "",
+            visit=self._visit_deadline_text() if active and only_ticket is None else "",
             is_approved=active
             and registration.approved is True
             and status is not RegistrationStatus.CONFIRMED,
             invitation=self._invitation_link(),
             order_again=self._order_again_label(),
-            entry=entry_view(registration, self._event, self._fmt) if only_seat is None else None,
+            entry=entry_view(registration, self._event, self._fmt) if only_ticket is None else None,
         )
 
     def _order_again_label(self) -> str:
-        """Empty unless the reservation has expired or was released, and the event still takes place."""
+        """Return the "order again" label if the hold expired or was released before the event's end, else
+        "".
+        """
         order, event = self._registration, self._event
         is_over = event.status in (EventStatus.CANCELLED, EventStatus.ENDED)
         is_lost = order.status is RegistrationStatus.EXPIRED or self._is_released_as_suspicious()
@@ -354,10 +365,10 @@ class RegistrationViewBuilder:
         return self._text["apply_again" if order.approved else "order_again"]
 
     def _invitation_link(self) -> str:
-        """Only for the address that was invited."""
+        """Return an expired order's invitation link, but only to the invited person."""
         order = self._registration
-        is_theirs = self._only_seat is None and order.held_since(order.holder) == 1 and not order.corrected
-        if order.invitation is UNSET or order.status is not RegistrationStatus.EXPIRED or not is_theirs:
+        is_invitee = self._only_seat is None and order.held_since(order.holder) == 1 and not order.corrected
+        if order.invitation is UNSET or order.status is not RegistrationStatus.EXPIRED or not is_invitee:
             return ""
         return self._signer.invitation(order.event, order.invitation, order.person)
 
@@ -434,7 +445,7 @@ class RegistrationViewBuilder:
         return self._text["visit_returns"].format(deadline=self._fmt.deadline(until_ms, spec.time_zone, "by"))
 
     def _refund_preview(self, tickets: Sequence[Ticket]) -> RefundPreview | None:
-        """Describe the refund if these seats are cancelled now: amount, method, fee and recipient."""
+        """Describe the refund if these tickets are cancelled now: amount, method, fee and recipient."""
         registration, text = self._registration, self._text
         if self.holds_pass:
             late = is_late(self._event.spec, registration, self._now_ms)
@@ -476,14 +487,14 @@ class RegistrationViewBuilder:
         data = self._personal_data
         return [
             question.label.best(self._language)
-            for question, seat in missing_answers(self._event, self._registration, data, self._fmt.now_ms)
+            for question, number in missing_answers(self._event, self._registration, data, self._fmt.now_ms)
             if question.kind is not QuestionKind.FILE
-            and self._only_seat == (seat if seat in data.seats else None)
+            and self._only_seat == (number if number in data.seats else None)
         ]
 
     def _permissions(self) -> Iterator[PermissionView]:
         """The consent questions that the reader may answer."""
-        registration, only_seat = self._registration, self._only_seat
+        registration, only_ticket = self._registration, self._only_seat
         person = self.reader
         if person is None or registration.status not in ACTIVE:
             return
@@ -491,9 +502,9 @@ class RegistrationViewBuilder:
             if question.kind is not QuestionKind.PERMISSION:
                 continue
             label, key = question.label.best(self._language), question.key
-            per_seat = question.scope is QuestionScope.SEAT
-            if only_seat is not None or not per_seat:
-                if per_seat or only_seat is None or key in person.answers:
+            per_ticket = question.scope is QuestionScope.SEAT
+            if only_ticket is not None or not per_ticket:
+                if per_ticket or only_ticket is None or key in person.answers:
                     yield PermissionView(key, label, person.answers.get(key) is True)
                 continue
             answers_by_index = dict(enumerate(person.seat_answers))
@@ -576,78 +587,78 @@ class RegistrationViewBuilder:
         return spec.holds is None or spec.holds.registrant_may_confirm
 
     def _may_cancel(self, tickets: Sequence[Ticket]) -> bool:
-        """Whether the holder may cancel these seats. Leaving a waitlist and releasing a hold are always
+        """Whether the holder may cancel these tickets. Leaving a waitlist and releasing a hold are always
         allowed."""
         if any(ticket.checked_in_ms is not None for ticket in tickets):
             return False
         if any(ticket.is_transferred and len(self._registration.group_of(ticket)) > 1 for ticket in tickets):
             return False
         confirmed = self._registration.status is RegistrationStatus.CONFIRMED
-        has_firm_seat = any(ticket.has_place and ticket.held_until_ms is None for ticket in tickets)
-        if confirmed and has_firm_seat and has_begun_slot(self._event.spec, tickets, self._now_ms):
+        has_firm_ticket = any(ticket.has_place and ticket.held_until_ms is None for ticket in tickets)
+        if confirmed and has_firm_ticket and has_begun_slot(self._event.spec, tickets, self._now_ms):
             return False
         return may_return(self._event.spec, self._registration, self._now_ms) or not (
-            confirmed and has_firm_seat
+            confirmed and has_firm_ticket
         )
 
-    def _seat_view(self, index: int, seat: Ticket) -> TicketView:
+    def _seat_view(self, index: int, ticket: Ticket) -> TicketView:
         registration, event = self._registration, self._event
         addons = [
             other
             for other in registration.seats
             if other.addon is not UNSET
-            and other.addon.ticket == seat.number
+            and other.addon.ticket == ticket.number
             and not other.is_of_former_holder
         ]
-        category_order = [ticket_type.key for ticket_type in event.spec.categories]
+        type_order = [ticket_type.key for ticket_type in event.spec.categories]
         addons.sort(
             key=lambda addon: (
-                category_order.index(addon.category)
-                if addon.category in category_order
-                else len(category_order)
+                type_order.index(addon.category) if addon.category in type_order else len(type_order)
             )
         )
-        active = self._can_change and seat.active and not self._is_locked
-        hidden = self._only_seat is None and seat.is_transferred
-        is_usable = active or (seat.active and not self._is_locked and self._has_late_slots())
+        active = self._can_change and ticket.active and not self._is_locked
+        hidden = self._only_seat is None and ticket.is_transferred
+        is_usable = active or (ticket.active and not self._is_locked and self._has_late_slots())
         is_valid = is_usable and registration.status is RegistrationStatus.CONFIRMED and not hidden
-        name, email, ticket, qr, spot = self.seat_identity(index, seat, is_valid=is_valid and seat.admits)
-        group = registration.group_of(seat)
+        name, email, code, qr, seat_text = self.seat_identity(
+            index, ticket, is_valid=is_valid and ticket.admits
+        )
+        group = registration.group_of(ticket)
         is_returned_alone = (
             len(group) == 1
             if self._only_seat
-            else not seat.part_of and len(registration.tickets()) > len(group)
+            else not ticket.part_of and len(registration.tickets()) > len(group)
         )
-        transferred = seat.passed_on is not UNSET
-        ticket_and_addons = registration.returned_with(seat)
+        transferred = ticket.passed_on is not UNSET
+        ticket_and_addons = registration.returned_with(ticket)
         return TicketView(
-            seat.number,
-            registration.place_of(seat.number),
-            self._title(seat),
-            "" if registration.visit or seat.part_of else self._price(seat),
-            seat.active,
-            "" if seat.active else self._text["seat_passed_on" if transferred else "seat_cancelled"],
+            ticket.number,
+            registration.place_of(ticket.number),
+            self._title(ticket),
+            "" if registration.visit or ticket.part_of else self._price(ticket),
+            ticket.active,
+            "" if ticket.active else self._text["seat_passed_on" if transferred else "seat_cancelled"],
             name,
             email,
-            seat.is_checked_in(event.spec.current_day(self._now_ms)),
-            ticket,
+            ticket.is_checked_in(event.spec.current_day(self._now_ms)),
+            code,
             qr,
             active and is_returned_alone and self._may_cancel(ticket_and_addons),
-            None if seat.part_of else self._refund_preview(ticket_and_addons),
+            None if ticket.part_of else self._refund_preview(ticket_and_addons),
             active
-            and seat.admits
-            and seat.checked_in_ms is None
-            and may_transfer(event.spec, registration, seat.number),
-            [self._addon_view(addon, seat) for addon in in_order_of_time(event.spec, addons)]
-            if seat.active
+            and ticket.admits
+            and ticket.checked_in_ms is None
+            and may_transfer(event.spec, registration, ticket.number),
+            [self._addon_view(addon, ticket) for addon in in_order_of_time(event.spec, addons)]
+            if ticket.active
             else [],
             self._available_addons(group[0], addons)
-            if active and seat.admits and self._only_seat is None
+            if active and ticket.admits and self._only_seat is None
             else [],
-            self._claim_link(index, seat) if active and self._only_seat is None else "",
-            spot,
+            self._claim_link(index, ticket) if active and self._only_seat is None else "",
+            seat_text,
             len(group),
-            bool(seat.donation),
+            bool(ticket.donation),
         )
 
     def _claim_link(self, index: int, ticket: Ticket) -> str:
@@ -685,34 +696,34 @@ class RegistrationViewBuilder:
             return str(self._text["paid_elsewhere"])
         return self._fmt.price(ticket.price_minor, ticket.currency)
 
-    def _addon_view(self, seat: Ticket, ticket: Ticket) -> AddOnView:
-        assert seat.addon is not UNSET
-        text, status, state = self._text, seat.addon.status, ""
-        price = self._price(seat)
-        waits = seat.active and status is AddOnStatus.WAITING
+    def _addon_view(self, item: Ticket, ticket: Ticket) -> AddOnView:
+        assert item.addon is not UNSET
+        text, status, state = self._text, item.addon.status, ""
+        price = self._price(item)
+        waits = item.active and status is AddOnStatus.WAITING
         if waits:
             state = text["addon_waiting"]
-            if seat.number in self.places:
-                state = text["addon_in_line"].format(place=self.places[seat.number] + 1)
-            price = text["addon_price_later"].format(price=price) if seat.price_minor else ""
-        elif seat.active and status is AddOnStatus.HELD:
-            until_ms = max(seat.held_until_ms or 0, self._registration.hold_deadline_ms or 0)
+            if item.number in self.places:
+                state = text["addon_in_line"].format(place=self.places[item.number] + 1)
+            price = text["addon_price_later"].format(price=price) if item.price_minor else ""
+        elif item.active and status is AddOnStatus.HELD:
+            until_ms = max(item.held_until_ms or 0, self._registration.hold_deadline_ms or 0)
             deadline = self._fmt.deadline(until_ms, self._event.spec.time_zone, "by")
             state = text["addon_held"].format(deadline=deadline)
-        elif not seat.active:
+        elif not item.active:
             reasons = {AddOnStatus.FULL: "addon_full", AddOnStatus.EXPIRED: "addon_unpaid"}
             state = text[reasons.get(status, "seat_cancelled")]
-        may_cancel = self._can_change and seat.active and (bool(seat.slot) or ticket.checked_in_ms is None)
+        may_cancel = self._can_change and item.active and (bool(item.slot) or ticket.checked_in_ms is None)
         return AddOnView(
-            seat.number,
-            self._title(seat),
-            price if seat.active else "",
-            seat.active,
+            item.number,
+            self._title(item),
+            price if item.active else "",
+            item.active,
             state,
             waits,
-            may_cancel and self._may_cancel([seat]),
-            None if waits else self._refund_preview([seat]),
-            bool(seat.slot),
+            may_cancel and self._may_cancel([item]),
+            None if waits else self._refund_preview([item]),
+            bool(item.slot),
         )
 
     def _available_addons(self, ticket: Ticket, addons: Sequence[Ticket]) -> list[TicketTypeView]:
@@ -737,7 +748,7 @@ class RegistrationViewBuilder:
         ]
 
     def _payment_view(self) -> PaymentView | None:
-        """What the holder's seats cost and how they are paid; None if they are free."""
+        """What the holder's tickets cost and how they are paid; None if they are free."""
         registration, fmt, spec = self._registration, self._fmt, self._event.spec
         statement = holder_statement((event, booked) for booked, event in self.summed_occurrences)
         is_cancelled = self._event.status is EventStatus.CANCELLED

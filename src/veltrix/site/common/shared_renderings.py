@@ -104,7 +104,7 @@ class SharedRenderings:
 
 
 def identity_of(inputs: object) -> bytes | None:
-    """Equal only for equal inputs. None if they contain an object that may hide a difference."""
+    """Serialize the inputs as a cache key, or return None if they cannot be serialized."""
     try:
         return msgspec.msgpack.encode(inputs, enc_hook=_identify)
     except (TypeError, OverflowError):

@@ -21,7 +21,7 @@ WAITS: Final = "~"
 
 
 def entry_fields(spec: EventSpec) -> dict[str, str]:
-    """The field of each row of slots for tickets. Rows for the same tickets are one choice."""
+    """Map each row of entry slots to its form field. Rows for the same ticket types share a field."""
     names: dict[frozenset[str], str] = {}
     return {
         row.key: names.setdefault(frozenset(row.categories), f"slot{len(names) or ''}")
@@ -30,24 +30,26 @@ def entry_fields(spec: EventSpec) -> dict[str, str]:
     }
 
 
-def entry_slot(values: Mapping[str, str], category: str, spec: EventSpec) -> Slot | None:
+def entry_slot(values: Mapping[str, str], type_key: str, spec: EventSpec) -> Slot | None:
     chosen = (find_slot(spec, values.get(name)) for name in entry_fields(spec).values())
-    return next((slot for slot in chosen if slot and category in slot.row.categories), None)
+    return next((slot for slot in chosen if slot and type_key in slot.row.categories), None)
 
 
-def addon_slots(values: Mapping[str, str], seat: int, spec: EventSpec) -> list[Slot]:
-    """The earliest first."""
-    keys = {key.removesuffix(WAITS) for name, key in values.items() if name.startswith(f"s{seat}.t.")}
+def addon_slots(values: Mapping[str, str], ticket_index: int, spec: EventSpec) -> list[Slot]:
+    """Return the add-on slots chosen for a ticket, the earliest first."""
+    keys = {key.removesuffix(WAITS) for name, key in values.items() if name.startswith(f"s{ticket_index}.t.")}
     slots = (slot for key in keys if (slot := find_slot(spec, key)) and spec.is_addon_row(slot.row))
     return sorted(slots, key=lambda slot: (slot.starts_ms, slot.key))
 
 
-def slot_request(values: Mapping[str, str], seat: int, category: str, spec: EventSpec) -> dict[str, Any]:
-    """The slots of a `SeatIn`."""
+def slot_request(
+    values: Mapping[str, str], ticket_index: int, type_key: str, spec: EventSpec
+) -> dict[str, Any]:
+    """Return the slot fields of a ticket's request body (`SeatIn`)."""
     body: dict[str, Any] = {}
-    if own := entry_slot(values, category, spec):
-        body["slot"] = own.key
-    if slots := addon_slots(values, seat, spec):
+    if entry := entry_slot(values, type_key, spec):
+        body["slot"] = entry.key
+    if slots := addon_slots(values, ticket_index, spec):
         body["timed_addons"] = [{"category": slot.row.categories[0], "slot": slot.key} for slot in slots]
     return body
 

@@ -18,7 +18,7 @@ from veltrix.texts import texts
 
 
 class SlotOption(NamedTuple):
-    """`name` is what another option says that it overlaps with."""
+    """A selectable slot. `name` is its title, which the notes of overlapping options mention."""
 
     value: str
     label: str
@@ -42,7 +42,7 @@ class SlotGroup(NamedTuple):
 
 
 class SlotPicker:
-    """With `may_wait`, a full slot can be chosen if the event has a waitlist."""
+    """Builds the groups of slot options. With `may_wait`, full slots are offered if there is a waitlist."""
 
     def __init__(self, view: EventView, fmt: Formatter, *, may_wait: bool = True) -> None:
         self._view, self._spec, self._fmt = view, view.event.spec, fmt
@@ -51,7 +51,7 @@ class SlotPicker:
         self._time = cache(lambda at_ms: fmt.time(at_ms, self._spec.time_zone))
 
     def entry_groups(self, tickets: Collection[str], chosen: Collection[str]) -> list[SlotGroup]:
-        """The entry times for tickets of these categories. Rows with the same heading are shown as one."""
+        """The entry times for tickets of these types. Rows with the same heading are shown as one."""
         fields, groups = entry_fields(self._spec), dict[tuple[str, str, str], list[SlotOption]]()
         for slots in self._rows(tickets):
             options = [self._option(slot, chosen)._replace(value=slot.key) for slot in slots]
@@ -70,7 +70,7 @@ class SlotPicker:
         chosen: Collection[str],
         booked: Sequence[Slot] = (),
     ) -> list[SlotGroup]:
-        """What a ticket of this category can get, beside the slots that it has `booked`."""
+        """Return the add-on slots that a ticket of this type can get in addition to those `booked`."""
         prices = {addon.key: addon.price if addon.full_minor else "" for addon in addons}
         rows, by_time = [], defaultdict[tuple[int, int], list[SlotOption]](list)
         for slots in self._rows(prices):
@@ -99,9 +99,9 @@ class SlotPicker:
         ]
         return singles + rows
 
-    def _rows(self, categories: Collection[str]) -> Iterator[list[Slot]]:
+    def _rows(self, type_keys: Collection[str]) -> Iterator[list[Slot]]:
         for item in self._spec.programme:
-            is_wanted = item.slots and any(key in categories for key in item.slots.categories)
+            is_wanted = item.slots and any(key in type_keys for key in item.slots.categories)
             slots = item_slots(self._spec, item) if is_wanted else ()
             if on_sale := [slot for slot in slots if slot.is_on_sale(self._fmt.now_ms)]:
                 yield on_sale
@@ -124,7 +124,7 @@ class SlotPicker:
         return SlotGroup(field, title, detail, is_row=True, is_single=first.row.once, options=options)
 
     def _is_scarce(self, slot: Slot, free: int) -> bool:
-        """An empty slot with room for any order needs no note."""
+        """Return whether to show how few seats are left. An empty slot that fits any order is not scarce."""
         return free <= limits.FEW_TICKETS_LEFT and free < max(
             slot.capacity, self._spec.seats_per_registration
         )

@@ -27,9 +27,9 @@ class TicketForm(NamedTuple):
     later: bool = False
     slot_groups: Sequence[SlotGroup] = ()
     timed: Sequence[str] = ()
-    """The categories of the add-ons whose slots are chosen."""
+    """The keys of the add-ons whose slots are chosen."""
     is_beyond_code: bool = False
-    """The other tickets of the order use up the access code."""
+    """Whether the other tickets of the order use up the access code."""
     is_donation: bool = False
 
     def price_of(self, addon: TicketTypeView) -> str:
@@ -49,32 +49,32 @@ class TicketForm(NamedTuple):
 def seat_form(
     values: Mapping[str, str],
     index: int,
-    category: str,
+    type_key: str,
     page_view: EventPageView,
     *,
     offers_addons: bool,
     is_beyond_code: bool,
     is_included: bool,
 ) -> TicketForm:
-    """The fields of one ticket of this category. A further person of a group `is_included` in its price."""
-    ticket = next((candidate for candidate in page_view.orderable if candidate.key == category), None)
+    """Build one ticket's form. `is_included` marks a group member covered by the group's price."""
+    ticket = next((candidate for candidate in page_view.orderable if candidate.key == type_key), None)
     if ticket is None:
         return TicketForm("", "")
     choice = None if is_included else ticket.choice
     if not ticket.admits:
-        return TicketForm(category, ticket.title, choice=choice, asks=bool(choice), is_donation=True)
-    fitting = [addon for addon in page_view.addons if addon.fits(category) and addon.offer in ON_SALE]
+        return TicketForm(type_key, ticket.title, choice=choice, asks=bool(choice), is_donation=True)
+    fitting = [addon for addon in page_view.addons if addon.fits(type_key) and addon.offer in ON_SALE]
     chosen = addons_chosen(values, index, fitting)
     offered = tuple(addon.key for addon in fitting if offers_addons)
     is_companion = index > 0 and "invitation" in values
     return TicketForm(
-        category,
+        type_key,
         ticket.title,
         tuple(addon for addon in fitting if addon.key in chosen),
         offered,
         choice,
         asks=bool(choice or offered or page_view.names or is_companion)
-        or any(question.is_asked((category, *chosen)) for question in page_view.seat_questions),
+        or any(question.is_asked((type_key, *chosen)) for question in page_view.seat_questions),
         later=bool(values.get(f"s{index}.later")),
         is_beyond_code=is_beyond_code,
     )

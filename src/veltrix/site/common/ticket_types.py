@@ -1,7 +1,7 @@
-"""Computes the price and availability of an event's ticket categories and add-ons for the public pages.
+"""Computes the price and availability of an event's ticket types and add-ons for the public pages.
 
-A category can follow another one (`after`), as a regular price follows an early-bird price: it goes on sale
-once its predecessor is sold out or over.
+A ticket type can follow another one (`after`), as a regular price follows an early-bird price. Such a price
+step goes on sale once its predecessor is sold out or over.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from veltrix.texts import texts
 
 
 class TicketTypeAvailability(StrEnum):
-    """The availability of a category now.
+    """The availability of a ticket type now.
 
     `FREE`: seats are available. `LATER`, `OVER`: outside its sales window. `NEXT`: it is sold once its
     predecessor is sold out or over. `LOCKED`: it needs an access code.
@@ -61,13 +61,16 @@ class PriceChoice(NamedTuple):
 
 
 class TicketTypeView(NamedTuple):
-    """A ticket category or add-on in one language.
+    """A ticket type or add-on in one language.
 
-    `price_minor` is the price with the entered access code, `full_minor` the price without it; `before` is
-    the full price as text, if they differ. `free`: the seats left in its scarcest pool. `note` describes the
-    availability, and `period` until when it is sold. `leads`:
-    another category follows this one. `choice` is set if buyers choose the price. `steps`: this category and
-    its later price steps that are sold now, each with the pools that end it. `coded`: the code is for it.
+    - `price_minor`, `full_minor`: the price with and without the entered access code.
+    - `before`: the full price as text, if the two differ.
+    - `free`: the seats left in its scarcest pool.
+    - `note`, `period`: texts about the availability and the end of the sale.
+    - `leads`: another ticket type follows this one.
+    - `choice`: set if buyers choose the price.
+    - `steps`: this and later price steps on sale, each with the pools that end it.
+    - `coded`: the access code applies to it.
     """
 
     key: str
@@ -99,7 +102,7 @@ class TicketTypeView(NamedTuple):
         return self.offer is TicketTypeAvailability.WAITLIST and not self.needs_approval
 
     def fits(self, ticket: str) -> bool:
-        """Whether it is an add-on to tickets of this category."""
+        """Whether it is an add-on to tickets of this type."""
         return self.addon_to is not None and (not self.addon_to or ticket in self.addon_to)
 
 
@@ -131,7 +134,7 @@ class TicketTypeViewBuilder:
         }
 
     def views(self) -> list[TicketTypeView]:
-        """All categories except hidden ones that the access code does not unlock."""
+        """All ticket types except hidden ones that the access code does not unlock."""
         return [
             self._view(prorated(self._spec, ticket_type, self._now_ms))
             for ticket_type in self._spec.categories
@@ -194,7 +197,7 @@ class TicketTypeViewBuilder:
         )
 
     def _seating_text(self, ticket_type: TicketType) -> str:
-        """The price area. Without the note about a companion seat, a family buys one ticket too many."""
+        """Return the price area, or the note that a companion seat is included and needs no ticket."""
         hall = hall_of(self._spec)
         if hall is None or (pool := hall.pool_of(ticket_type)) is None:
             return ""
@@ -229,7 +232,7 @@ class TicketTypeViewBuilder:
         return PriceChoice(hint, format_amount_input(ticket_type.price_minor, currency, self._language))
 
     def _availability(self, ticket_type: TicketType) -> TicketTypeAvailability:
-        """The availability, taking access codes and preceding or following categories into account."""
+        """The availability, taking access codes and preceding or following price steps into account."""
         availability = self._base_availability(ticket_type)
         if availability is TicketTypeAvailability.OVER:
             return availability
@@ -255,8 +258,10 @@ class TicketTypeViewBuilder:
         return steps[: steps.index(ticket_type)]
 
     def _is_still_sold(self, ticket_type: TicketType, following: TicketType) -> bool:
-        """Whether `ticket_type` is still sold or will be, so that `following` is not on sale yet. While only the
-        pools shared by both are full, visitors join the waitlist of `ticket_type`."""
+        """Return whether `ticket_type` is or will be sold, so that `following` is not on sale yet.
+
+        While only the pools shared by both are full, visitors join the waitlist of `ticket_type`.
+        """
         availability = self._base_availability(ticket_type)
         if availability is TicketTypeAvailability.WAITLIST:
             own_pools = [pool for pool in ticket_type.pools if pool not in following.pools]
@@ -286,14 +291,14 @@ class TicketTypeViewBuilder:
         return TicketTypeAvailability.FULL if is_full else TicketTypeAvailability.WAITLIST
 
     def _sales_period_text(self, ticket_type: TicketType) -> str:
-        """Until when the category is sold or, without a deadline, how many tickets this price step has."""
+        """Until when the type is sold or, without a deadline, how many tickets this price step has."""
         if ticket_type.window is not None and ticket_type.window.closes_ms:
             return self._fmt.deadline(ticket_type.window.closes_ms, self._spec.time_zone)
         count = self._own_capacity(ticket_type) if ticket_type.key in self._predecessor_keys else 0
         return self._text["until_sold"].format(count=count) if count else ""
 
     def _own_capacity(self, ticket_type: TicketType) -> int:
-        """The smallest capacity among the pools that only this category uses; 0 if there is no such pool."""
+        """The smallest capacity among the pools that only this type uses; 0 if there is no such pool."""
         shared_pools = {
             pool for other in self._spec.categories if other is not ticket_type for pool in other.pools
         }
@@ -304,7 +309,7 @@ class TicketTypeViewBuilder:
 
 
 def admits_text(admits: int, language: str) -> str:
-    """Empty for the usual ticket, which admits one person."""
+    """Describe how many people a ticket admits. Return "" for the usual one person."""
     key = "admits_several" if admits else "admits_nobody"
     return "" if admits == 1 else str(texts(language, "pages")[key].format(count=admits))
 
@@ -327,7 +332,7 @@ def has_strict_waitlist(spec: EventSpec) -> bool:
 
 
 def would_be_waitlisted(view: EventView, tickets: Sequence[str]) -> bool:
-    """Whether a registration for these categories would join the waitlist. Mirrors `offer` in the page's
+    """Whether a registration for these types would join the waitlist. Mirrors `offer` in the page's
     script."""
     spec = view.event.spec
     if view.event.status is not EventStatus.OPEN or not spec.waitlist or view.waiting >= spec.waitlist.size:

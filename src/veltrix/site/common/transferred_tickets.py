@@ -1,5 +1,7 @@
-"""What a previous holder sees of the tickets that they transferred: their order's charges, payments and
-refunds there, wherever the tickets have gone since, and nothing of the new holders."""
+"""Finds the tickets that a previous holder transferred, following later transfers and rebookings.
+
+The view shows that holder's own charges, payments and refunds, and nothing about the new holders.
+"""
 
 from __future__ import annotations
 
@@ -36,14 +38,14 @@ class TransferredTickets:
         self._event_cache = event_cache
         self._booked_occurrences = booked_occurrences
 
-    async def of(self, subject: RegistrationAccess) -> list[OrderPart]:
+    async def of(self, access: RegistrationAccess) -> list[OrderPart]:
         """The registrations of other holders in which the reader's order has or had tickets."""
-        if subject.seat is not None:
+        if access.seat is not None:
             return []
-        return await self.of_order(OrderPart(subject.entry.event, subject.registration, subject.order))
+        return await self.of_order(OrderPart(access.entry.event, access.registration, access.order))
 
     async def of_order(self, origin: OrderPart) -> list[OrderPart]:
-        """The same for the buyer of an order, who holds the registration `origin` or transferred it."""
+        """Find the transferred tickets of an order whose buyer holds or held the registration `origin`."""
         if origin.registration.payment is UNSET:
             return []
         is_holder = origin.order == order_of(origin.registration)
@@ -55,8 +57,11 @@ class TransferredTickets:
         return parts
 
     async def _split_from(self, source: OrderPart, *, is_origin: bool) -> list[OrderPart]:
-        """Rules 10 and earlier did not record who transferred a ticket. That is certain only for a first
-        buyer's own transfers."""
+        """Find the registrations that transfers split off from `source`.
+
+        Rules up to version 10 did not record who transferred a ticket, so only a first buyer's own transfers
+        are attributed there.
+        """
         parts = []
         for registration_id in transferred_registration_ids(source.registration):
             received = await self._queries.registration(registration_id)
@@ -93,10 +98,12 @@ def present_events(parts: Sequence[OrderPart]) -> list[Event]:
 
 
 def transferred_view(
-    subject: RegistrationAccess, parts: Sequence[OrderPart], fmt: Formatter
+    access: RegistrationAccess, parts: Sequence[OrderPart], fmt: Formatter
 ) -> PaymentView | None:
-    """The reader pays with their own reference, which is on their invoice and leads to these tickets."""
-    spec, orders = subject.entry.event.spec, {part.order for part in parts}
+    """Build the payment section for transferred tickets, with the reference from the previous holder's
+    invoice.
+    """
+    spec, orders = access.entry.event.spec, {part.order for part in parts}
     statement = orders_statement(orders, [(part.event, part.registration) for part in parts])
     cancelled = orders_statement(
         orders,
@@ -112,5 +119,5 @@ def transferred_view(
     if not view.due:
         return view
     deadline_ms = min(filter(None, (part.registration.pay_by_ms for part in parts)), default=None)
-    transfer = bank_transfer_view(spec, subject.registration, subject.order, statement, deadline_ms, fmt)
+    transfer = bank_transfer_view(spec, access.registration, access.order, statement, deadline_ms, fmt)
     return view._replace(transfer=transfer)

@@ -65,7 +65,7 @@ class _HeldForm(Patience):
         return True
 
     def require_client(self) -> None:
-        """A browser drops its request when the form is submitted again. Only the new one may take effect."""
+        """Raise `ClientDisconnected` if the browser left, so that only its resubmitted form takes effect."""
         if self.body is not None and is_disconnected(self._receive):
             raise ClientDisconnected
 
@@ -198,7 +198,7 @@ def _fields(request: HttpRequest, body: bytes | None) -> list[tuple[str, str]]:
 
 
 async def _upload_again(request: HttpRequest, form: _HeldForm) -> HttpResponse:
-    """No page can hold a file, but after a 307 the browser sends the same request again."""
+    """Respond with 307, so that the browser repeats the upload. A waiting page could not carry the file."""
     if form.body is None:
         await request.drop_body()
     location = quote(request.scope["path"]).encode() + b"?" + request.scope["query_string"]

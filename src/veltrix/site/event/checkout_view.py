@@ -1,4 +1,8 @@
-"""The view model of both steps of the checkout: the tickets to choose, and the resulting order."""
+"""The view model of both steps of the checkout: the tickets to choose, and the resulting order.
+
+In field names, `seats` are tickets and `category` is a ticket type. A price step is a ticket type that
+follows another, as a regular price follows an early-bird price.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +59,7 @@ from veltrix.texts import texts
 
 _DETAILS_FIELD: Final = re.compile(r"name|email|key|again|payment|invoice(\..+)?|q\..+|s[0-9]+\..+")
 _CHOICE_FIELDS: Final = ("s0.category", "seats", "step")
-"""A link with a number of seats, or straight to the details, means the first ticket."""
+"""A URL with any of these fields preselects the first ticket type."""
 _PAST: Final = (TicketTypeAvailability.FULL, TicketTypeAvailability.OVER)
 
 
@@ -163,9 +167,12 @@ class Checkout:
         self.quote = quote_form(view, self.values, self.steps, applied, fmt)
 
     def _tickets_on_sale(self, *, is_new_code: bool) -> list[str]:
-        """The ticket on sale for each seat, whichever of its price steps the form had. A new seat defaults to
-        the previous seat's ticket, and the first seat to the only ticket of the event or of the access code.
-        A new code switches as many seats as it covers to its category. A donation is never a default."""
+        """Return the ticket type on sale for each ticket in the form, whichever price step the form had.
+
+        A new ticket defaults to the previous ticket's type, and the first to the only type of the event or
+        access code. A new code switches as many tickets as it covers to its type. A donation is never a
+        default.
+        """
         count = requested_seat_count(self.values, self.page.seats_most)
         coded = () if self._code is None else self._code.categories
         on_sale = sorted(
@@ -265,7 +272,7 @@ class Checkout:
 
     @cached_property
     def addon_rows(self) -> list[TicketRow]:
-        counts = Counter(addon.key for seat in self.seats for addon in seat.addons)
+        counts = Counter(addon.key for form in self.seats for addon in form.addons)
         hidden = (TicketTypeAvailability.NEXT, TicketTypeAvailability.OVER)
         return [
             self._row(addon, counts[addon.key]) for addon in self.page.addons if addon.offer not in hidden
@@ -294,10 +301,10 @@ class Checkout:
         )
 
     def _prices(self, ticket_type: TicketTypeView, count: int) -> list[int]:
-        seats = seats_across_steps(
+        step_keys = seats_across_steps(
             self._spec, [ticket_type.key] * count, self._fmt.now_ms, self._free, self._code
         )
-        prices = marginal_prices(self._spec, seats, self.applied, self._fmt.now_ms)[
+        prices = marginal_prices(self._spec, step_keys, self.applied, self._fmt.now_ms)[
             :: ticket_type.admits or 1
         ]
         if ticket_type.addon_to is not None:  # one without a seat costs nothing yet
@@ -357,7 +364,7 @@ class Checkout:
         firsts = first_seats(self._spec, self.steps)
         covered = {firsts[line.ticket] for line in self.quote.lines if line.uses_code}
         is_used_up = self.applied is not None and len(covered) == self.applied.left
-        seats = [
+        forms = [
             seat_form(
                 self.values,
                 index,
@@ -369,33 +376,33 @@ class Checkout:
             )
             for index, step in enumerate(self.steps)
         ]
-        return list(starmap(self._with_slots, enumerate(seats))) if self.page.timed_addons else seats
+        return list(starmap(self._with_slots, enumerate(forms))) if self.page.timed_addons else forms
 
-    def _with_slots(self, index: int, seat: TicketForm) -> TicketForm:
+    def _with_slots(self, index: int, form: TicketForm) -> TicketForm:
         addons = [
-            addon._replace(price=seat.price_of(addon))
+            addon._replace(price=form.price_of(addon))
             for addon in self.page.timed_addons
-            if addon.fits(seat.category) and not seat.is_donation
+            if addon.fits(form.category) and not form.is_donation
         ]
         chosen, groups = addon_slots(self.values, index, self._spec), []
         if self.values.get("redraw") != "total":  # the script takes only the summary from that page
             picker = SlotPicker(self.view, self._fmt)
-            groups = picker.addon_groups(f"s{index}.t.", seat.category, addons, {slot.key for slot in chosen})
-        return seat._replace(
-            offered=(*seat.offered, *(addon.key for addon in addons)),
-            asks=seat.asks or bool(groups or chosen),
+            groups = picker.addon_groups(f"s{index}.t.", form.category, addons, {slot.key for slot in chosen})
+        return form._replace(
+            offered=(*form.offered, *(addon.key for addon in addons)),
+            asks=form.asks or bool(groups or chosen),
             slot_groups=groups,
             timed=[slot.row.categories[0] for slot in chosen],
         )
 
     @property
     def drawn(self) -> dict[str, str]:
-        """The hidden fields that say whose questions the form shows."""
-        return {f"s{index}.drawn": " ".join(seat.chosen) for index, seat in enumerate(self.seats)}
+        """The hidden fields that record for which ticket types and add-ons the questions were rendered."""
+        return {f"s{index}.drawn": " ".join(form.chosen) for index, form in enumerate(self.seats)}
 
     @cached_property
     def titles(self) -> dict[str, str]:
-        """The categories that the summary names."""
+        """The titles of the ticket types in the order summary, by key."""
         timed = (addon for addon in self.page.timed_addons if addon.full_minor)
         return {
             ticket_type.key: ticket_type.title
@@ -415,17 +422,17 @@ class Checkout:
     def price_errors(self) -> dict[str, str]:
         """By field, what is wrong with the prices that the buyer typed. With any, there is no total."""
         prices, errors = chosen_prices(self.values, self.steps, self._spec, self._fmt.language), {}
-        for index, (seat, price) in enumerate(zip(self.seats, prices, strict=True)):
-            ticket_type = self._spec.category(seat.category)
+        for index, (form, price) in enumerate(zip(self.seats, prices, strict=True)):
+            ticket_type = self._spec.category(form.category)
             if not (
                 ticket_type
-                and seat.choice
+                and form.choice
                 and self.values.get(price_field(index, ticket_type.key), "").strip()
             ):
                 continue
             if price is None:
                 errors[f"s{index}.price_minor"] = self._text["price_unreadable"].format(
-                    usual=seat.choice.usual
+                    usual=form.choice.usual
                 )
             elif not sells_at(ticket_type, price):
                 least = self._fmt.money(ticket_type.minimum_minor or 0, ticket_type.currency)
@@ -465,7 +472,7 @@ class Checkout:
 
     @property
     def is_decided_later(self) -> bool:
-        """By the organizer or a draw. Nobody chooses how to pay before that."""
+        """Whether the organizer or a draw decides the order later. The payment method is chosen only then."""
         return self.applies or self.page.enters
 
     @cached_property

@@ -1,4 +1,4 @@
-"""What a page needs to count down to the opening of a sale. `countdown.js` does that."""
+"""The data with which `countdown.js` counts down to the opening of a sale."""
 
 from __future__ import annotations
 
@@ -15,8 +15,11 @@ _OLDEST_PAGE_S: Final = int(limits.EVENT_PAGE_FRESH_S) + limits.PAGE_SHARED_S + 
 
 
 class Countdown(NamedTuple):
-    """`adds_tickets`: the page lacks tickets that go on sale then, so it must be loaded again. Without
-    JavaScript it reloads after `refresh_s`, which is early enough even for a page from the caches."""
+    """A countdown on a page.
+
+    With `adds_tickets`, the page must reload at zero to show new tickets. Without JavaScript it reloads after
+    `refresh_s`, which is early enough even for a cached page.
+    """
 
     opens_ms: int
     title: str
@@ -27,7 +30,7 @@ class Countdown(NamedTuple):
 def countdown_of(
     page_view: EventPageView, spec: EventSpec, fmt: Formatter, *, has_form: bool
 ) -> Countdown | None:
-    """To the opening of registration; else, while tickets are chosen, to the next one that goes on sale."""
+    """Return the countdown to the opening of registration or, in the ticket step, to the next ticket sale."""
     later = {
         ticket_type.key: ticket_type.window.opens_ms
         for ticket_type in spec.categories

@@ -1,4 +1,8 @@
-"""The pages that explain a draw and let a browser repeat it: a public one, and one for each entry."""
+"""The pages that explain a draw (a ticket lottery) and let a browser verify it: a public one, and one per
+entry.
+
+The beacon is the public source of randomness, drand.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,10 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 
 _ROUND_URL: Final = "https://api.drand.sh/{chain}/public/{round}"
-"""Only a link. It is not a configured relay, because readers should not have to trust the operator's."""
+"""The link to a beacon round.
+
+It avoids the configured relays, so that visitors need not trust the operator.
+"""
 
 _Words = Mapping[str, Any]
 
@@ -47,7 +54,10 @@ class Step(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class DrawView:
-    """`entry`: the reader's entry id if it is on the list. They were told `place` and `outcome`."""
+    """The verification page's view model.
+
+    `entry`, `place` and `outcome` describe the visitor's listed entry.
+    """
 
     event_title: str
     back: str
@@ -123,8 +133,8 @@ def _view(
     words: _Words,
     fmt: Formatter,
 ) -> DrawView:
-    own = (registration.entry or None) if registration else None
-    entry = protocol.entry_id(registration.id) if registration and own and own.listed else ""
+    own_entry = (registration.entry or None) if registration else None
+    entry = protocol.entry_id(registration.id) if registration and own_entry and own_entry.listed else ""
     proof_path = f"/v1/events/{event.id}/draw"
     weaknesses = _weaknesses(proof)
     caveats = [words["weaknesses"][weakness] for weakness in weaknesses]
@@ -145,10 +155,10 @@ def _view(
         proof_json=msgspec.json.encode(proof).decode(),
         round_url=_ROUND_URL.format(chain=proof.chain_hash, round=proof.round) if is_from_drand else "",
         is_revealed=is_revealed,
-        is_unlisted=own is not None and not own.listed and proof.list_hash is not None,
+        is_unlisted=own_entry is not None and not own_entry.listed and proof.list_hash is not None,
         entry=entry,
-        place=own.place if own and entry else None,
-        outcome=(own and own.published_outcome) or "",
+        place=own_entry.place if own_entry and entry else None,
+        outcome=(own_entry and own_entry.published_outcome) or "",
         removals=words["steps"]["removals"].format(**proof.removals) if proof.removals else "",
         explanation=[words["explanation"][sentence] for sentence in sentences],
         steps=_steps(event, proof, weaknesses, words, fmt, has_entry=bool(entry)),
@@ -158,10 +168,12 @@ def _view(
 
 
 def _weaknesses(proof: DrawProof) -> list[Weakness]:
-    """Said by the server, so that readers without scripts learn of them too. The explanation of a draw
-    without a beacon says so itself."""
-    found = weaknesses_of(proof, is_test=proof.public_key not in (None, protocol.QUICKNET.public_key))
-    return [weakness for weakness in found if proof.secret or weakness is not Weakness.NO_BEACON]
+    """List the proof's weaknesses on the server, so that they show without JavaScript.
+
+    A missing beacon is omitted until the secret is revealed, because the explanation mentions it.
+    """
+    weaknesses = weaknesses_of(proof, is_test=proof.public_key not in (None, protocol.QUICKNET.public_key))
+    return [weakness for weakness in weaknesses if proof.secret or weakness is not Weakness.NO_BEACON]
 
 
 def _steps(
@@ -193,7 +205,7 @@ def _steps(
 
 
 def _numbers(proof: DrawProof, entry: str, labels: _Words) -> list[tuple[str, str]]:
-    """Whole values: whoever forges one can make its beginning match."""
+    """Return the proof's labelled values in full, because a forger could match a shortened one."""
     numbers = {
         "entry": entry and f"{protocol.short_entry(entry)} ({entry})",
         "commitment": proof.commitment,

@@ -38,7 +38,7 @@ class EmbeddedPages:
 
     @html_page("GET", "/embed/{event}/seats", "embeddedSeats", Audience.EVERYBODY)
     async def seats(self, request: HttpRequest) -> HttpResponse:
-        """The ticket categories and their free seats, with a link to the form."""
+        """The ticket types and their free seats, with a link to the form."""
         return await self._event_pages.event(request)
 
     @Operation(

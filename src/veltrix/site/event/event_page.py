@@ -109,7 +109,7 @@ from veltrix.web.url_repair import lenient_query
 _DETAILS: Final = "details"
 _TICKETS: Final = "tickets"
 _SELECTION_FIELDS: Final = ("step", "seats", "s0.category", "code", "new_code", "payment", "replaces")
-"""With the quantities, what a URL may say."""
+"""The form fields that a URL may preset, besides the quantities."""
 _PERSONAL_FIELDS: Final = frozenset({"code", "new_code", "replaces"})
 """A page whose URL has one of these is never cached."""
 _PREVIEW_NOTICE: Final = "preview"
@@ -206,7 +206,7 @@ class EventPages:
         open_to=Audience.EVERYBODY,
     )  # fmt: skip
     async def free_seats(self, request: HttpRequest) -> HttpResponse:
-        """Unlike the API's, these may be some seconds old, so that a proxy answers for all open tabs."""
+        """Serve the free seats. They may be some seconds old, so that a proxy can answer all open tabs."""
 
         async def render() -> RenderedPage:
             seats = msgspec.to_builtins(seats_out(view))
@@ -223,7 +223,7 @@ class EventPages:
         open_to=Audience.EVERYBODY, always=True,
     )  # fmt: skip
     async def time(self, request: HttpRequest) -> HttpResponse:
-        """Never cached. Refusing it would cost as much as answering."""
+        """Serve the server's time, uncached. Rate limiting would cost as much as responding."""
         return json_response({"now_ms": self._ports.clock.now_ms()})
 
     def preview(self, request: HttpRequest, view: EventView) -> HttpResponse:
@@ -261,10 +261,10 @@ class EventPages:
             return self._render(request, view, values, code=code)
         if _lacks_seats(values, view.event.spec) or _new_seats_need_input(values, added, view.event.spec):
             return self._render(request, view, values, notice="seats_added", code=code)
-        seats = range(requested_seat_count(values, limits.SEATS_PER_REGISTRATION_MAX))
-        if any(lacks_fields(values, seat, view.event.spec) for seat in seats):
+        indexes = range(requested_seat_count(values, limits.SEATS_PER_REGISTRATION_MAX))
+        if any(lacks_fields(values, index, view.event.spec) for index in indexes):
             return self._render(request, view, values, notice="fields_added", code=code)
-        tickets = [values.get(f"s{seat}.category", "") for seat in seats]
+        tickets = [values.get(f"s{index}.category", "") for index in indexes]
         if has_too_low_price(values, tickets, view.event.spec, self._pages.language(request)):
             return self._render(request, view, values, status=422, code=code)
         if not values.get("key"):  # a cached form, without its script
@@ -276,8 +276,13 @@ class EventPages:
         tickets: list[str],
     ) -> HttpResponse:  # fmt: skip
         """Submit a complete form, unless the buyer would get or pay something else than it showed."""
-        own = request.last_order
-        if own is not None and is_reservation(own) and has_code(own) and not values.get("code"):
+        own_order = request.last_order
+        if (
+            own_order is not None
+            and is_reservation(own_order)
+            and has_code(own_order)
+            and not values.get("code")
+        ):
             return self._render(request, view, values, status=409, notice="reserved_code", step=_TICKETS)
         fmt, notice = self._pages.formatter(request), ""
         shown_minor = _shown_total_minor(view, values, tickets, code.applied, fmt)
@@ -326,7 +331,7 @@ class EventPages:
         return redirect
 
     async def _public_page(self, request: HttpRequest, selection: dict[str, str], step: str) -> HttpResponse:
-        """A step that is the same for everybody."""
+        """Serve a checkout step without personal data from the page cache."""
         view = await (self._views.recent(request) if "step" in selection else self._views.view(request))
 
         async def render() -> RenderedPage:
@@ -364,7 +369,7 @@ class EventPages:
     def _would_be_waitlisted(
         self, request: HttpRequest, view: EventView, code: AccessCodeCheck, tickets: Sequence[str]
     ) -> bool:
-        """Whether a registration for these ticket categories would be waitlisted now."""
+        """Whether a registration for these ticket types would be waitlisted now."""
         language, now_ms = self._pages.language(request), self._ports.clock.now_ms()
         page_view = event_view(view.event, language, now_ms, view.pools, view.waiting, code.applied)
         offered = {
@@ -414,12 +419,12 @@ class EventPages:
             if has_ordered and await self._reservations.is_key_spent(entry, values):
                 values["key"] = next_idempotency_key(values["key"])
                 continue
-            own = request.last_order
-            if own is not None and is_reservation(own) and not await self._is_repeated(envelope):
+            own_order = request.last_order
+            if own_order is not None and is_reservation(own_order) and not await self._is_repeated(envelope):
                 if changed:
                     return None
-                if not await self._reservations.release(request, own, entry):
-                    link = self._links.signer.link(own.id, own.holder)
+                if not await self._reservations.release(request, own_order, entry):
+                    link = self._links.signer.link(own_order.id, own_order.holder)
                     return self._pages.redirect(request, f"/r/{link}/paid")
                 request.last_order, values["again"] = None, "yes"
                 if await self._ports.queries.decision(envelope.id) is not None:
@@ -447,7 +452,9 @@ class EventPages:
     def _redirect_to_queue(
         self, request: HttpRequest, envelope: Envelope, queued: QueuedCommand, event: Event
     ) -> HttpResponse:
-        """Also remembers the order, because its buyer may leave the queue's page and start again."""
+        """Redirect to the queue page, and record the order in a cookie in case the buyer leaves and starts
+        again.
+        """
         receipt = self._links.receipt(envelope.id, queued.partition, queued.offset, envelope.fingerprint)
         response = self._pages.redirect(request, f"/d/{receipt}", "&entry=1" if awaits_draw(event) else "")
         if isinstance(envelope.body, Register):
@@ -461,7 +468,10 @@ class EventPages:
     async def _must_confirm(
         self, request: HttpRequest, values: dict[str, str], envelope: Envelope, *, changed: bool
     ) -> bool:
-        """A form that is only sent again needs no confirmation."""
+        """Return whether the buyer must confirm a duplicate order or changed terms.
+
+        A retry needs no confirmation.
+        """
         earlier_ms = await self._registered_before(request, values, envelope)
         if earlier_ms is not None and await self._ports.queries.decision(envelope.id) is None:
             values["registered"] = str(earlier_ms)
@@ -532,7 +542,7 @@ class EventPages:
         obstacle = checkout.obstacle if step == _DETAILS and not (page_view.closed or code.is_new) else ""
         has_form = checkout.is_one_step and not _shows_seats_only(request)
         is_details = step == _DETAILS and not (page_view.closed or obstacle or code.fault or code.is_new)
-        if has_form and not any(seat.asks for seat in checkout.seats[1:]):
+        if has_form and not any(form.asks for form in checkout.seats[1:]):
             is_details = False
         counted = None if _shows_seats_only(request) else counted_seats(view.event.spec)
         countdown = None
@@ -628,7 +638,7 @@ def _shown_total_minor(
 
 
 def _with_invitee(values: dict[str, str], invitee: Invitee | None) -> dict[str, str]:
-    """An invitation is accepted only once, so its form never asks about ordering `again`."""
+    """Add the invitee's fields. `again` skips the duplicate warning: an invitation is accepted only once."""
     if invitee is None:
         return values
     return {
@@ -646,22 +656,22 @@ def _shows_seats_only(request: HttpRequest) -> bool:
 
 
 def _lacks_seats(values: dict[str, str], spec: EventSpec) -> bool:
-    """Whether the form must be shown again, because it requests more seats than it had fields for.
+    """Return whether the form must be shown again, because it requests more tickets than it had fields for.
 
-    Without JavaScript, visitors can change the number and submit at once. If the new seats need no input,
-    they are added here.
+    Without JavaScript, visitors can change the number and submit at once. New tickets that need no input are
+    added here.
     """
     count = requested_seat_count(values, spec.seats_per_registration)
     missing = [f"s{index}.category" for index in range(1, count) if f"s{index}.category" not in values]
-    first_category = values.get("s0.category")
-    if not missing or first_category is None:
+    first_type = values.get("s0.category")
+    if not missing or first_type is None:
         return False
     has_required_questions = any(
         question.required and question.scope is QuestionScope.SEAT for question in spec.form.questions
     )
     if has_required_questions or len(spec.categories) > 1:
         return True
-    values.update(dict.fromkeys(missing, first_category))
+    values.update(dict.fromkeys(missing, first_type))
     return False
 
 
@@ -670,10 +680,10 @@ def _new_seats_need_input(values: dict[str, str], added: Sequence[int], spec: Ev
     shown before registering."""
     if not added:
         return False
-    categories = [values[f"s{index}.category"] for index in added]
+    type_keys = [values[f"s{index}.category"] for index in added]
     asks_names = spec.attendee_names or "invitation" in values
     return asks_names or any(
-        question.required for category in categories for question in seat_questions(spec.form, (category,))
+        question.required for key in type_keys for question in seat_questions(spec.form, (key,))
     )
 
 

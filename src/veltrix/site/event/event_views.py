@@ -60,11 +60,11 @@ class EventViews:
         return (await self._cache.latest(_address(request))).view
 
     async def view(self, request: HttpRequest) -> EventView:
-        """Like `public_event`, and prepares the request for the event's page."""
+        """Load the event in the path, and prepare the request for its page."""
         return await self.prepare(request, *await self._cache.latest(_address(request)))
 
     async def recent(self, request: HttpRequest) -> EventView:
-        """Like `view`, but from memory: of all who ask within a second, at most one reads the ledger."""
+        """Load the event like `view`, but from a cache that reads the ledger at most once a second."""
         return await self.prepare(request, *await self._cache.get(_address(request)))
 
     async def preload(self, event_id: str) -> EventView:
@@ -106,7 +106,9 @@ class EventViews:
 
 
 def as_invited(view: EventView, invitee: Invitee | None) -> EventView:
-    """The event as the decider treats this invitation. Without one, as strangers see it."""
+    """Return the event with the rules that apply to this invitee, or its public view if there is no
+    invitee.
+    """
     if invitee is None:
         return replace(view, event=view.event.for_strangers()) if view.event.spec.invited_only else view
     spec = replace(

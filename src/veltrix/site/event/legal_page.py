@@ -20,7 +20,10 @@ class LegalPages:
 
     @html_page("GET", "/legal/{organizer}/{name}", "legalPage", Audience.EVERYBODY)
     async def page(self, request: HttpRequest) -> HttpResponse:
-        """Once a link has replaced the text, old mails lead here in vain: an outdated text is never shown."""
+        """Show a legal text.
+
+        Respond with 404 once an external link has replaced it, because it may be outdated.
+        """
         organizer, name = request.params["organizer"], request.params["name"]
         if name not in LEGAL_TEXTS or not (organizer.isascii() and organizer.isprintable()):
             raise Problem("not_found")
@@ -33,6 +36,6 @@ class LegalPages:
         for tag in (
             Markup("<h{}>"),
             Markup("</h{}>"),
-        ):  # no section stands between its headings and the title
+        ):  # the headings come directly below the title
             html = html.replace(tag.format(3), tag.format(2))
         return self._pages.page(request, "legal.html", name=name, text=html)

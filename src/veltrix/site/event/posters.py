@@ -120,7 +120,13 @@ class PosterOperations:
             series = (await self._series.find(event.organizer, event.spec.series.id)).value
             url = self._links.file(series_path(event.organizer, event.spec.series.id, series.slug))
             upcoming = public_occurrences(series, self._ports.clock.now_ms())
-            days = sorted({date.fromisoformat(each.starts[:10]) for each in upcoming if not each.cancelled})
+            days = sorted(
+                {
+                    date.fromisoformat(occurrence.starts[:10])
+                    for occurrence in upcoming
+                    if not occurrence.cancelled
+                }
+            )
         if file_format == "pdf":
             return await self._poster(request, event, url, days)
         image = poster_qr_file(url, file_format, _PIXELS_PER_MODULE)

@@ -43,7 +43,7 @@ class EventPreloader:
                 self._outdated.add(fact.fact.event)
 
     async def run(self) -> None:
-        trouble = _log.trouble("events_not_preloaded", limits.PRELOAD_PAUSE_S, limits.BACKOFF_MAX_S)
+        backoff = _log.trouble("events_not_preloaded", limits.PRELOAD_PAUSE_S, limits.BACKOFF_MAX_S)
         all_due_s = self._clock.monotonic_s()
         while True:
             if self._clock.monotonic_s() >= all_due_s:
@@ -53,13 +53,16 @@ class EventPreloader:
                 outdated, self._outdated, self._is_due = self._outdated, set(), False
                 try:
                     await self._load(outdated)
-                    trouble.over()
+                    backoff.over()
                 except PortError as error:
-                    all_due_s = self._clock.monotonic_s() + trouble.again(error)
+                    all_due_s = self._clock.monotonic_s() + backoff.again(error)
             await asyncio.sleep(limits.PRELOAD_PAUSE_S)
 
     async def _load(self, outdated: set[str]) -> None:
-        """An event that is no longer open is loaded a last time, so that its page says so."""
+        """Load new and outdated events.
+
+        An event that has closed is loaded once more, so that its page says so.
+        """
         open_ids = await self._queries.open_event_ids(limits.EVENTS_PRELOADED_MAX)
         organizers = set[str]()
         for event_id in sorted(outdated | (self._loaded.keys() ^ open_ids)):

@@ -44,7 +44,7 @@ _encoder = msgspec.json.Encoder()
 
 
 class QueueStatus(msgspec.Struct):
-    """A queue position, the estimated wait, and roughly how many tickets of each category those ahead
+    """A queue position, the estimated wait, and roughly how many tickets of each type those ahead
     request.
 
     Once the registration is in the log, the page may be closed: its decision will be at `location`.
@@ -71,7 +71,7 @@ class _PendingRegistrationSource:
         queue: PartitionWatchers,
         deliverability: DeliverabilityChecker,
         request: HttpRequest,
-        standing: QueueEntry,
+        queue_entry: QueueEntry,
         task: asyncio.Task[HttpResponse],
     ) -> None:
         self._settings = settings
@@ -82,7 +82,7 @@ class _PendingRegistrationSource:
         self._queue = queue
         self._deliverability = deliverability
         self._call = request
-        self._standing = standing
+        self._standing = queue_entry
         self._task = task
         self._client: StreamClient | None = None
         self._deliverability_task: asyncio.Task[bool] | None = None
@@ -108,22 +108,23 @@ class _PendingRegistrationSource:
         return None if event_id == seen else (event_of("place", _encoder.encode(status)), event_id, False)
 
     def _queue_status(self) -> QueueStatus:
-        standing, event = self._standing, self._call.params["event"]
+        queue_entry, event = self._standing, self._call.params["event"]
         partition = partition_of(event)
         progress = self._gateway.progress[partition]
-        if standing.offset is None:
+        if queue_entry.offset is None:
             ahead = (
-                self._gateway.intake.ahead(standing) * self._settings.current.processes + progress.undecided
+                self._gateway.intake.ahead(queue_entry) * self._settings.current.processes
+                + progress.undecided
             )
         else:
-            ahead = progress.queue_position(standing.offset)
+            ahead = progress.queue_position(queue_entry.offset)
         status = QueueStatus(ahead, progress.wait_s(ahead), self._demand.estimate(event, ahead))
-        if standing.offset is not None:
+        if queue_entry.offset is not None:
             status.location = self._links.decision_path(
-                standing.command, partition, standing.offset, standing.fingerprint
+                queue_entry.command, partition, queue_entry.offset, queue_entry.fingerprint
             )
             if self._is_mail_deliverable(event):
-                status.writes_to = standing.email
+                status.writes_to = queue_entry.email
         return status
 
     def _is_mail_deliverable(self, event: str) -> bool:
@@ -189,13 +190,13 @@ class QueuedRegistrationOperations:
         """
         if not is_id(EVENT, request.params["event"]):
             raise Problem("unknown_event")
-        body, standing = await self._read_order(request), QueueEntry()  # a stream discards an unread body
+        body, queue_entry = await self._read_order(request), QueueEntry()  # a stream discards an unread body
         promised = request.query("gets", "total")
         task: asyncio.Task[HttpResponse] | None = None
 
         def begin() -> asyncio.Task[HttpResponse]:
             nonlocal task
-            task = task or self._start_registration(request, body, standing, promised.get("total", ""))
+            task = task or self._start_registration(request, body, queue_entry, promised.get("total", ""))
             return task
 
         if self._held is not None:  # start the earlier registration first, and ignore its seat check
@@ -227,7 +228,7 @@ class QueuedRegistrationOperations:
             queue,
             self._deliverability,
             request,
-            standing,
+            queue_entry,
             task,
         )
         return self._hub.admit(source, "")
@@ -243,20 +244,23 @@ class QueuedRegistrationOperations:
         return register_body_from_form(values, spec, language, values.get("locale", language))
 
     def _start_registration(
-        self, request: HttpRequest, body: RegisterBody, standing: QueueEntry, shown_total: str
+        self, request: HttpRequest, body: RegisterBody, queue_entry: QueueEntry, shown_total: str
     ) -> asyncio.Task[HttpResponse]:
-        deciding = self._decide(request, body, standing, whole_number(shown_total))
+        deciding = self._decide(request, body, queue_entry, whole_number(shown_total))
         task = asyncio.create_task(deciding, name="registration/from a page")
         self._tasks.add(task)
         task.add_done_callback(self._discard_task)
         return task
 
     async def _decide(
-        self, request: HttpRequest, body: RegisterBody, standing: QueueEntry, shown_total_minor: int | None
+        self, request: HttpRequest, body: RegisterBody, queue_entry: QueueEntry, shown_total_minor: int | None
     ) -> HttpResponse:
-        """Returns a refusal too: as the task's exception, it would form a reference cycle."""
+        """Submit the registration.
+
+        A refusal is returned, because as the task's exception it would form a reference cycle.
+        """
         try:
-            return await self._register.submit_registration(request, body, standing, shown_total_minor)
+            return await self._register.submit_registration(request, body, queue_entry, shown_total_minor)
         except Problem as problem:
             return problem_response(problem, request)
 

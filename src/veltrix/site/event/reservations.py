@@ -1,8 +1,8 @@
-"""The unpaid online order of a buyer who comes back from the payment. A new order replaces it.
+"""Lets a buyer who returns from the payment page replace their reservation (an unpaid online order).
 
-It takes two proofs to see or replace it. A signed cookie names the browser, which others may use next. The
-tab shows the key of the form that ordered, or the `replaces` token of a page that had the order's link. These
-are not enough either: somebody else may have prepared the form.
+Seeing or replacing it takes two proofs. A signed cookie identifies the browser, which may be shared. The tab
+sends the order form's idempotency key, or the `replaces` token from a page that had the order's link. The
+tab's proof alone is not enough either, because somebody else may have prepared the form.
 """
 
 from __future__ import annotations
@@ -49,8 +49,11 @@ _COOKIE_VALUE: Final = re.compile(rf"([a-z0-9_]{{1,64}})\.([0-9]{{1,9}})\.([0-9a
 
 
 class ReservationNotice(NamedTuple):
-    """`selection` is the query that chooses the same tickets, add-ons and code; empty if the code is not
-    known, of which the order has only a hash."""
+    """The notice about a reservation.
+
+    `selection` is the query string that selects the same tickets, add-ons and access code. It is empty if the
+    code's text is unknown, because the order stores only a hash.
+    """
 
     token: str
     link: str
@@ -77,15 +80,18 @@ class Reservations:
         self._key = hmac.digest(signer.secret, b"reservations", "sha256")
 
     def set_cookie_header(self, order: Registration, *, secure: bool) -> tuple[bytes, bytes]:
-        """The cookie is not the order's link: it opens nothing once the order is paid."""
+        """Return the header that ties the order to this browser.
+
+        The cookie grants no access to a paid order.
+        """
         value = f"{order.id}.{order.holder}.{self._tag(order.event, order.id, order.holder)}"
         cookie = f"{_cookie_name(order.event)}={value}; Path=/; Max-Age={limits.RECENT_REGISTRATION_S}"
         return b"set-cookie", f"{cookie}; HttpOnly; SameSite=Lax{'; Secure' if secure else ''}".encode()
 
     async def browser_order(self, request: HttpRequest, event: str) -> Registration | None:
         """The order with which this browser last went to the payment, whatever has become of it."""
-        identity, holder = self._read_cookie(request, event)
-        order = await self._queries.registration(identity) if identity else None
+        order_id, holder = self._read_cookie(request, event)
+        order = await self._queries.registration(order_id) if order_id else None
         return order if order is not None and order.holder == holder else None
 
     async def own_order(
@@ -116,12 +122,12 @@ class Reservations:
         link, selection = self._signer.link(order.id, order.holder), self._selection(order, event.spec, code)
         return ReservationNotice(self._token(order), link, len(order.tickets()), selection)
 
-    async def transfer_path(self, request: HttpRequest, subject: RegistrationAccess) -> str:
+    async def transfer_path(self, request: HttpRequest, access: RegistrationAccess) -> str:
         """Where this browser can order the same by bank transfer instead; empty if it cannot."""
-        order, event = subject.registration, subject.entry.event
+        order, event = access.registration, access.entry.event
         if not offers_transfer(event.spec, self._clock.now_ms()):
             return ""
-        is_own = subject.seat is None and self._read_cookie(request, event.id) == (order.id, order.holder)
+        is_own = access.seat is None and self._read_cookie(request, event.id) == (order.id, order.holder)
         if not (is_own and is_reservation(order) and event.status is EventStatus.OPEN):
             return ""
         selection, view = self._selection(order, event.spec, ""), await self._queries.event(event.id)
@@ -152,7 +158,7 @@ class Reservations:
         return isinstance(outcome, DecidedCommand) and outcome.decision.outcome is Outcome.ACCEPTED
 
     async def _was_made_with(self, order: Registration, key: str) -> bool:
-        """Whether it was this key, or one that followed from it when the form was sent again."""
+        """Return whether the order was placed with this idempotency key or one derived from it."""
         entry = await self._event_cache.find(order.event)
         for _ in range(KEY_ATTEMPTS_MAX):
             prior = await self._queries.decision(entry.public_ids.of(key[:256])) if key else None
@@ -208,19 +214,21 @@ def is_reservation(order: Registration) -> bool:
 
 
 def without_reservation(view: EventView, order: Registration | None) -> EventView:
-    """The event as it is for whoever replaces this order. If others wait, the seats would go to them."""
+    """Return the event with the reservation's seats counted as free, unless the waitlist would get them."""
     if order is None or not is_reservation(order) or view.waiting:
         return view
     ticket_types = (
         view.event.spec.category(ticket.category) for ticket in order.active_seats() if ticket.has_place
     )
-    own = Counter(
+    reserved = Counter(
         pool for ticket_type in ticket_types if ticket_type is not None for pool in ticket_type.pools
     )
     pools = tuple(
-        replace(pool, taken=taken, free=max(pool.free, min(pool.free + own[pool.key], pool.capacity - taken)))
+        replace(
+            pool, taken=taken, free=max(pool.free, min(pool.free + reserved[pool.key], pool.capacity - taken))
+        )
         for pool in view.pools
-        for taken in (pool.taken - own[pool.key],)
+        for taken in (pool.taken - reserved[pool.key],)
     )
     own_slots = Counter(ticket.slot for ticket in order.seats if ticket.slot and ticket.has_place)
     return replace(view, pools=pools, slots_taken=Counter(view.slots_taken) - own_slots)

@@ -1,4 +1,4 @@
-"""The seat map of an order form."""
+"""Builds the seat map of an order form. The form field `sN.spot` holds the seat chosen for ticket N."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class SeatWishes(NamedTuple):
 
 
 def spot_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> SeatWishes | None:
-    """What the buyer has chosen so far. None if these tickets have no reserved seats."""
+    """Return the seats chosen so far, or None if these tickets have no reserved seating."""
     hall, tickets = hall_of(spec), (key for name, key in values.items() if name.endswith(".category"))
     if hall is None or not any(
         map(hall.pool_of, map(spec.category, tickets) if "s0.category" in values else spec.categories)
@@ -34,7 +34,7 @@ def spot_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> Se
 
 
 def keep_reserved_spots(values: dict[str, str], spec: EventSpec, last_order: Registration | None) -> None:
-    """A form that replaces an unpaid order begins with that order's seats, if they are enough."""
+    """Preselect the seats of the unpaid order being replaced, if they cover all tickets."""
     reserved, hall = _reserved_spots(last_order), hall_of(spec)
     if not (reserved and hall and spec.choose_spots) or any(name.endswith(".spot") for name in values):
         return
@@ -55,7 +55,7 @@ def checkout_map(
     language: str,
     last_order: Registration | None,
 ) -> SeatMap | None:
-    """Begins with the seats that the order would get now. None if it would get none."""
+    """Build the seat map with the seats that the order would get now, or return None if it would get none."""
     if reserved := _reserved_spots(last_order):
         occupancy = Occupancy(occupancy.hall, occupancy.taken.difference(reserved))
     titles, pools = {}, []
@@ -79,7 +79,7 @@ def _reserved_spots(order: Registration | None) -> list[str]:
 def _seated_tickets(
     spec: EventSpec, hall: Hall, values: Mapping[str, str]
 ) -> Iterator[tuple[str, TicketType, str]]:
-    """The field, the category and the price area of each ticket that gets a seat."""
+    """The field, the ticket type and the price area of each ticket that gets a seat."""
     for index in range(requested_seat_count(dict(values), limits.SEATS_PER_REGISTRATION_MAX)):
         ticket_type = spec.category(values.get(f"s{index}.category", ""))
         if ticket_type and (pool := hall.pool_of(ticket_type)):

@@ -101,7 +101,7 @@ class SeriesPages:
         )
 
     async def page(self, request: HttpRequest, organizer: str, series_id: str) -> HttpResponse:
-        """Raises `Problem` unknown_event."""
+        """Serve the series page from the page cache. Raises `Problem` unknown_event."""
         series = await self.find(organizer, series_id)
         await self._pages.load_branding(request, organizer)
         return await self._pages.cache.respond(
@@ -179,14 +179,14 @@ class SeriesPages:
     async def _pass_context(self, request: HttpRequest, series: Series, now_ms: int) -> dict[str, Any]:
         """Template variables for the passes on sale."""
         sale = await self._pass_sale_event(series)
-        few = None if sale is None else _remaining_if_too_few(sale.event.spec, series, now_ms)
-        if sale is None or few == 0:
+        remaining = None if sale is None else _remaining_if_too_few(sale.event.spec, series, now_ms)
+        if sale is None or remaining == 0:
             return {"passes": []}
         event, language = self._pages.translated(request, sale.event), self._pages.language(request)
         return {
             "passes": event_view(event, language, now_ms, sale.pools).on_sale,
             "sale": event.id,
-            "few": few,
+            "few": remaining,
         }
 
     def _head(self, request: HttpRequest, url: str, views: Sequence[EventView]) -> EventHead:
@@ -228,7 +228,7 @@ class SeriesPages:
         }
 
     async def _last_occurrence(self, series: Series) -> EventView:
-        """Raises `Problem` unknown_event if the series has no occurrence, or its last one is a draft."""
+        """Load the last occurrence. Raises `Problem` unknown_event if there is none, or it is a draft."""
         view = await self._load_event(series.dates[-1]) if series.dates else None
         if not view or view.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
@@ -242,9 +242,10 @@ class SeriesPages:
         return "" if series is None else series_path(event.organizer, event.spec.series.id, series.slug)
 
     async def takes_address_of(self, event: Event, *, has_choices: bool) -> bool:
-        """Whether the event's readable address leads to all dates: it names no date, or one that is over.
+        """Return whether the event's slug URL redirects to the series: the slug is the series', or the event
+        is over.
 
-        `has_choices`: the address carries a code or tickets, which only the event's own page can use.
+        `has_choices` means that the URL carries a code or tickets, which only the event's own page can use.
         """
         now_ms = self._clock.now_ms()
         if event.spec.series is None or event.spec.sells_cards:
@@ -278,7 +279,7 @@ class SeriesPages:
         return series_id
 
     async def find(self, organizer: str, series_id: str) -> Series:
-        """Raises `Problem` unknown_event."""
+        """Return the cached series. Raises `Problem` unknown_event."""
         stored_series = await self.store.get_cached(organizer, series_id)
         if stored_series is None:
             raise Problem("unknown_event")
@@ -483,7 +484,7 @@ def titles_differ(occurrences: Sequence[EventView], language: str) -> bool:
 def with_series_title(
     page_view: EventPageView, series: Series, occurrences: Sequence[EventView], language: str
 ) -> EventPageView:
-    """The first occurrence lends its title to a page only if the others share it."""
+    """Replace the page's title with the series' title if the occurrences have different titles."""
     if not titles_differ(occurrences, language):
         return page_view
     return page_view._replace(title=Text(**template_title(series.template)).best(language))
@@ -506,14 +507,14 @@ def _calendar_days(month: date) -> list[int]:
 
 
 def course_price(
-    category: TicketTypeView, occurrences: Sequence[tuple[EventView, AppliedCode | None]], fmt: Formatter
+    ticket_type: TicketTypeView, occurrences: Sequence[tuple[EventView, AppliedCode | None]], fmt: Formatter
 ) -> str:
     """The price of one ticket or add-on for all these occurrences, each with its own price steps and code."""
     total_minor = 0
     for view, applied in occurrences:
-        choice = TicketChoice(first_step(view.event.spec, category.key))
+        choice = TicketChoice(first_step(view.event.spec, ticket_type.key))
         total_minor += quote(view.event.spec, [choice], fmt.now_ms, free_by_pool(view), applied).total_minor
-    return fmt.money(total_minor, category.currency) if total_minor else category.price
+    return fmt.money(total_minor, ticket_type.currency) if total_minor else ticket_type.price
 
 
 def allows_booking(spec: EventSpec, now_ms: int) -> bool:

@@ -1,4 +1,7 @@
-"""What an open page compares with the free seats that it polls, to learn that it is outdated."""
+"""Summarizes the state that an event page shows.
+
+The page's script compares the summary with polled availability to detect that the page is outdated.
+"""
 
 from __future__ import annotations
 
@@ -11,17 +14,21 @@ from veltrix.site.common.page_cache import next_sale_change_ms
 
 
 def edition(event: Event, now_ms: int) -> str:
-    """Changes when the event is edited, when one of its sales opens or closes, and when its draw ends."""
+    """Return a version string that changes when the event is edited, a sale opens or closes, or its draw
+    ends.
+    """
     return f"{event.version}-{next_sale_change_ms([event.spec], now_ms)}{'d' if awaits_draw(event) else ''}"
 
 
 def counted_seats(spec: EventSpec) -> int:
-    """From so many free seats on, the event's page looks the same."""
+    """Return the number of free seats above which the event's page no longer changes."""
     return max(limits.FEW_TICKETS_LEFT + 1, spec.seats_per_registration)
 
 
 def shown_state(view: EventView, now_ms: int, counted: int | None, *, with_seats: bool) -> str:
-    """The beginning of what `isOutdated` in checkout_base.js makes of the same state."""
+    """Serialize the displayed state as a prefix of the string that `isOutdated` in checkout_base.js
+    builds.
+    """
     free = (pool.free if counted is None else min(pool.free, counted) for pool in seats_out(view).pools)
     parts = (
         edition(view.event, now_ms),

@@ -15,9 +15,11 @@ from veltrix.texts import texts
 
 
 class SlotSelection:
-    """`entry_fault` says why the tickets cannot have their entry time, and `faults` why their add-ons cannot
-    be ordered. `granted` has the categories of each ticket's timed add-ons that get a place. `lines` name all
-    slots, each with whether it `waits`."""
+    """Validates the chosen slots against the current availability.
+
+    `entry_fault` is the error about the entry time, and `faults` are the errors about add-ons. `granted` has
+    the keys of each ticket's timed add-ons that get a place. `lines` counts slots by (label, is waitlisted).
+    """
 
     def __init__(
         self, view: EventView, values: Mapping[str, str], tickets: Sequence[str], fmt: Formatter
@@ -64,10 +66,10 @@ class SlotSelection:
                 self.faults.append(text["clash"].format(slot=label, other=slot_label(spec, other, self._fmt)))
             has_place, may_wait = is_on_sale and self._take(slot), is_on_sale and spec.waitlist is not None
             # A party that is larger than the rest of a slot sees in the summary who waits.
-            knows = slot.key + WAITS in self._values.values() or self._view.free_in(slot) > 0
+            was_warned = slot.key + WAITS in self._values.values() or self._view.free_in(slot) > 0
             if has_place:
                 self.granted[index].append(slot.row.categories[0])
-            elif not (may_wait and knows):
+            elif not (may_wait and was_warned):
                 self.faults.append(text["taken"].format(slot=label))
             if has_place or may_wait:
                 self.lines[label, not has_place] += 1

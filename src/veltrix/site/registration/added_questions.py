@@ -57,7 +57,7 @@ class AddedQuestions:
     async def submit(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         name: str,
         values: dict[str, str],
         command: Command,
@@ -65,53 +65,55 @@ class AddedQuestions:
     ) -> HttpResponse:
         """Submit the command of the form `name`, or respond with the questions that it raises. Raises
         `Problem` if the command is refused."""
-        pages, identity = self._pages, self._pages.request(subject, name, values)
+        pages, identity = self._pages, self._pages.request(access, name, values)
         if not isinstance(command, _Addition):
-            return await pages.submit_and_redirect(request, subject, identity, command, content)
-        ticket, form = await self._open_questions(subject, command)
+            return await pages.submit_and_redirect(request, access, identity, command, content)
+        ticket, form = await self._open_questions(access, command)
         if not form.questions:
-            return await pages.submit_and_redirect(request, subject, identity, command, content)
+            return await pages.submit_and_redirect(request, access, identity, command, content)
         if "asked" not in values:
-            return self._dialog(request, subject, name, values, command.category, form)
-        answers_identity = pages.request(subject, f"{name}/change", values)
+            return self._dialog(request, access, name, values, command.category, form)
+        answers_identity = pages.request(access, f"{name}/change", values)
         try:
-            change = _validated_answers(subject, form, values, pages.language(request))
-            command_id = self._submitter.command_id(answers_identity, subject.entry)
-            await self._files.attach(subject.entry.event, command_id, ChangeBody(seats=[change]))
+            change = _validated_answers(access, form, values, pages.language(request))
+            command_id = self._submitter.command_id(answers_identity, access.entry)
+            await self._files.attach(access.entry.event, command_id, ChangeBody(seats=[change]))
         except Problem as problem:
-            return self._dialog(request, subject, name, values, command.category, form, problem)
-        response = await pages.submit_and_redirect(request, subject, identity, command, content)
-        _, decided = await self._queries.decision(self._submitter.command_id(identity, subject.entry)) or (
+            return self._dialog(request, access, name, values, command.category, form, problem)
+        response = await pages.submit_and_redirect(request, access, identity, command, content)
+        _, decided = await self._queries.decision(self._submitter.command_id(identity, access.entry)) or (
             None,
             None,
         )
         if change.answers and decided and (changed := decided.fact.registration):
             ticket = ticket or changed.tickets()[-1]
-            subject, change.number = await self._registrations.resolve_for_page(request), ticket.number
+            access, change.number = await self._registrations.resolve_for_page(request), ticket.number
             body = ChangeBody(seats=[change], form_version=form.version)
             if ticket.box is not None:  # as in the checkout, the contact answers for a guest
-                subject, body = (
-                    replace(subject, holder=ticket.holder, seat=ticket.number),
+                access, body = (
+                    replace(access, holder=ticket.holder, seat=ticket.number),
                     ChangeBody(answers=change.answers),
                 )
-            answering = await self._corrections.build_command(body, subject, answers_identity)
-            await pages.submit_and_redirect(request, subject, answers_identity, answering, content)
+            answering = await self._corrections.build_command(body, access, answers_identity)
+            await pages.submit_and_redirect(request, access, answers_identity, answering, content)
         return response
 
     async def _open_questions(
-        self, subject: RegistrationAccess, command: _Addition
+        self, access: RegistrationAccess, command: _Addition
     ) -> tuple[Ticket | None, Form]:
         """The ticket that a command changes, or None for a new one, and a form with the unanswered questions
-        that the command's category brings."""
-        order, form = subject.registration, subject.entry.event.spec.form
+        that the command's ticket type brings."""
+        order, form = access.registration, access.entry.event.spec.form
         if isinstance(command, AddTicket):
             return None, replace(form, questions=tuple(seat_questions(form, [command.category])))
-        seat = active_seat(order, command.seat)
-        ticket = active_seat(order, seat.addon.ticket) if seat and seat.addon else seat
-        if seat is None or ticket is None or seat.category == command.category:
+        item = active_seat(order, command.seat)
+        ticket = active_seat(order, item.addon.ticket) if item and item.addon else item
+        if item is None or ticket is None or item.category == command.category:
             return None, Form()
         (data,) = await decrypt_registrations(self._vault, [order])
-        answers = {number: given for number, _, given in answer_sets(order, data)}.get(ticket.number, {})
+        answers = {number: answer_set for number, _, answer_set in answer_sets(order, data)}.get(
+            ticket.number, {}
+        )
         questions: dict[str, Question] = {}
         for question in seat_questions(form, [command.category]):
             condition = question.only_if
@@ -128,21 +130,21 @@ class AddedQuestions:
     def _dialog(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         name: str,
         values: dict[str, str],
-        category: str,
+        type_key: str,
         form: Form,
         problem: Problem | None = None,
     ) -> HttpResponse:
-        pages, event, fmt = self._pages, subject.entry.event, self._pages.formatter(request)
+        pages, event, fmt = self._pages, access.entry.event, self._pages.formatter(request)
         event = pages.translated(request, replace(event, spec=replace(event.spec, form=form)))
         response = pages.page(
             request,
             "order_questions.html",
             event=event_view(event, fmt.language, fmt.now_ms),
-            link=subject.link,
-            category=event.spec.category(category),
+            link=access.link,
+            category=event.spec.category(type_key),
             action=name,
             sent={field: value for field, value in values.items() if not field.startswith(_PREFIX)},
             values=values,
@@ -154,7 +156,7 @@ class AddedQuestions:
 
 
 def _validated_answers(
-    subject: RegistrationAccess, form: Form, values: Mapping[str, str], language: str
+    access: RegistrationAccess, form: Form, values: Mapping[str, str], language: str
 ) -> SeatChange:
     """The submitted answers, with a placeholder for the ticket's number. Raises `Problem`."""
     answers = parse_form_answers(values, _PREFIX, form.questions, QuestionScope.SEAT, language)
@@ -165,7 +167,7 @@ def _validated_answers(
     if faults := [
         *check_texts("/seats/0/answers", answers),
         *check_answers(form, {}, [answers]),
-        *check_limits(form, subject.entry.event.spec.starts_local, {}, [answers]),
+        *check_limits(form, access.entry.event.spec.starts_local, {}, [answers]),
     ]:
         raise invalid_body(*faults)
     return body.seats[0]

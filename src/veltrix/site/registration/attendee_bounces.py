@@ -27,8 +27,7 @@ _DONE_QUERY: Final = "&done=friend"
 
 
 class BouncedAttendee(NamedTuple):
-    """An attendee whose mail bounced. `number` is the seat, and `better` a suggested correction of the
-    address."""
+    """An attendee whose mail bounced. `number` is the ticket number, and `better` a suggested address."""
 
     number: int
     name: str
@@ -43,18 +42,20 @@ class BouncedAttendeesSection:
         self._vault = vault
         self._mail_reach = mail_reach
 
-    async def unreached(self, _: HttpRequest, subject: RegistrationAccess) -> list[BouncedAttendee]:
-        """The friends of the contact whose tickets did not arrive."""
-        registration, event = subject.registration, subject.entry.event
-        own = {ticket.number for ticket in registration.tickets() if ticket.active and ticket.box is not None}
-        own -= {ticket.number for ticket in registration.seats if ticket.is_transferred}
-        if not own or subject.seat is not None or not can_change(registration, event):
+    async def unreached(self, _: HttpRequest, access: RegistrationAccess) -> list[BouncedAttendee]:
+        """List the attendees whose ticket mail bounced."""
+        registration, event = access.registration, access.entry.event
+        guest_numbers = {
+            ticket.number for ticket in registration.tickets() if ticket.active and ticket.box is not None
+        }
+        guest_numbers -= {ticket.number for ticket in registration.seats if ticket.is_transferred}
+        if not guest_numbers or access.seat is not None or not can_change(registration, event):
             return []
-        (opened,) = await decrypt_registrations(self._vault, [registration])
+        (personal_data,) = await decrypt_registrations(self._vault, [registration])
         return [
             BouncedAttendee(number, person.name, person.email, suggest_email_correction(person.email) or "")
-            for number, person in opened.seats.items()
-            if number in own
+            for number, person in personal_data.seats.items()
+            if number in guest_numbers
             and person is not None
             and await self._mail_reach.mail_trouble(event.organizer, person.email) is DeliveryProblem.RETURNED
         ]
@@ -78,30 +79,26 @@ class AttendeeBouncePages:
     @html_page("POST", "/r/{link}/friend", "friendForm", Audience.CONTACT)
     async def correct_address(self, request: HttpRequest) -> HttpResponse:
         """Correct an attendee's address, so that the ticket is sent there."""
-        values, subject = await self._pages.read_registration_form(request)
+        values, access = await self._pages.read_registration_form(request)
         number, email = parse_seat_number(values), values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
         try:
-            identity = self._pages.request(subject, "friend", values)
-            if number not in [
-                attendee.number for attendee in await self._friends.unreached(request, subject)
-            ]:
-                if await self._attendee_has_address(subject, number, email):  # the form was sent twice
-                    return self._pages.redirect(request, f"/r/{subject.link}", _DONE_QUERY)
+            identity = self._pages.request(access, "friend", values)
+            if number not in [attendee.number for attendee in await self._friends.unreached(request, access)]:
+                if await self._attendee_has_address(access, number, email):  # the form was sent twice
+                    return self._pages.redirect(request, f"/r/{access.link}", _DONE_QUERY)
                 raise Problem(Refusal.UNKNOWN_SEAT.value)
-            assert number is not None, "it is among them"
-            attendee_subject, command = await self._corrections.build_guest_email_command(
-                subject, number, email, identity
+            assert number is not None, "the number belongs to a bounced attendee"
+            attendee_access, command = await self._corrections.build_guest_email_command(
+                access, number, email, identity
             )
             return await self._pages.submit_and_redirect(
-                request, attendee_subject, identity, command, canonical_json(values).decode()
+                request, attendee_access, identity, command, canonical_json(values).decode()
             )
         except Problem as problem:
-            return await self._registration_pages.dialog(request, subject, "friend", problem, values)
+            return await self._registration_pages.dialog(request, access, "friend", problem, values)
 
-    async def _attendee_has_address(
-        self, subject: RegistrationAccess, number: int | None, email: str
-    ) -> bool:
+    async def _attendee_has_address(self, access: RegistrationAccess, number: int | None, email: str) -> bool:
         """Whether this ticket's attendee already has the address."""
-        (personal_data,) = await decrypt_registrations(self._vault, [subject.registration])
+        (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
         person = None if number is None else personal_data.seats.get(number)
         return person is not None and same_email(person.email, email)

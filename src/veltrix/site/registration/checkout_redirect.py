@@ -40,11 +40,11 @@ class CheckoutRedirect:
     async def redirect(self, request: HttpRequest) -> HttpResponse:
         """Open the order's first payment and go there, or else to the order. Unlike other GET requests it
         changes something, so no mail may link to it."""
-        subject = await self._registrations.resolve_for_page(request)
-        order = subject.registration
+        access = await self._registrations.resolve_for_page(request)
+        order = access.registration
         if not awaits_online_payment(order):
-            return self._pages.redirect(request, f"/r/{subject.link}", "&done=register")
-        response = await self._to_payment(request, subject)
+            return self._pages.redirect(request, f"/r/{access.link}", "&done=register")
+        response = await self._to_payment(request, access)
         secure = self._settings.current.base_url.startswith("https:")
         response.headers.append(
             self._recent_cookie.set_cookie_header(
@@ -54,13 +54,13 @@ class CheckoutRedirect:
         response.headers.append(self._reservations.set_cookie_header(order, secure=secure))
         return response
 
-    async def _to_payment(self, request: HttpRequest, subject: RegistrationAccess) -> HttpResponse:
-        event, order_path = subject.entry.event, f"/r/{subject.link}"
-        if spot_warnings(subject.registration, event.spec):
+    async def _to_payment(self, request: HttpRequest, access: RegistrationAccess) -> HttpResponse:
+        event, order_path = access.entry.event, f"/r/{access.link}"
+        if spot_warnings(access.registration, event.spec):
             return self._pages.redirect(request, order_path, "&done=register")
-        identity = self._pages.request(subject, "pay", {"key": f"first payment of {subject.registration.id}"})
+        identity = self._pages.request(access, "pay", {"key": f"first payment of {access.registration.id}"})
         try:
-            record = await self._pay_pages.begin(request, subject, identity)
+            record = await self._pay_pages.begin(request, access, identity)
         except Problem as problem:
             if is_brief_outage(problem):
                 raise

@@ -25,9 +25,9 @@ class CompanionSection:
         self._pages = pages
         self._invitations = invitations
 
-    async def tickets(self, request: HttpRequest, subject: RegistrationAccess) -> list[TicketTypeView]:
-        registration, event = subject.registration, subject.entry.event
-        if subject.seat is not None or registration.status not in ACTIVE:
+    async def tickets(self, request: HttpRequest, access: RegistrationAccess) -> list[TicketTypeView]:
+        registration, event = access.registration, access.entry.event
+        if access.seat is not None or registration.status not in ACTIVE:
             return []
         allowance = await self._invitations.allowance(event, registration)
         if allowance is None or party_size(registration) > allowance.companions:
@@ -35,7 +35,7 @@ class CompanionSection:
         view, fmt = await self._queries.event(event.id), self._pages.formatter(request)
         pools = () if view is None else view.pools
         page = event_view(self._pages.translated(request, event), fmt.language, fmt.now_ms, pools)
-        as_checkout = await self._gateway.has_rules(subject.entry.partition, Fix.ONE_ADMISSION.since)
+        as_checkout = await self._gateway.has_rules(access.entry.partition, Fix.ONE_ADMISSION.since)
         return [
             ticket._replace(
                 price=fmt.price(

@@ -48,27 +48,27 @@ class DoorPayPages:
     @html_page("POST", "/pay/{payer}", "doorPayForm", Audience.PAYER)
     async def pay(self, request: HttpRequest) -> HttpResponse:
         """Start an online payment, and forward to the provider's checkout."""
-        subject = await self._subject(request)
+        access = await self._subject(request)
         values = await self._pages.fields(request)
-        identity = self._pages.request(subject, "pay", values)
+        identity = self._pages.request(access, "pay", values)
         try:
-            record = await self._pay_pages.begin(request, subject, identity, at_door=True)
+            record = await self._pay_pages.begin(request, access, identity, at_door=True)
         except Problem as problem:
-            return await self._render(request, subject, problem)
+            return await self._render(request, access, problem)
         return self._pay_pages.forward_to_provider(request, record, _page_path(request))
 
     @html_page("GET", "/pay/{payer}/pay", "doorPayWait", Audience.PAYER)
     async def wait(self, request: HttpRequest) -> HttpResponse:
         """Wait until the provider has opened the payment."""
-        subject = await self._subject(request)
-        record = await self._payments.payable(subject.entry.event.organizer, subject.registration)
+        access = await self._subject(request)
+        record = await self._payments.payable(access.entry.event.organizer, access.registration)
         return self._pay_pages.forward_to_provider(request, record, _page_path(request))
 
     @html_page("GET", "/pay/{payer}/paid", "doorPayBack", Audience.PAYER)
     async def return_from_provider(self, request: HttpRequest) -> HttpResponse:
         """The payer returns from the provider: check the payment's status."""
-        subject = await self._subject(request)
-        record = await self._payments.opened(subject.entry.event.organizer, subject.registration)
+        access = await self._subject(request)
+        record = await self._payments.opened(access.entry.event.organizer, access.registration)
         if record is not None:
             await self._payments.check_on_return(record)
         return self._pages.redirect(request, _page_path(request))
@@ -82,18 +82,18 @@ class DoorPayPages:
             registration = await self._reads.find(lambda: self._queries.registration(link.registration))
         if link is None or registration is None or not self._signer.payer_holds(link, registration.holder):
             raise Problem("unknown_registration")
-        subject = await self._registrations.resolve_link(
+        access = await self._registrations.resolve_link(
             self._signer.link(registration.id, registration.holder)
         )
-        await self._pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
-        return subject
+        await self._pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
+        return access
 
     async def _render(
-        self, request: HttpRequest, subject: RegistrationAccess, problem: Problem | None = None
+        self, request: HttpRequest, access: RegistrationAccess, problem: Problem | None = None
     ) -> HttpResponse:
-        event, registration = self._pages.translated(request, subject.entry.event), subject.registration
+        event, registration = self._pages.translated(request, access.entry.event), access.registration
         language = self._pages.language(request)
-        due = statement_of(subject.entry.event, subject.registration).due_minor
+        due = statement_of(access.entry.event, access.registration).due_minor
         online, open_payment = (
             await self._online_sales.accepts_real_payments(event),
             await self._payments.opened(event.organizer, registration),

@@ -2,6 +2,7 @@
 attendee also claims an unclaimed ticket here, by entering a name and an address.
 
 The form records which values it showed, so that saving does not overwrite concurrent changes to other fields.
+`access.seat` is the ticket number if the link is for a single ticket.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ from veltrix.web.requests import HttpRequest, HttpResponse, parse_msgspec_error
 
 
 class TicketFields(NamedTuple):
-    """A ticket in the form: its seat number, its position within the registration, and the keys of its
+    """A ticket in the form: its number, its position within the registration, and the keys of its
     questions."""
 
     number: int
@@ -67,86 +68,86 @@ class EditRegistrationPages:
 
     @html_page("GET", "/r/{link}/change", "changePage", Audience.HOLDER)
     async def page(self, request: HttpRequest) -> HttpResponse:
-        subject = await self._registrations.resolve_for_page(request)
-        if not can_change(subject.registration, subject.entry.event):
-            return self._pages.redirect(request, f"/r/{subject.link}")
-        await self._pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
-        fields = await self._stored_fields(subject)
-        return self._render(request, subject, fields | {SEEN: field_hashes(fields)})
+        access = await self._registrations.resolve_for_page(request)
+        if not can_change(access.registration, access.entry.event):
+            return self._pages.redirect(request, f"/r/{access.link}")
+        await self._pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
+        fields = await self._stored_fields(access)
+        return self._render(request, access, fields | {SEEN: field_hashes(fields)})
 
     @html_page("POST", "/r/{link}/change", "changeForm", Audience.HOLDER)
     async def save(self, request: HttpRequest) -> HttpResponse:
         """Save the fields that the user changed. Changes that others made since the page was opened are
         kept."""
         pages = self._pages
-        values, subject = await pages.read_registration_form(request)
-        if "email" in values and await self._is_claimed_by_other(subject, values["email"]):
+        values, access = await pages.read_registration_form(request)
+        if "email" in values and await self._is_claimed_by_other(access, values["email"]):
             response = pages.page(request, "taken.html")
             response.status = HTTPStatus.CONFLICT
             return response
-        stored_fields = await self._stored_fields(subject)
+        stored_fields = await self._stored_fields(access)
         merged_fields = (
             merge_form(with_unchecked_boxes(values), stored_fields).fields if SEEN in values else values
         )
         merged_fields = merged_fields | {SEEN: field_hashes(stored_fields)}
         if RERENDER_FIELD in values:
-            return self._render(request, subject, merged_fields)
+            return self._render(request, access, merged_fields)
         try:
-            body = _build_change_body(stored_fields, merged_fields, subject, pages.language(request))
+            body = _build_change_body(stored_fields, merged_fields, access, pages.language(request))
             if _changes_nothing(body, stored_fields):  # skip the command, which would send a mail
-                return pages.redirect(request, f"/r/{subject.link}", "&done=change")
-            if subject.is_unclaimed and body.contact is not None:  # mail the attendee in their own language
-                body.contact.locale = pages.mail_locale(request, subject.entry.event)
-            identity = pages.request(subject, "change", values)
-            command = await self._corrections.build_command(body, subject, identity)
+                return pages.redirect(request, f"/r/{access.link}", "&done=change")
+            if access.is_unclaimed and body.contact is not None:  # mail the attendee in their own language
+                body.contact.locale = pages.mail_locale(request, access.entry.event)
+            identity = pages.request(access, "change", values)
+            command = await self._corrections.build_command(body, access, identity)
             return await pages.submit_and_redirect(
-                request, subject, identity, command, canonical_json(values).decode()
+                request, access, identity, command, canonical_json(values).decode()
             )
         except Problem as problem:
-            return self._render(request, subject, merged_fields, problem)
+            return self._render(request, access, merged_fields, problem)
 
     @html_page("POST", "/r/{link}/permissions", "permissionForm", Audience.HOLDER)
     async def set_consent(self, request: HttpRequest) -> HttpResponse:
         """Give or withdraw a consent. That is possible as long as the registration exists."""
-        values, subject = await self._pages.read_registration_form(request)
+        values, access = await self._pages.read_registration_form(request)
         answers: dict[str, Any] = {values.get("question", "")[:64]: bool(values.get("allow"))}
         number = parse_seat_number(values)
         body = ChangeBody(answers=answers)
-        if number is not None and subject.seat is None:
+        if number is not None and access.seat is None:
             body = ChangeBody(seats=[SeatChange(number, answers=answers)])
-        identity = self._pages.request(subject, "permissions", values)
-        command = await self._corrections.build_command(body, subject, identity)
+        identity = self._pages.request(access, "permissions", values)
+        command = await self._corrections.build_command(body, access, identity)
         return await self._pages.submit_and_redirect(
-            request, subject, identity, command, canonical_json(values).decode()
+            request, access, identity, command, canonical_json(values).decode()
         )
 
-    async def _is_claimed_by_other(self, subject: RegistrationAccess, email: str) -> bool:
+    async def _is_claimed_by_other(self, access: RegistrationAccess, email: str) -> bool:
         """Whether the ticket being claimed with this address has been claimed by another attendee
         meanwhile."""
-        if subject.seat is None:
+        if access.seat is None:
             return False
-        (personal_data,) = await decrypt_registrations(self._vault, [subject.registration])
-        attendee = personal_data.seats.get(subject.seat)
+        (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
+        attendee = personal_data.seats.get(access.seat)
         return attendee is not None and not same_email(email, attendee.email)
 
-    async def _stored_fields(self, subject: RegistrationAccess) -> dict[str, str]:
+    async def _stored_fields(self, access: RegistrationAccess) -> dict[str, str]:
         """The stored values, as form fields. Raises `Problem` person_erased."""
-        (personal_data,) = await decrypt_registrations(self._vault, [subject.registration])
-        person = personal_data.person if subject.seat is None else personal_data.seats.get(subject.seat)
-        form = subject.entry.event.spec.form
-        if subject.is_unclaimed:
+        (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
+        person = personal_data.person if access.seat is None else personal_data.seats.get(access.seat)
+        form = access.entry.event.spec.form
+        if access.is_unclaimed:
             return {"name": "", "email": ""}
         if person is None:
             raise Problem("person_erased")
-        if subject.seat is not None:
+        if access.seat is not None:
             return {"name": person.name, **answers_to_fields("s0.q.", person.answers, form)}
         fields = {"name": person.name, **answers_to_fields("q.", person.answers, form)}
-        numbers = [ticket.number for ticket in subject.registration.seats]
-        for index, seat in enumerate(_editable_seats(subject)):
-            seat_index = numbers.index(seat.number)
-            attendee = person.attendees[seat_index] if seat_index < len(person.attendees) else None
-            answers = person.seat_answers[seat_index] if seat_index < len(person.seat_answers) else None
-            fields[f"s{index}.key"] = str(seat.number)
+        numbers = [ticket.number for ticket in access.registration.seats]
+        for index, editable in enumerate(_editable_seats(access)):
+            ticket_index = numbers.index(editable.number)
+            attendee = person.attendees[ticket_index] if ticket_index < len(person.attendees) else None
+            answers = person.seat_answers[ticket_index] if ticket_index < len(person.seat_answers) else None
+            fields[f"s{index}.key"] = str(editable.number)
             fields[f"s{index}.attendee"] = attendee.name if attendee else ""
             fields |= answers_to_fields(f"s{index}.q.", answers or {}, form)
         return fields
@@ -154,15 +155,15 @@ class EditRegistrationPages:
     def _render(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         values: dict[str, str],
         problem: Problem | None = None,
     ) -> HttpResponse:
         pages = self._pages
-        event = _with_selected_choices(pages.translated(request, subject.entry.event), values)
+        event = _with_selected_choices(pages.translated(request, access.entry.event), values)
         language = pages.language(request)
         errors = faults_by_field(problem, language)
-        if subject.seat is not None:  # the API has these answers for the ticket alone
+        if access.seat is not None:  # the API has these answers for the ticket alone
             errors = {
                 f"s0.{field}" if field.startswith("q.") else field: text for field, text in errors.items()
             }
@@ -171,12 +172,12 @@ class EditRegistrationPages:
             "edit.html",
             event=event_view(event, language, self._clock.now_ms()),
             facts=event_facts(event.spec, pages.formatter(request)),
-            link=subject.link,
-            single=subject.seat,
-            claims=subject.is_unclaimed,
-            redraws=f"/r/{subject.link}/change",
+            link=access.link,
+            single=access.seat,
+            claims=access.is_unclaimed,
+            redraws=f"/r/{access.link}/change",
             key=pages.new_idempotency_key(),
-            seats=_editable_seats(subject),
+            seats=_editable_seats(access),
             values=values,
             errors=errors,
             problem=None if problem is None else problem.body(language, request.trace_id),
@@ -186,10 +187,10 @@ class EditRegistrationPages:
         return response
 
 
-def _editable_seats(subject: RegistrationAccess) -> list[TicketFields]:
+def _editable_seats(access: RegistrationAccess) -> list[TicketFields]:
     """The tickets that this link may edit. Attendees with their own personal data edit it through their own
     link."""
-    registration, form = subject.registration, subject.entry.event.spec.form
+    registration, form = access.registration, access.entry.event.spec.form
     return [
         TicketFields(
             ticket.number,
@@ -198,7 +199,7 @@ def _editable_seats(subject: RegistrationAccess) -> list[TicketFields]:
         )
         for ticket in registration.tickets()
         if ticket.admits
-        if (ticket.box is None if subject.seat is None else ticket.number == subject.seat)
+        if (ticket.box is None if access.seat is None else ticket.number == access.seat)
     ]
 
 
@@ -209,19 +210,18 @@ def _with_selected_choices(event: Event, fields: Mapping[str, str]) -> Event:
 
 
 def _changes_nothing(body: ChangeBody, stored_fields: dict[str, str]) -> bool:
-    """Whether the form changes nothing."""
     contact = body.contact
     if contact is None or contact.email is not None or contact.name != stored_fields["name"] or body.answers:
         return False
-    return all(seat.attendee is msgspec.UNSET and not seat.answers for seat in body.seats)
+    return all(change.attendee is msgspec.UNSET and not change.answers for change in body.seats)
 
 
 def _build_change_body(
-    stored_fields: dict[str, str], values: dict[str, str], subject: RegistrationAccess, language: str
+    stored_fields: dict[str, str], values: dict[str, str], access: RegistrationAccess, language: str
 ) -> ChangeBody:
     """Build the API request body from the changed fields. An attendee whose name is unchanged keeps their
     address. Raises `Problem`."""
-    spec = _with_selected_choices(subject.entry.event, stored_fields).spec
+    spec = _with_selected_choices(access.entry.event, stored_fields).spec
 
     def changed_answers(prefix: str, questions: Collection[Question]) -> dict[str, Any]:
         submitted = {
@@ -241,24 +241,24 @@ def _build_change_body(
         }
 
     body: dict[str, Any] = {"contact": {"name": values.get("name", "")}, "seats": []}
-    if subject.is_unclaimed:
+    if access.is_unclaimed:
         body["contact"]["email"] = values.get("email", "")
-    for index, seat in enumerate(_editable_seats(subject)):
+    for index, ticket in enumerate(_editable_seats(access)):
         ticket_questions = [
             question
             for question in spec.form.questions
-            if question.scope is QuestionScope.SEAT and question.key in seat.asked
+            if question.scope is QuestionScope.SEAT and question.key in ticket.asked
         ]
         changed = changed_answers(f"s{index}.q.", ticket_questions)
-        if subject.seat is not None:
+        if access.seat is not None:
             body["answers"] = changed
             continue
-        change: dict[str, Any] = {"number": seat.number, "answers": changed}
+        change: dict[str, Any] = {"number": ticket.number, "answers": changed}
         name = values.get(f"s{index}.attendee", "").strip()
         if name != stored_fields.get(f"s{index}.attendee", ""):
             change["attendee"] = {"name": name} if name else None
         body["seats"].append(change)
-    if subject.seat is None:
+    if access.seat is None:
         registration_questions = [
             question for question in spec.form.questions if question.scope is QuestionScope.REGISTRATION
         ]

@@ -74,7 +74,7 @@ class AddressConfirmed(msgspec.Struct):
 
 @dataclass(frozen=True)
 class AddressConfirmationMail(DirectMail):
-    """To the new address: the link that confirms it, valid for `hours`."""
+    """The mail to the new address, with a confirmation link that is valid for `hours`."""
 
     kind = NoticeKind.ADDRESS_CONFIRMATION
     title: str
@@ -84,7 +84,7 @@ class AddressConfirmationMail(DirectMail):
 
 @dataclass(frozen=True)
 class AddressChangedMail(DirectMail):
-    """To the old address. `for_all`: the change also applies to other occurrences."""
+    """The mail to the old address. `for_all` means that the change also applies to other occurrences."""
 
     kind = NoticeKind.ADDRESS_CHANGED
     title: str
@@ -207,32 +207,32 @@ class EmailChangeOperations:
     @html_page("GET", "/r/{link}/address", "addressPage", Audience.HOLDER)
     async def page(self, request: HttpRequest) -> HttpResponse:
         """Show the form for the new address, and the delivery status of the confirmation mail."""
-        subject, query = await self._registrations.resolve_for_page(request), lenient_query(request.scope)
+        access, query = await self._registrations.resolve_for_page(request), lenient_query(request.scope)
         sent = self._proofs.decrypt(
-            query.get("sent", ""), _sent_mail_decoder, subject.registration.id, _SENT_PURPOSE
+            query.get("sent", ""), _sent_mail_decoder, access.registration.id, _SENT_PURPOSE
         )
         if sent is None:
-            person = await self._person(subject.registration, subject.seat)
+            person = await self._person(access.registration, access.seat)
             return await self._render_form(
-                request, subject, {"email": suggest_email_correction(person.email) or ""}
+                request, access, {"email": suggest_email_correction(person.email) or ""}
             )
         fields = {"email": suggest_email_correction(sent.email) or sent.email}
-        return await self._render_form(request, subject, fields, sent=sent)
+        return await self._render_form(request, access, fields, sent=sent)
 
     @html_page("POST", "/r/{link}/address", "addressForm", Audience.HOLDER)
     async def request_change_from_page(self, request: HttpRequest) -> HttpResponse:
         """Mail a confirmation link to the address in the form."""
-        values, subject = await self._pages.read_registration_form(request)
+        values, access = await self._pages.read_registration_form(request)
         if RERENDER_FIELD in values:
-            return await self._render_form(request, subject, values)
+            return await self._render_form(request, access, values)
         try:
             sent = await self._send_confirmation_link(
-                request, subject, values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
+                request, access, values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
             )
         except Problem as problem:
-            return await self._render_form(request, subject, values, problem)
-        token = self._proofs.encrypt(sent, subject.registration.id, _SENT_PURPOSE)
-        return self._pages.redirect(request, f"/r/{subject.link}/address", f"&sent={token}")
+            return await self._render_form(request, access, values, problem)
+        token = self._proofs.encrypt(sent, access.registration.id, _SENT_PURPOSE)
+        return self._pages.redirect(request, f"/r/{access.link}/address", f"&sent={token}")
 
     @Operation(
         "POST",
@@ -302,18 +302,18 @@ class EmailChangeOperations:
         return AddressConfirmed(link, self._links.page(link))
 
     async def _send_confirmation_link(
-        self, request: HttpRequest, subject: RegistrationAccess, email: str, once: str = ""
+        self, request: HttpRequest, access: RegistrationAccess, email: str, once: str = ""
     ) -> _SentMail:
         """Validate the new address, and mail a confirmation link to it. Raises `Problem`."""
-        registration, event = subject.registration, subject.entry.event
+        registration, event = access.registration, access.entry.event
         faults = [*check_email("/email", email, self._settings.current.private_domains)]
         if faults:
             raise invalid_body(*faults)
         if registration.status not in ACTIVE:
             raise Problem(Refusal.NOT_ACTIVE.value)
-        if registration.has_fixed_address and subject.seat is None:
+        if registration.has_fixed_address and access.seat is None:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-        person = await self._person(registration, subject.seat)
+        person = await self._person(registration, access.seat)
         wait_s = self._rate_limits.take(
             self._rate_limits.address(request.scope, request.headers), registration.id
         )
@@ -324,8 +324,8 @@ class EmailChangeOperations:
         ):
             raise Problem("too_many_mails")
         until_h = self._ports.clock.now_ms() // _HOUR_MS + limits.ADDRESS_LINK_H + 1
-        holder = subject.holder or registration.holder
-        token = _ConfirmationToken(registration.id, holder, email, until_h, subject.seat or 0)
+        holder = access.holder or registration.holder
+        token = _ConfirmationToken(registration.id, holder, email, until_h, access.seat or 0)
         language = await self._mailer.language(person.locale, event.spec, event.organizer, event.id)
         url = self._links.file(f"/a/{self._proofs.encrypt(token, _PURPOSE, _PURPOSE)}?lang={language}")
         mail = AddressConfirmationMail(
@@ -359,22 +359,22 @@ class EmailChangeOperations:
         request_identity = RequestIdentity(
             "POST /a/{proof}", token.registration, request.params["proof"][:256], False, Actor.REGISTRANT
         )
-        subject = RegistrationAccess(registration, entry, token.holder)
+        access = RegistrationAccess(registration, entry, token.holder)
         body = ChangeBody(contact=ContactChange(email=token.email))
         command: Transfer | ChangeAnswers
         if token.seat:
-            subject, command = await self._corrections.build_guest_email_command(
-                subject, token.seat, token.email, request_identity
+            access, command = await self._corrections.build_guest_email_command(
+                access, token.seat, token.email, request_identity
             )
         else:
-            command = await self._corrections.build_command(body, subject, request_identity)
+            command = await self._corrections.build_command(body, access, request_identity)
         envelope = self._submitter.envelope(
             request_identity,
             entry,
             command,
             fingerprint_content((request_identity.route, registration.id), body),
         )
-        subject.add_preconditions(envelope)
+        access.add_preconditions(envelope)
         async with self._corrections.following.propagating(None, registration, command):
             outcome = await self._submitter.submit_form(request, envelope, entry.partition)
         if isinstance(outcome, DecidedCommand) and outcome.decision.outcome is not Outcome.ACCEPTED:
@@ -387,9 +387,9 @@ class EmailChangeOperations:
         )
         return self._link(token, holder)
 
-    async def _applies_to_booking(self, registration: Registration, seat: int | None) -> bool:
+    async def _applies_to_booking(self, registration: Registration, ticket_number: int | None) -> bool:
         """Whether the change also applies to other occurrences of the same booking."""
-        return not seat and await self._corrections.following.has_related(registration)
+        return not ticket_number and await self._corrections.following.has_related(registration)
 
     async def _notify_old_address(self, event: Event, old_contact: Person, *, for_all: bool) -> None:
         """Notify the old address, which may be a stranger's."""
@@ -402,10 +402,10 @@ class EmailChangeOperations:
         )
         await self._mailer.send(event.organizer, old_contact.email, "", mail)
 
-    async def _person(self, registration: Registration, seat: int | None) -> Person:
+    async def _person(self, registration: Registration, ticket_number: int | None) -> Person:
         """The contact, or the attendee of a single ticket."""
         (personal_data,) = await decrypt_registrations(self._ports.vault, [registration])
-        person = personal_data.seats.get(seat) if seat else personal_data.person
+        person = personal_data.seats.get(ticket_number) if ticket_number else personal_data.person
         if person is None:
             raise Problem("person_erased")
         return person
@@ -413,15 +413,15 @@ class EmailChangeOperations:
     async def _render_form(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         values: dict[str, str],
         problem: Problem | None = None,
         *,
         sent: _SentMail | None = None,
     ) -> HttpResponse:
-        pages, event = self._pages, subject.entry.event
+        pages, event = self._pages, access.entry.event
         await pages.load_branding(request, event.organizer, event.id)
-        language, person = pages.language(request), await self._person(subject.registration, subject.seat)
+        language, person = pages.language(request), await self._person(access.registration, access.seat)
         status = None if sent is None else await self._mailer.status(sent.letter)
         return pages.render_form(
             request,
@@ -429,10 +429,10 @@ class EmailChangeOperations:
             values,
             problem,
             event=event_view(pages.translated(request, event), language, self._ports.clock.now_ms()),
-            link=subject.link,
-            redraws=f"/r/{subject.link}/address",
+            link=access.link,
+            redraws=f"/r/{access.link}/address",
             present=person.email,
-            for_all=await self._applies_to_booking(subject.registration, subject.seat),
+            for_all=await self._applies_to_booking(access.registration, access.seat),
             sent=sent,
             under_way=status in OPEN,
             failed=status in FAILED,

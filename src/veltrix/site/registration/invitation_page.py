@@ -1,4 +1,4 @@
-"""The pages behind the link of an invitation: the question, and the checkout for its invitee.
+"""The pages behind the link of an invitation: the RSVP page, and the checkout for its invitee.
 
 Opening them changes nothing, because mail scanners open all links. Mails are forwarded, so they never show an
 order or a ticket: only the browser that has just ordered, and the invited mailbox, get the order's link.
@@ -136,7 +136,7 @@ def _is_one_button(event: EventPageView, spec: EventSpec) -> bool:
 
 
 def _private(response: HttpResponse) -> HttpResponse:
-    """Neither stored nor indexed."""
+    """Forbid caching and indexing of the response."""
     response.headers = [header for header in response.headers if header[0] != b"cache-control"]
     response.headers.append((b"x-robots-tag", b"noindex"))
     response.private = True

@@ -48,7 +48,7 @@ class InvoicePages:
     @html_page("POST", "/r/{link}/invoice", "invoiceForm", Audience.CONTACT | Audience.FORMER_HOLDER)
     async def issue(self, request: HttpRequest) -> HttpResponse:
         """Issue an invoice to the buyer named in the form."""
-        values, subject = await self._pages.read_registration_form(request)
+        values, access = await self._pages.read_registration_form(request)
         buyer = Buyer(**{name: value for name in BUYER_FIELDS if (value := values.get(name, "").strip())})
 
         async def submit(billing: RegistrationAccess, command: IssueInvoice) -> HttpResponse:
@@ -58,14 +58,14 @@ class InvoicePages:
             )
 
         try:
-            bill = next(iter(await self._invoices.bills_for(subject, None)), None)
-            await self._invoices.write(subject, bill, buyer, self._pages.language(request), submit)
+            bill = next(iter(await self._invoices.bills_for(access, None)), None)
+            await self._invoices.write(access, bill, buyer, self._pages.language(request), submit)
         except Problem as problem:
             if is_decided(problem):
-                subject = await self._registrations.resolve_for_page(request)
+                access = await self._registrations.resolve_for_page(request)
             form_values = {f"buyer.{name}": getattr(buyer, name) or "" for name in BUYER_FIELDS}
-            return await self._registration_pages.dialog(request, subject, "invoice", problem, form_values)
-        return self._pages.redirect(request, f"/r/{subject.link}", "&done=invoice")
+            return await self._registration_pages.dialog(request, access, "invoice", problem, form_values)
+        return self._pages.redirect(request, f"/r/{access.link}", "&done=invoice")
 
 
 class InvoicePart:
@@ -75,58 +75,70 @@ class InvoicePart:
         self._pages = pages
         self._invoices = invoices
 
-    async def part(self, request: HttpRequest, subject: RegistrationAccess) -> dict[str, Any] | None:
+    async def part(self, request: HttpRequest, access: RegistrationAccess) -> dict[str, Any] | None:
         """The template data: the invoices, and a form if there is something to pay for. None without the
         organizer's invoice details, or if there is nothing to show."""
-        registration, invoices, language = subject.registration, self._invoices, self._pages.language(request)
-        if subject.seat is not None or not (
+        registration, invoices, language = access.registration, self._invoices, self._pages.language(request)
+        if access.seat is not None or not (
             registration.has_price() or registration.invoices or registration.booking
         ):
             return None
         try:
-            details = await invoices.details.of(subject.entry.event.organizer)
+            details = await invoices.details.of(access.entry.event.organizer)
         except Problem:
             return None
-        bill = next(iter(await invoices.bills_for(subject, None)), None)
+        bill = next(iter(await invoices.bills_for(access, None)), None)
         if bill is None or not (bill.documents or bill.total_minor):
             return None
-        written = [(invoice, content) for invoice, content, *_ in await invoices.documents(bill) if content]
-        known, invoice, is_outdated = await invoices.present_texts(bill), bill.invoice, bill.is_outdated()
+        issued = [(invoice, content) for invoice, content, *_ in await invoices.documents(bill) if content]
+        invoice_texts, invoice, is_outdated = (
+            await invoices.present_texts(bill),
+            bill.invoice,
+            bill.is_outdated(),
+        )
         part = {
             "t": texts(language, "invoices")["page"],
             "receipt": details.receipts,
-            "is_practice": await invoices.practises(subject),
+            "is_practice": await invoices.practises(access),
             "is_wished": bill.is_wished,
             "is_unpaid": details.receipts and bill.is_unpaid,
-            "written": written,
+            "written": issued,
             "outdated": invoice if is_outdated else None,
             "settled": invoice
             if invoice and not is_outdated and is_settled(invoice, bill.paid_minor)
             else None,
-            "incomplete": invoice if invoice and known and lacks_address(invoice, known) else None,
-            "void": _fully_credited(document for document, _ in written),
+            "incomplete": invoice
+            if invoice and invoice_texts and lacks_address(invoice, invoice_texts)
+            else None,
+            "void": _fully_credited(document for document, _ in issued),
             "electronic": has_electronic,
-            "wants_form": "edit" in lenient_query(request.scope) or request.method == "POST" or not written,
-            "may_ask": await invoices.may_ask(subject, bill),
+            "wants_form": "edit" in lenient_query(request.scope) or request.method == "POST" or not issued,
+            "may_ask": await invoices.may_ask(access, bill),
             "is_too_late": invoices.is_too_late(bill),
-            "fields": _text_fields(details.buyer_form, known),
-            "known": InvoiceParty("", country=details.country) if known is None else known.buyer,
+            "fields": _text_fields(details.buyer_form, invoice_texts),
+            "known": InvoiceParty("", country=details.country)
+            if invoice_texts is None
+            else invoice_texts.buyer,
             "countries": partial(country_options, language),
             "needed": ADDRESS_FIELDS if await invoices.needs_address(bill) else (),
         }
-        if part["is_practice"] and not written:
+        if part["is_practice"] and not issued:
             return None
         visible_keys = ("written", "may_ask", "is_wished", "is_unpaid", "is_too_late")
         return part if any(part[name] for name in visible_keys) else None
 
 
-def _text_fields(form: BuyerForm, known: InvoiceTexts | None) -> list[str]:
+def _text_fields(form: BuyerForm, invoice_texts: InvoiceTexts | None) -> list[str]:
     fields = ["name", *ADDRESS_FIELDS, "region", *(() if form.receipts else ("vat_id", "order"))]
-    return [*fields, "leitweg_id"] if form.xrechnung or (known and known.buyer.leitweg_id) else fields
+    return (
+        [*fields, "leitweg_id"]
+        if form.xrechnung or (invoice_texts and invoice_texts.buyer.leitweg_id)
+        else fields
+    )
 
 
 def _fully_credited(documents: Iterable[Invoice]) -> set[str]:
-    """The numbers of the invoices of which credit notes have left nothing."""
+    """Return the numbers of the invoices that credit notes have cancelled in full."""
     left_minor, credited = Counter[str](), set[str]()
     for document in documents:
         if document.cancels and document.about is not UNSET:

@@ -106,10 +106,10 @@ class MailPreferencePages:
     @_preferences_page("GET", "/r/{link}/mail", "mailChoicesPage", Audience.HOLDER)
     async def show_by_link(self, request: HttpRequest) -> HttpResponse:
         """Show the preferences behind a registration's link, read-only."""
-        subject = await self._registrations.resolve_for_page(request)
-        organizer, addresses = await self._recipient_from_link(subject)
+        access = await self._registrations.resolve_for_page(request)
+        organizer, addresses = await self._recipient_from_link(access)
         return await self._render(
-            request, organizer, addresses, f"/r/{subject.link}/mail", back=f"/r/{subject.link}"
+            request, organizer, addresses, f"/r/{access.link}/mail", back=f"/r/{access.link}"
         )
 
     @_preferences_page("POST", "/r/{link}/mail", "mailChoicesForm", Audience.HOLDER)
@@ -117,9 +117,9 @@ class MailPreferencePages:
         """Send the ticket mail again, because it contains the link that changes the preferences."""
         require_media_type(request.headers.get(b"content-type"), _FORM_MEDIA_TYPES[:1])
         await request.body(self._settings.current.body_max_bytes)
-        subject = await self._registrations.resolve_for_page(request)
-        await self._tickets.send_to(subject.entry, subject.person, await self._email_of_link(subject))
-        return self._pages.redirect(request, f"/r/{subject.link}/mail", "&done=sent")
+        access = await self._registrations.resolve_for_page(request)
+        await self._tickets.send_to(access.entry, access.person, await self._email_of_link(access))
+        return self._pages.redirect(request, f"/r/{access.link}/mail", "&done=sent")
 
     @Operation(
         "GET",
@@ -159,8 +159,8 @@ class MailPreferencePages:
         if unknown:
             expected = {"expected": ", ".join(CATEGORIES)}
             raise invalid_body(*(FieldFault("/categories", "wrong_value", expected) for _ in unknown[:1]))
-        subject = await self._registrations.resolve(request)
-        organizer, addresses = await self._recipient_from_link(subject)
+        access = await self._registrations.resolve(request)
+        organizer, addresses = await self._recipient_from_link(access)
         for category, subscribed in body.categories.items():
             await self._set_subscription(organizer, addresses, category, subscribed=subscribed)
         return Preferences(await self._subscriptions(organizer, addresses))
@@ -173,14 +173,14 @@ class MailPreferencePages:
             raise Problem("unknown_choice")
         return organizer, [address]
 
-    async def _recipient_from_link(self, subject: RegistrationAccess) -> tuple[str, list[str]]:
+    async def _recipient_from_link(self, access: RegistrationAccess) -> tuple[str, list[str]]:
         """The organizer, and the hashes of the address of the link's holder, older spellings last."""
-        organizer, email = subject.entry.event.organizer, await self._email_of_link(subject)
+        organizer, email = access.entry.event.organizer, await self._email_of_link(access)
         return organizer, address_hashes(self._hashes, organizer, stored_email_forms(email))
 
-    async def _email_of_link(self, subject: RegistrationAccess) -> str:
-        (personal_data,) = await decrypt_registrations(self._vault, [subject.registration])
-        person = personal_data.person if subject.seat is None else personal_data.seats.get(subject.seat)
+    async def _email_of_link(self, access: RegistrationAccess) -> str:
+        (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
+        person = personal_data.person if access.seat is None else personal_data.seats.get(access.seat)
         if person is None:
             raise Problem("person_erased")
         return person.email

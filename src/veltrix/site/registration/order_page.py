@@ -1,5 +1,8 @@
-"""Arranges a registration's view and the sections of other features for the order's page: its tickets, the
-request to pay, the menu, and what can be given back."""
+"""Lays out the order page: tickets, payment request, menu and cancellation ("give back") options.
+
+In the view models, `seats` are tickets, `TicketView.ticket` is the ticket code, and `spots` are reserved
+seats. `parts["card"]` is the pass section, and `parts["together"]` the booking section.
+"""
 
 from __future__ import annotations
 
@@ -27,10 +30,10 @@ _LEAVING: Final = {
     "applied": "withdraw_application",
     "entered": "withdraw_entry",
 }
-"""The statuses in which people wait for seats, with the text of the way out."""
+"""The text key of the withdrawal action, for each status in which an order waits for tickets."""
 
 Validity = Callable[[frozenset[str]], TicketValidity]
-"""When a ticket of these categories is valid."""
+"""A function that returns the validity of a ticket, given its type and add-on keys."""
 
 
 class TicketCard(NamedTuple):
@@ -73,7 +76,10 @@ class GiveBackOption(NamedTuple):
 
 
 class MenuItem(NamedTuple):
-    """`path` follows the registration's link. With `post`, the item sends these fields."""
+    """An item of the order's menu.
+
+    `path` is relative to the order's link; `post` has form fields to submit.
+    """
 
     label: str
     path: str
@@ -85,10 +91,15 @@ class MenuItem(NamedTuple):
 
 
 class OrderPage(NamedTuple):
-    """`asks_first`: the tickets depend on the payment `request`, which is therefore the page's heading.
-    `money` has the phrases of the line about money, and `money_dates` the number of occurrences that it is
-    for, if that needs saying. `ticket_count` covers all occurrences. `dialogs` has the paths that may be
-    opened. `ends_ms` is the end of the event."""
+    """The layout of the order page.
+
+    - `asks_first`: the tickets depend on payment, so `request` is the heading.
+    - `money`: the phrases of the payment summary.
+    - `money_dates`: the number of occurrences that the summary covers, if worth stating.
+    - `ticket_count`: the tickets of all occurrences.
+    - `dialogs`: the dialog paths that may be opened.
+    - `ends_ms`: the end of the event.
+    """
 
     heading: str
     ticket_count: int
@@ -129,17 +140,17 @@ PERSONAL_FIELDS: Final = field_indexes(
 
 
 class OrderPageBuilder:
-    """`parts` has the sections of other features by name."""
+    """Builds an `OrderPage`. `parts` has the sections of other features by name."""
 
     def __init__(
         self,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         event: Event,
         view: RegistrationPageView,
         parts: Mapping[str, Any],
         fmt: Formatter,
     ) -> None:
-        self._subject = subject
+        self._subject = access
         self._event = event
         self._view = view
         self._parts = parts
@@ -150,7 +161,7 @@ class OrderPageBuilder:
         rebooking = parts["other_dates"]
         self._has_moved = view.status == "cancelled" and bool(rebooking and rebooking["instead"])
         self._seats = [] if parts["card"] else view.seats  # a pass is not scanned at the door
-        self._active = [seat for seat in self._seats if seat.active]
+        self._active = [ticket for ticket in self._seats if ticket.active]
 
     def build(self, colour: str, validity: Validity) -> OrderPage:
         request, give_back = self._payment_request(), list(self._give_back_options())
@@ -158,12 +169,12 @@ class OrderPageBuilder:
         menu = list(self._menu(give_back))
         dialogs = {item.path for item in menu if item.dialog}
         order = self._subject.registration
-        shows_spots = self._event.spec.hall is not None and self._subject.seat is None
+        shows_seats = self._event.spec.hall is not None and self._subject.seat is None
         return OrderPage(
             self._heading(),
             self._all_dates.ticket_count
             if self._all_dates
-            else sum(seat.active for seat in self._view.seats),
+            else sum(ticket.active for ticket in self._view.seats),
             self._cards(colour, validity),
             [] if self._has_moved else list(self._lines(with_active=not asks_first)),
             request,
@@ -176,9 +187,9 @@ class OrderPageBuilder:
             frozenset(dialogs | {"friend"} if self._parts["unreached"] else dialogs),
             self._event.spec.ends_ms(),
             ticket_spots_label(self._event.spec, order.spots().values(), self._fmt.language)
-            if shows_spots
+            if shows_seats
             else "",
-            spot_warnings(order, self._event.spec) if shows_spots else [],
+            spot_warnings(order, self._event.spec) if shows_seats else [],
             self._event.spec.choose_spots and self._view.may_change,
         )
 
@@ -188,46 +199,50 @@ class OrderPageBuilder:
         is_pass = self._parts["card"] and self._view.status == "confirmed"
         return str(self._text["status_pass"]) if is_pass else self._view.status_text
 
-    def _name(self, seat: TicketView) -> str:
-        """The attendee; else the reader for donations and their first ticket, or a number."""
-        first = next((ticket for ticket in self._active if not ticket.is_donation), None)
-        is_own = seat.is_donation or seat is first
-        name = seat.attendee or (self._view.name if is_own else "")
-        return name or str(self._text["seat"].format(number=seat.place))
+    def _name(self, ticket: TicketView) -> str:
+        """Return the attendee's name, else the buyer's for donations and the first ticket, else a numbered
+        label.
+        """
+        first = next((other for other in self._active if not other.is_donation), None)
+        is_own = ticket.is_donation or ticket is first
+        name = ticket.attendee or (self._view.name if is_own else "")
+        return name or str(self._text["seat"].format(number=ticket.place))
 
     def _cards(self, colour: str, validity: Validity) -> list[TicketCard]:
-        seats, cards = [seat for seat in self._seats if seat.ticket], []
-        cover = event_cover(self._event, colour) if seats else ""
+        tickets, cards = [ticket for ticket in self._seats if ticket.ticket], []
+        cover = event_cover(self._event, colour) if tickets else ""
         spec, registration = self._event.spec, self._subject.registration
-        for number, seat in enumerate(seats, 1):
+        for number, ticket in enumerate(tickets, 1):
             if spec.has_own_schedules:
-                caption = scheduled_validity(spec, registration, seat.number, self._fmt).words
+                caption = scheduled_validity(spec, registration, ticket.number, self._fmt).words
             else:
-                caption = validity(frozenset(registration.categories_of(seat.number))).words
-            if len(seats) > 1:
-                caption += " · " + self._text["ticket_of"].format(number=number, count=len(seats))
+                caption = validity(frozenset(registration.categories_of(ticket.number))).words
+            if len(tickets) > 1:
+                caption += " · " + self._text["ticket_of"].format(number=number, count=len(tickets))
             if number == 2:
                 cover = _GRADIENT.sub("", cover)  # its id may occur only once in a page
-            cards.append(TicketCard(seat, seat.attendee or self._view.name, caption, cover))
+            cards.append(TicketCard(ticket, ticket.attendee or self._view.name, caption, cover))
         return cards
 
     def _lines(self, *, with_active: bool) -> Iterator[TicketLine]:
         is_open = self._view.status not in ("cancelled", "expired", "declined")
         free = self._fmt.price(0, "")
-        for seat in self._seats:
-            if not seat.ticket and (with_active or not seat.active):
-                price = seat.included_prices(free) if self._view.status in _LEAVING and seat.active else ""
-                state = seat.state if is_open or len(self._seats) > 1 else ""
-                yield TicketLine(self._name(seat), _joined(seat.included, price), state)
-            attendee = self._name(seat) if len(self._active) > 1 else ""
-            for addon in seat.addons:
+        for ticket in self._seats:
+            if not ticket.ticket and (with_active or not ticket.active):
+                price = (
+                    ticket.included_prices(free) if self._view.status in _LEAVING and ticket.active else ""
+                )
+                state = ticket.state if is_open or len(self._seats) > 1 else ""
+                yield TicketLine(self._name(ticket), _joined(ticket.included, price), state)
+            attendee = self._name(ticket) if len(self._active) > 1 else ""
+            for addon in ticket.addons:
                 if addon.state and is_open and not addon.is_timed:
                     yield TicketLine(addon.title, _joined(attendee, addon.price), addon.state)
 
     def _payment_request(self) -> PaymentRequest | None:
         """One payment for all occurrences of a booking, unless only this one can be paid here."""
         payment, booking, text = self._view.payment, self._booking, self._text
-        link, own = self._subject.link or "", None
+        link, own_request = self._subject.link or "", None
         at_door = payment is not None and payment.at_door
         if payment is not None and needs_mail_code(self._subject.registration):
             # In the minutes that a new provisional order has, a transfer would arrive too late.
@@ -236,7 +251,7 @@ class OrderPageBuilder:
             return PaymentRequest(payment.due, "", transfer, online, link)
         if payment is not None and payment.due:
             label = "pay_online" if payment.transfer or at_door else "pay_now"
-            own = PaymentRequest(
+            own_request = PaymentRequest(
                 payment.due,
                 text["money_due_at_door" if at_door else "money_due"].format(amount=payment.due),
                 payment.transfer,
@@ -244,9 +259,13 @@ class OrderPageBuilder:
                 link,
             )
         if not (booking and booking.due):
-            return own
-        if own and (own.transfer or own.online) and not (booking.transfer or booking.online):
-            return own
+            return own_request
+        if (
+            own_request
+            and (own_request.transfer or own_request.online)
+            and not (booking.transfer or booking.online)
+        ):
+            return own_request
         sentence = text["money_due_all_at_door" if at_door else "money_due_all"].format(amount=booking.due)
         if booking.online or not (payment and payment.online):
             return PaymentRequest(booking.due, sentence, booking.transfer, booking.online, booking.pays_by)
@@ -254,7 +273,9 @@ class OrderPageBuilder:
         return PaymentRequest(booking.due, sentence, booking.transfer, online, link)
 
     def _money_line(self, request: PaymentRequest | None) -> list[str]:
-        """What the heading or a bank transfer asks for is not repeated."""
+        """Return the payment summary, without an amount due that the heading or transfer details already
+        show.
+        """
         view, payment = self._view, self._view.payment
         phrases, total = ([], "") if payment is None else (payment.summary, payment.total)
         if self._all_dates:
@@ -268,7 +289,7 @@ class OrderPageBuilder:
         return phrases
 
     def _money_dates(self, request: PaymentRequest | None) -> int:
-        if self._all_dates:  # a request says itself that it is for all
+        if self._all_dates:  # a payment request already says that it covers all dates
             return self._all_dates.date_count if self._booking.total and request is None else 0
         payment = self._view.payment
         return 0 if payment is None else len(payment.dates) or int(bool(self._booking and payment.summary))
@@ -289,24 +310,24 @@ class OrderPageBuilder:
             yield self._give_back_everything()
         if booking and booking.returns:
             yield self._give_back_booking()
-        for seat in self._seats:
-            if seat.may_cancel and not is_course:
+        for ticket in self._seats:
+            if ticket.may_cancel and not is_course:
                 consequence = (
-                    text["tickets_end"].format(count=seat.group_size)
+                    text["tickets_end"].format(count=ticket.group_size)
                     if self._view.status == "confirmed"
                     else ""
                 )
-                button = text["give_back_count"].format(count=seat.group_size)
+                button = text["give_back_count"].format(count=ticket.group_size)
                 yield GiveBackOption(
-                    self._name(seat),
-                    seat.title if seat.group_size > 1 else seat.included,
-                    seat.back,
+                    self._name(ticket),
+                    ticket.title if ticket.group_size > 1 else ticket.included,
+                    ticket.back,
                     consequence,
                     button,
-                    seat.number,
+                    ticket.number,
                 )
-            attendee = self._name(seat) if len(self._active) > 1 else ""
-            for addon in seat.addons:
+            attendee = self._name(ticket) if len(self._active) > 1 else ""
+            for addon in ticket.addons:
                 if addon.may_cancel:
                     button = text["addon_leave" if addon.waits else "addon_cancel"].format(addon=addon.title)
                     yield GiveBackOption(addon.title, attendee, addon.back, "", button, addon.number)
@@ -348,14 +369,14 @@ class OrderPageBuilder:
             yield MenuItem(text["change"], "change", "edit", dialog=False)
         if self._parts["companion_tickets"]:
             yield MenuItem(text["companion_add"], "companion", "plus")
-        if any(seat.more for seat in self._seats):
+        if any(ticket.more for ticket in self._seats):
             yield MenuItem(text["addon_add"], "addons", "plus")
         if rebooking and not rebooking["instead"] and rebooking["why"] != text["date_not"]:
             yield MenuItem(text["change_date"], "date", "calendar")
-        if numbers := [seat.number for seat in self._seats if seat.may_pass_on]:
+        if numbers := [ticket.number for ticket in self._seats if ticket.may_pass_on]:
             post = {"seat": numbers[0]} if len(numbers) == 1 else None
             yield MenuItem(text["pass_on"].format(count=len(numbers)), "offer", "arrow", post=post)
-        if any(seat.ticket for seat in self._seats):
+        if any(ticket.ticket for ticket in self._seats):
             yield MenuItem(text["keep_pdf"], "tickets.pdf", "download", dialog=False)
         if view.permissions:
             yield MenuItem(text["permissions"], "permissions", "shield")

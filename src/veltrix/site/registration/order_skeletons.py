@@ -1,8 +1,8 @@
-"""Builds the view model of the order's page once for all orders that have the same shape.
+"""Caches the order page's view model as a skeleton: a model with placeholders instead of personal values.
 
-The shape is the whole registration, as it was read for this request, without its personal fields. Any other
-field, also a new one, is part of the shape. A skeleton is reused only after two different orders have led to
-it, so a personal value that lacks a placeholder prevents the sharing.
+The cache key is the order's shape: all its current fields except the personal ones, so new fields count by
+default. A skeleton is reused only after two different orders have produced it (`is_proven`), so a personal
+value that lacks a placeholder prevents sharing instead of leaking.
 """
 
 from __future__ import annotations
@@ -36,11 +36,11 @@ from veltrix.site.registration.slot_page import TicketSchedule
 
 _OWN_TEXTS: Final = ("name", "email", "lead")
 _TYPED: Final = frozenset(map(QuestionKind, ("text", "long_text", "email", "phone", "date")))
-"""The page depends only on whether such a question has an answer."""
+"""The kinds of question for which the page depends only on whether there is an answer."""
 
 
 def _fields_except(kind: type, names: str) -> Callable[[Any], object]:
-    """Reads all other fields, into a struct, because only its fields may be `UNSET` when it is encoded."""
+    """Return a function that copies all but the named fields into a struct, which can encode `UNSET`."""
     others = [name for name in kind.__annotations__ if name not in names.split()]
     struct, read = defstruct(kind.__name__, others), attrgetter(*others)
     return lambda value: struct(*read(value))
@@ -81,7 +81,10 @@ class _Skeleton(NamedTuple):
 
 
 class OrderSkeletons:
-    """For one translation of an event. A model may depend on the time, so each second builds it again."""
+    """The skeleton cache for one translation of an event.
+
+    Models depend on the time, so they expire each second.
+    """
 
     def __init__(self, event: Event, language: str) -> None:
         self._event = event
@@ -91,39 +94,41 @@ class OrderSkeletons:
 
     def model(
         self,
-        subject: RegistrationAccess,
-        viewer: RegistrationViewBuilder,
+        access: RegistrationAccess,
+        builder: RegistrationViewBuilder,
         arrange: Arrange,
         inputs: object,
         placeholders: Placeholders,
         now_ms: int,
     ) -> OrderModel:
         """The model, whose personal values are in `placeholders`. `inputs` is what else `arrange` reads."""
-        order, shape = subject.registration, self._shape(subject, viewer, inputs)
-        placeholders.known[subject.link] = placeholders.name("link", subject.link)
+        order, shape = access.registration, self._shape(access, builder, inputs)
+        placeholders.known[access.link] = placeholders.name("link", access.link)
         for index, ticket in enumerate(order.seats):
             placeholders.known[ticket.number] = placeholders.name(f"number{index}", ticket.number)
-        known, second = self._by_shape.get(shape), now_ms // SECOND_MS
-        if known is not None and known.is_proven and known.second == second:
-            placeholders.numbered.update(known.numbered)
-            self._name_own_values(order, viewer, known.model, placeholders)
-            return known.model
-        model = _with_placeholders(order, viewer.view(), arrange, placeholders)
-        if shape is not None and (known or len(self._by_shape) < limits.PAGES_CACHED):
+        cached, second = self._by_shape.get(shape), now_ms // SECOND_MS
+        if cached is not None and cached.is_proven and cached.second == second:
+            placeholders.numbered.update(cached.numbered)
+            self._name_own_values(order, builder, cached.model, placeholders)
+            return cached.model
+        model = _with_placeholders(order, builder.view(), arrange, placeholders)
+        if shape is not None and (cached or len(self._by_shape) < limits.PAGES_CACHED):
             numbered = dict(placeholders.numbered)
-            is_proven = known is not None and known.order != order.id and known[:2] == (model, numbered)
+            is_proven = cached is not None and cached.order != order.id and cached[:2] == (model, numbered)
             self._by_shape[shape] = _Skeleton(model, numbered, order.id, second, is_proven)
         return model
 
     def _shape(
-        self, subject: RegistrationAccess, viewer: RegistrationViewBuilder, inputs: object
+        self, access: RegistrationAccess, builder: RegistrationViewBuilder, inputs: object
     ) -> bytes | None:
-        """None for orders that share nothing. Those of a booking depend on other registrations."""
-        order, person = subject.registration, viewer.reader
-        if person is None or subject.seat is not None or order.booking or order.former_holders:
+        """Return the order's cache key, or None if it cannot share a skeleton, such as an order in a
+        booking.
+        """
+        order, person = access.registration, builder.reader
+        if person is None or access.seat is not None or order.booking or order.former_holders:
             return None
-        blank = _blank_order(order, self._event), self._blank_person(person), viewer.personal_data.seats
-        return identity_of((blank, spot_warnings(order, self._event.spec), viewer.circumstances(), inputs))
+        blank = _blank_order(order, self._event), self._blank_person(person), builder.personal_data.seats
+        return identity_of((blank, spot_warnings(order, self._event.spec), builder.circumstances(), inputs))
 
     def _blank_person(self, person: Person) -> object:
         def blank(answers: Mapping[str, object]) -> object:
@@ -131,7 +136,10 @@ class OrderSkeletons:
 
         return (
             _PERSON(person),
-            [one and (bool(one.name), bool(one.email)) for one in (person, *person.attendees)],
+            [
+                attendee and (bool(attendee.name), bool(attendee.email))
+                for attendee in (person, *person.attendees)
+            ],
             [answers and blank(answers) for answers in (person.answers, *person.seat_answers)],
             list(map(_CONSENT, person.consents)),
         )
@@ -139,18 +147,18 @@ class OrderSkeletons:
     def _name_own_values(
         self,
         order: Registration,
-        viewer: RegistrationViewBuilder,
+        builder: RegistrationViewBuilder,
         model: OrderModel,
         placeholders: Placeholders,
     ) -> None:
         """Compute the values that `_with_placeholders` would take from this order's own model."""
-        view, person = model.view, viewer.reader
+        view, person = model.view, builder.reader
         assert person is not None, "the order has a shape"
-        placeholders.named.update(name=person.name, email=person.email, lead=view.lead and viewer.lead())
-        shown = {str(seat.number): seat for seat in view.seats}
-        for index, seat in enumerate(order.seats):
-            if ticket := shown.get(placeholders.known[seat.number]):
-                identity = viewer.seat_identity(index, seat, is_valid=bool(ticket.ticket))
+        placeholders.named.update(name=person.name, email=person.email, lead=view.lead and builder.lead())
+        shown = {str(item.number): item for item in view.seats}
+        for index, item in enumerate(order.seats):
+            if ticket := shown.get(placeholders.known[item.number]):
+                identity = builder.seat_identity(index, item, is_valid=bool(ticket.ticket))
                 _name_seat(index, identity, placeholders)
         if model.page.spots:
             placeholders.name(
@@ -167,20 +175,27 @@ class OrderSkeletons:
 def _with_placeholders(
     order: Registration, view: RegistrationPageView, arrange: Arrange, placeholders: Placeholders
 ) -> OrderModel:
-    """Texts are replaced first, as `arrange` combines them. It needs the real numbers of the seats."""
+    """Build the model with placeholders.
+
+    Texts are replaced before `arrange`, which combines them, and ticket numbers after it.
+    """
     payment, indexes = view.payment, {ticket.number: index for index, ticket in enumerate(order.seats)}
     if payment and payment.transfer:
         payment = payment._replace(transfer=_name_transfer(payment.transfer, placeholders))
-    seats = [seat._replace(**_name_seat(indexes[seat.number], seat, placeholders)) for seat in view.seats]
+    ticket_views = [
+        ticket_view._replace(**_name_seat(indexes[ticket_view.number], ticket_view, placeholders))
+        for ticket_view in view.seats
+    ]
     texts: dict[str, Any] = {name: placeholders.name(name, getattr(view, name)) for name in _OWN_TEXTS}
-    view, page, schedules = arrange(view._replace(seats=seats, payment=payment, **texts))
+    view, page, schedules = arrange(view._replace(seats=ticket_views, payment=payment, **texts))
     page = page._replace(spots=placeholders.name("spots", page.spots))
     return OrderModel(placeholders.insert(view), placeholders.insert(page), schedules)
 
 
-def _name_seat(index: int, seat: TicketIdentity | TicketView, placeholders: Placeholders) -> dict[str, Any]:
+def _name_seat(index: int, ticket: TicketIdentity | TicketView, placeholders: Placeholders) -> dict[str, Any]:
     return {
-        field: placeholders.name(f"{field}{index}", getattr(seat, field)) for field in TicketIdentity._fields
+        field: placeholders.name(f"{field}{index}", getattr(ticket, field))
+        for field in TicketIdentity._fields
     }
 
 
@@ -190,7 +205,7 @@ def _name_transfer(transfer: BankTransferView, placeholders: Placeholders) -> Ba
 
 
 def _blank_order(order: Registration, event: Event) -> object:
-    """The numbers of seats count from the first one."""
+    """Return the order without personal fields, and with ticket numbers relative to the first."""
     first, account = order.seats[0].number, order.account
     return (
         _ORDER(order),
@@ -234,5 +249,5 @@ def _blank_account(account: Account, first: int, event: Event) -> object:
 
 
 def _rounded(at_ms: int, event: Event) -> int:
-    """Only the minute counts, and whether the event has changed since."""
+    """Round a time down to the minute, but preserve whether it is after the event's last change."""
     return min(at_ms, max(at_ms - at_ms % MINUTE_MS, event.changed_ms + 1))

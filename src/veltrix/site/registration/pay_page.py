@@ -1,5 +1,5 @@
 """The pages of an online payment: start it from a registration's page, forward to the provider's checkout,
-and handle the return. Also the simulated checkout of practice mode, in which no real money moves."""
+and handle the return. Also the simulated checkout of test mode, in which no real money moves."""
 
 from __future__ import annotations
 
@@ -47,29 +47,29 @@ class PayPages:
     @html_page("POST", "/r/{link}/pay", "payForm", Audience.CONTACT)
     async def pay(self, request: HttpRequest) -> HttpResponse:
         """Start a payment, and forward to the provider's checkout."""
-        values, subject = await self._pages.read_registration_form(request)
-        identity = self._pages.request(subject, "pay", values)
+        values, access = await self._pages.read_registration_form(request)
+        identity = self._pages.request(access, "pay", values)
         try:
-            record = await self.begin(request, subject, identity)
+            record = await self.begin(request, access, identity)
         except Problem as problem:
             if is_decided(problem):
-                subject = await self._registrations.resolve_for_page(request)
-            return await self._registration_pages.page(request, subject, problem=problem)
-        return self.forward_to_provider(request, record, f"/r/{subject.link}")
+                access = await self._registrations.resolve_for_page(request)
+            return await self._registration_pages.page(request, access, problem=problem)
+        return self.forward_to_provider(request, record, f"/r/{access.link}")
 
-    async def _open_payment(self, subject: RegistrationAccess) -> Record[PaymentRecord] | None:
+    async def _open_payment(self, access: RegistrationAccess) -> Record[PaymentRecord] | None:
         """The open payment that this page's button started. It may cover only other occurrences of the
         booking."""
-        organizer, payments = subject.entry.event.organizer, self._payments
-        if record := await payments.payable(organizer, subject.registration):
+        organizer, payments = access.entry.event.organizer, self._payments
+        if record := await payments.payable(organizer, access.registration):
             return record
-        unpaid = await payments.purchases.owed_with(subject.registration, all_dates=True)
+        unpaid = await payments.purchases.owed_with(access.registration, all_dates=True)
         return await payments.payable(organizer, unpaid[0])
 
     async def begin(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         identity: RequestIdentity,
         *,
         at_door: bool = False,
@@ -77,48 +77,48 @@ class PayPages:
         """Start the payment of a registration's amount due. Raises `Problem`."""
 
         async def submit(command: OpenPayment) -> HttpResponse:
-            return await self._pages.submit_and_redirect(request, subject, identity, command, command.payment)
+            return await self._pages.submit_and_redirect(request, access, identity, command, command.payment)
 
-        organizer, language = subject.entry.event.organizer, self._pages.language(request)
+        organizer, language = access.entry.event.organizer, self._pages.language(request)
         return await self._payments.begin(
-            organizer, subject.registration, language, submit, at_door=at_door, on_page=True
+            organizer, access.registration, language, submit, at_door=at_door, on_page=True
         )
 
     @html_page("GET", "/r/{link}/pay", "payPage", Audience.CONTACT)
     async def wait(self, request: HttpRequest) -> HttpResponse:
         """Redirect to the provider once it has opened the payment; until then, show a waiting page."""
-        subject = await self._registrations.resolve_for_page(request)
-        await self._pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
-        record = await self._open_payment(subject)
+        access = await self._registrations.resolve_for_page(request)
+        await self._pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
+        record = await self._open_payment(access)
         if record is not None:
             record = await self._payments.resume(record)
-        return self.forward_to_provider(request, record, f"/r/{subject.link}")
+        return self.forward_to_provider(request, record, f"/r/{access.link}")
 
     @html_page("GET", "/r/{link}/paid", "paidPage", Audience.CONTACT)
     async def return_from_provider(self, request: HttpRequest) -> HttpResponse:
         """The payer returns from the provider: check the payment's status. If the provider does not report it
         now, the page does not ask for payment, because the payer may have paid."""
-        subject, now_ms = await self._registrations.resolve_for_page(request), self._clock.now_ms()
-        record = await self._payments.opened(subject.entry.event.organizer, subject.registration)
+        access, now_ms = await self._registrations.resolve_for_page(request), self._clock.now_ms()
+        record = await self._payments.opened(access.entry.event.organizer, access.registration)
         if record is not None:
             record = await self._payments.check_on_return(record)
-        named = await self._named_payment(request, subject)
+        named = await self._named_payment(request, access)
         if named is not None and named.value.return_url:
             if record is None and named.value.stage is Stage.OPEN:  # the log is ahead of the record
                 named = await self._payments.check_on_return(named)
             return _redirect_to_shop(named.value.return_url, _result(named.value, now_ms))
         result = "paid" if record is None else _result(record.value, now_ms)
         done = "paying" if result == "pending" else result
-        return self._pages.redirect(request, f"/r/{subject.link}", f"&done={done}")
+        return self._pages.redirect(request, f"/r/{access.link}", f"&done={done}")
 
     async def _named_payment(
-        self, request: HttpRequest, subject: RegistrationAccess
+        self, request: HttpRequest, access: RegistrationAccess
     ) -> Record[PaymentRecord] | None:
         """The payment in the URL, if the holder of this registration began it."""
-        identity, registration = lenient_query(request.scope).get("payment", ""), subject.registration
-        if not is_id(PAYMENT, identity):
+        payment_id, registration = lenient_query(request.scope).get("payment", ""), access.registration
+        if not is_id(PAYMENT, payment_id):
             return None
-        record = await self._payments.records.get(subject.entry.event.organizer, identity)
+        record = await self._payments.records.get(access.entry.event.organizer, payment_id)
         if record is None or registration.id not in (record.value.registration, *record.value.dates):
             return None
         return record if record.value.is_of_holder(registration) else None
@@ -152,7 +152,10 @@ def _result(payment: PaymentRecord, asked_ms: int) -> str:
 
 
 def _redirect_to_shop(url: str, result: str) -> HttpResponse:
-    """The shop learns only the result. The headers keep our URL, with its link, out of the referrer."""
+    """Redirect to the external shop with only the result.
+
+    The headers keep the secret link out of the referrer.
+    """
     parts = urlsplit(url)
     query = f"{parts.query}&result={result}".removeprefix("&")
     return HttpResponse(
@@ -161,11 +164,11 @@ def _redirect_to_shop(url: str, result: str) -> HttpResponse:
 
 
 class SimulatedCheckoutPages:
-    """The simulated checkout page of practice mode."""
+    """The simulated checkout page of test mode."""
 
-    def __init__(self, pages: Pages, practice: BuiltInTestProvider) -> None:
+    def __init__(self, pages: Pages, provider: BuiltInTestProvider) -> None:
         self._pages = pages
-        self._practice = practice
+        self._practice = provider
 
     @html_page("GET", "/practice-payments/{payment}", "practicePaymentPage", Audience.EVERYBODY)
     async def show(self, request: HttpRequest) -> HttpResponse:

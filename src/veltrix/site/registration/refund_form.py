@@ -21,10 +21,14 @@ from veltrix.site.common.transferred_tickets import OrderPart
 
 
 class RefundForm(NamedTuple):
-    """`registration` has the money. `amounts_minor` has its parts by masked IBAN, and is empty if an account
-    is unknown. `is_needed`: some of the money is refundable. `is_fixed`: the account cannot be changed any
-    more. `is_own`: the reader holds that registration. `refunds_others`: some money goes to a previous
-    holder's account instead."""
+    """The refund account form for the `registration` that holds the money.
+
+    - `amounts_minor`: the refund by masked IBAN; empty if an account is unknown.
+    - `is_needed`: some of the money is refundable.
+    - `is_fixed`: the account can no longer be changed.
+    - `is_own`: the visitor holds the registration.
+    - `refunds_others`: some money goes to a previous holder instead.
+    """
 
     registration: Registration
     amounts_minor: dict[str, int]
@@ -49,16 +53,16 @@ class RefundFormLoader:
         self._accounts = accounts
         self._booked_occurrences = booked_occurrences
 
-    async def load(self, subject: RegistrationAccess, transferred: Sequence[OrderPart]) -> RefundForm | None:
+    async def load(self, access: RegistrationAccess, transferred: Sequence[OrderPart]) -> RefundForm | None:
         """The form for the most urgent refund; None if none would be a bank transfer to the reader."""
         registrations = [(part.registration, False) for part in transferred if _needs_account(part)]
-        is_contact = subject.seat is None and subject.former_holder is None
-        own = await self._booked_occurrences.cancelled_with(subject.registration) if is_contact else []
+        is_contact = access.seat is None and access.former_holder is None
+        own = await self._booked_occurrences.cancelled_with(access.registration) if is_contact else []
         if any(map(transfer_lines, own)):
-            registrations.insert(0, (subject.registration, True))
+            registrations.insert(0, (access.registration, True))
         forms = []
         for registration, is_own in registrations:
-            view = await self._accounts.view(registration, subject.order)
+            view = await self._accounts.view(registration, access.order)
             forms.append(
                 RefundForm(
                     registration,
@@ -73,7 +77,10 @@ class RefundFormLoader:
 
 
 def _needs_account(part: OrderPart) -> bool:
-    """Where the previous holder was not recorded, the present one names the account (`refund_recipient`)."""
+    """Return whether the previous holder must enter an account.
+
+    If that holder was not recorded, the current holder enters it (`refund_recipient`).
+    """
     account = part.registration.account
     is_recorded = account is not UNSET and any(buyer.order == part.order for buyer in account.buyers)
     return is_recorded and order_statement(part.order, [(part.event, part.registration)]).needs_refund_account

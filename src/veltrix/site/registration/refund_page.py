@@ -33,11 +33,11 @@ class RefundAccountPages:
         "POST", "/r/{link}/refund-account", "refundAccountForm", Audience.CONTACT | Audience.FORMER_HOLDER
     )
     async def save(self, request: HttpRequest) -> HttpResponse:
-        values, subject = await self._pages.read_registration_form(request)
+        values, access = await self._pages.read_registration_form(request)
         try:
             account = account_of(values.get("account_holder", ""), values.get("iban", ""))
-            form = await self._forms.load(subject, await self._transferred.of(subject))
-            await self._accounts.enter((form or subject).registration, account, subject.order)
+            form = await self._forms.load(access, await self._transferred.of(access))
+            await self._accounts.enter((form or access).registration, account, access.order)
         except Problem as problem:
-            return await self._registration_pages.dialog(request, subject, "refund-account", problem, values)
-        return self._pages.redirect(request, f"/r/{subject.link}", "&done=refund_account")
+            return await self._registration_pages.dialog(request, access, "refund-account", problem, values)
+        return self._pages.redirect(request, f"/r/{access.link}", "&done=refund_account")

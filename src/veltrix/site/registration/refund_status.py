@@ -21,9 +21,9 @@ class RefundStatus:
         self._records = records
         self._booked_occurrences = booked_occurrences
 
-    async def refund_failed(self, _: HttpRequest, subject: RegistrationAccess) -> str:
+    async def refund_failed(self, _: HttpRequest, access: RegistrationAccess) -> str:
         """The key of the text that explains why an online refund failed; empty if none did."""
-        for registration, event in await self._booked_occurrences.cancelled_with(subject.registration):
+        for registration, event in await self._booked_occurrences.cancelled_with(access.registration):
             if not has_payments(event, registration):
                 continue
             owed = [line for line in holder_statement([(event, registration)]).payments if line.owed_minor]
@@ -33,12 +33,12 @@ class RefundStatus:
                     return "owed_disputed" if is_disputed else "owed_otherwise"
         return ""
 
-    async def chargebacks(self, subject: RegistrationAccess) -> Counter[str]:
-        """What banks have taken of the registration's payments and is not offset here, by payment id."""
-        event, account, amounts = subject.entry.event, subject.registration.account, Counter[str]()
-        if not has_payments(event, subject.registration):
+    async def chargebacks(self, access: RegistrationAccess) -> Counter[str]:
+        """Return the charged-back amounts that have not been offset yet, by payment id."""
+        event, account, amounts = access.entry.event, access.registration.account, Counter[str]()
+        if not has_payments(event, access.registration):
             return amounts
-        for line in statement_of(event, subject.registration).payments:
+        for line in statement_of(event, access.registration).payments:
             for payment in await self._online_payments(event.organizer, [line] if line.held_minor else []):
                 amounts[line.payment.id] = payment.withdrawn_minor
         for dispute in account.disputes if account else ():

@@ -78,7 +78,7 @@ _KEY_MAX_CHARS: Final = 64
 _STATUS_AFTER_ACTION: Final = {"withdraw": RegistrationStatus.CANCELLED, "paid": RegistrationStatus.CONFIRMED}
 """The status that a registration has after these actions."""
 _MAILING_ACTIONS: Final = ("register", "paid", "address")
-"""After these, the page reports if the mail with the tickets bounces."""
+"""The actions after which the page reports a bounce of the ticket mail."""
 _READERS: Final = Audience.HOLDER | Audience.FORMER_HOLDER
 _ORDER_ACTIONS: Final = ("refund_account", "invoice")
 _UNPAID_ACTIONS: Final = ("unpaid", "paying", "unopened")
@@ -126,21 +126,21 @@ class RegistrationViewLoader:
         self._refunds = refunds
 
     async def viewer(
-        self, subject: RegistrationAccess, event: Event, language: str, now_ms: int
+        self, access: RegistrationAccess, event: Event, language: str, now_ms: int
     ) -> RegistrationViewBuilder:
         """Create the view builder, with its waitlist, seat and payment data loaded."""
-        queries, registration = self._queries, subject.registration
+        queries, registration = self._queries, access.registration
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
         ahead = None
         if registration.status is RegistrationStatus.WAITLISTED and registration.entry:
-            ahead = await self._waitlists.ahead(registration, subject.entry.partition)  # too long to count
+            ahead = await self._waitlists.ahead(registration, access.entry.partition)  # too long to count
         elif registration.status is RegistrationStatus.WAITLISTED:
             ahead = await queries.waiting_ahead(registration)
         joins_late = event.spec.prorated and registration.status is RegistrationStatus.WAITLISTED
-        if joins_late and await self._gateway.has_rules(subject.entry.partition, Fix.ONE_ADMISSION.since):
+        if joins_late and await self._gateway.has_rules(access.entry.partition, Fix.ONE_ADMISSION.since):
             registration = replace(registration)
             prorate_waiting_tickets(event, registration, now_ms)
-        viewer = RegistrationViewBuilder(
+        builder = RegistrationViewBuilder(
             registration,
             event,
             personal_data,
@@ -148,21 +148,21 @@ class RegistrationViewLoader:
             self._links,
             language,
             now_ms,
-            subject.seat,
+            access.seat,
             ahead,
         )
-        viewer.summed_occurrences = await self._booked_occurrences.cancelled_with(registration)
-        viewer.holds_pass = await self._booked_occurrences.holds_pass(registration)
-        viewer.accepts_real_payments = await self._online_sales.accepts_real_payments(event)
-        viewer.chargebacks = await self._refunds.chargebacks(subject)
-        viewer.places = await self._waitlists.addons_ahead(registration, subject.entry.partition)
-        if offers_addons(event, registration) and subject.seat is None:
+        builder.summed_occurrences = await self._booked_occurrences.cancelled_with(registration)
+        builder.holds_pass = await self._booked_occurrences.holds_pass(registration)
+        builder.accepts_real_payments = await self._online_sales.accepts_real_payments(event)
+        builder.chargebacks = await self._refunds.chargebacks(access)
+        builder.places = await self._waitlists.addons_ahead(registration, access.entry.partition)
+        if offers_addons(event, registration) and access.seat is None:
             view = await queries.event(event.id)
-            viewer.pools = () if view is None else view.pools
-        return viewer
+            builder.pools = () if view is None else view.pools
+        return builder
 
-    async def name_of_former_holder(self, subject: RegistrationAccess, former: FormerHolder) -> str:
-        (person,) = await decrypt_payloads(self._vault, subject.registration.event, [former.box])
+    async def name_of_former_holder(self, access: RegistrationAccess, former: FormerHolder) -> str:
+        (person,) = await decrypt_payloads(self._vault, access.registration.event, [former.box])
         return "" if person is None else person.name
 
 
@@ -195,42 +195,45 @@ class RegistrationRenderer:
     async def page(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         message: str = "",
         problem: Problem | None = None,
     ) -> HttpResponse:
         """Render the page with a message or a problem."""
-        if subject.former_holder is not None:
-            values = await self._values(request, subject)
+        if access.former_holder is not None:
+            values = await self._values(request, access)
             return self._render(request, values, problem, "former_holder.html", message)
         placeholders = Placeholders(PERSONAL_FIELDS)
-        values = await self._values(request, subject, placeholders)
+        values = await self._values(request, access, placeholders)
         values |= {name: placeholders.name(name, values[name]) for name in ("link", "key")}
         return self._render(request, values, problem, "registration.html", message, placeholders)
 
     async def dialog(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         name: str,
         problem: Problem | None = None,
         typed: dict[str, str] | None = None,
     ) -> HttpResponse:
         """Render the dialog at `/r/{link}/name`, with the form values `typed`. If the page does not offer it
         now, the reader gets the page."""
-        values = await self._values(request, subject)
+        values = await self._values(request, access)
         if name in values["dialogs"]:
             template = f"order_{name.replace('-', '_')}.html"
             return self._render(request, values | {"typed": typed or {}}, problem, template)
         if problem is None:
-            return self._pages.redirect(request, f"/r/{subject.link}")
-        return await self.page(request, subject, problem=problem)
+            return self._pages.redirect(request, f"/r/{access.link}")
+        return await self.page(request, access, problem=problem)
 
     async def mail_code_page(
-        self, request: HttpRequest, subject: RegistrationAccess, code: str
+        self, request: HttpRequest, access: RegistrationAccess, code: str
     ) -> HttpResponse:
-        """The button behind the link that confirms an address, which mail scanners do not press."""
-        values = await self._values(request, subject)
+        """Render the page that confirms an address.
+
+        It takes a button press, because mail scanners open links.
+        """
+        values = await self._values(request, access)
         return self._render(request, values | {"code": code}, None, "mail_code.html")
 
     def _render(
@@ -257,34 +260,34 @@ class RegistrationRenderer:
         return response
 
     async def _values(
-        self, request: HttpRequest, subject: RegistrationAccess, placeholders: Placeholders | None = None
+        self, request: HttpRequest, access: RegistrationAccess, placeholders: Placeholders | None = None
     ) -> dict[str, Any]:
         pages = self._pages
-        await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
-        request.use_event_languages(subject.entry.event.spec)
+        await pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
+        request.use_event_languages(access.entry.event.spec)
         fmt = pages.formatter(request)
-        translated = self._translated(request, subject.entry.event, fmt)
-        transferred = await self._transferred.of(subject)
-        refund_form = await self._refund_forms.load(subject, transferred)
-        if (former := subject.former_holder) is None:
-            values = await self._holder_values(request, subject, translated, refund_form, fmt, placeholders)
+        translated = self._translated(request, access.entry.event, fmt)
+        transferred = await self._transferred.of(access)
+        refund_form = await self._refund_forms.load(access, transferred)
+        if (former := access.former_holder) is None:
+            values = await self._holder_values(request, access, translated, refund_form, fmt, placeholders)
         else:
-            values = await self._order_values(request, subject, former)
+            values = await self._order_values(request, access, former)
         if refund_form is not None and not refund_form.is_needed:
             refund_form = None
         facts, spec = translated.facts, translated.event.spec
         if spec.has_own_schedules and former is None:
-            schedule = party_schedule(spec, subject.registration, [subject.seat] if subject.seat else [])
+            schedule = party_schedule(spec, access.registration, [access.seat] if access.seat else [])
             is_cancelled = translated.event.status is EventStatus.CANCELLED
             facts = event_facts(as_scheduled(spec, schedule), fmt, is_cancelled=is_cancelled)
         dialogs = {"invoice": values["invoices"], "refund-account": refund_form and not refund_form.is_fixed}
         return values | {
             "dialogs": values["dialogs"] | {name for name, is_offered in dialogs.items() if is_offered},
-            "transferred": transferred_view(subject, transferred, fmt),
+            "transferred": transferred_view(access, transferred, fmt),
             "refund_form": refund_form,
             "event": translated.view,
             "facts": facts,
-            "link": subject.link,
+            "link": access.link,
             "key": pages.new_idempotency_key(),
             "typed": {},
         }
@@ -295,7 +298,8 @@ class RegistrationRenderer:
             view = event_view(event, fmt.language, fmt.now_ms)
             validity = cache(partial(ticket_validity, event.spec, fmt=fmt))
             facts = event_facts(event.spec, fmt, is_cancelled=event.status is EventStatus.CANCELLED)
-            translation = identity_of(event) or object(), fmt.language  # many preferences lead to each
+            # shared by many language preferences
+            translation = identity_of(event) or object(), fmt.language
             skeletons = self._skeletons.get(
                 translation, fmt.now_ms, partial(OrderSkeletons, event, fmt.language)
             )
@@ -307,37 +311,37 @@ class RegistrationRenderer:
     async def _holder_values(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         translated: _TranslatedEvent,
         refund_form: RefundForm | None,
         fmt: Formatter,
         placeholders: Placeholders | None,
     ) -> dict[str, Any]:
         event = translated.event
-        viewer = await self._viewers.viewer(subject, event, fmt.language, fmt.now_ms)
-        viewer.refund_ibans = [] if refund_form is None else list(refund_form.amounts_minor)
-        name, email = (reader.name, reader.email) if (reader := viewer.reader) else ("", "")
-        trouble = (
+        builder = await self._viewers.viewer(access, event, fmt.language, fmt.now_ms)
+        builder.refund_ibans = [] if refund_form is None else list(refund_form.amounts_minor)
+        name, email = (reader.name, reader.email) if (reader := builder.reader) else ("", "")
+        mail_problem = (
             await self._mail_reach.mail_trouble(event.organizer, email) if email else DeliveryProblem.NONE
         )
-        parts: dict[str, Any] = {key: await part(request, subject) for key, part in self._parts.items()}
+        parts: dict[str, Any] = {key: await part(request, access) for key, part in self._parts.items()}
         colour, refunds_others = request.branding.colour, refund_form and refund_form.refunds_others
 
         def arrange(view: RegistrationPageView) -> OrderModel:
             view = view._replace(refunds_others=True) if refunds_others else view
-            page = OrderPageBuilder(subject, event, view, parts, fmt).build(colour, translated.validity)
-            return OrderModel(view, page, order_schedule(subject, event, view, fmt))
+            page = OrderPageBuilder(access, event, view, parts, fmt).build(colour, translated.validity)
+            return OrderModel(view, page, order_schedule(access, event, view, fmt))
 
         if placeholders is None:
-            view, page, schedules = arrange(viewer.view())
+            view, page, schedules = arrange(builder.view())
         else:
             parts["invoices"] = _invoice_summary(parts["invoices"])
             inputs = parts, colour, refunds_others
             view, page, schedules = translated.skeletons.model(
-                subject, viewer, arrange, inputs, placeholders, fmt.now_ms
+                access, builder, arrange, inputs, placeholders, fmt.now_ms
             )
-        registration, done = subject.registration, lenient_query(request.scope).get("done", "")
-        changes_address = view.may_change and not (registration.has_fixed_address and subject.seat is None)
+        registration, done = access.registration, lenient_query(request.scope).get("done", "")
+        changes_address = view.may_change and not (registration.has_fixed_address and access.seat is None)
         return {
             **parts,
             "page": page,
@@ -347,27 +351,27 @@ class RegistrationRenderer:
             and bool(missed_slots(registration)),
             "dialogs": page.dialogs,
             "done": done,
-            "awaits_mail": done in _MAILING_ACTIONS and trouble is DeliveryProblem.NONE,
-            "join_url": join_url_for(event, subject.registration, subject.seat),
-            "announcements": await self._announcements.load(subject, name, fmt),
+            "awaits_mail": done in _MAILING_ACTIONS and mail_problem is DeliveryProblem.NONE,
+            "join_url": join_url_for(event, access.registration, access.seat),
+            "announcements": await self._announcements.load(access, name, fmt),
             "hides_details": event.spec.invited_only and event.spec.hides_details,
             "it": view,
             "reader_name": view.name,
-            "trouble": trouble.value,
+            "trouble": mail_problem.value,
             "better": suggest_email_correction(email) if changes_address else None,
             "changes_address": changes_address,
-            "single": subject.seat,
-            "needs_mail_code": view.may_change and not subject.seat and needs_mail_code(subject.registration),
-            "version": subject.registration.version,
+            "single": access.seat,
+            "needs_mail_code": view.may_change and not access.seat and needs_mail_code(access.registration),
+            "version": access.registration.version,
             "wallets": wallets_for_device(request.headers, self._settings.current.wallets),
         }
 
     async def _order_values(
-        self, request: HttpRequest, subject: RegistrationAccess, former: FormerHolder
+        self, request: HttpRequest, access: RegistrationAccess, former: FormerHolder
     ) -> dict[str, Any]:
         return {
-            "reader_name": await self._viewers.name_of_former_holder(subject, former),
-            "invoices": await self._parts["invoices"](request, subject),
+            "reader_name": await self._viewers.name_of_former_holder(access, former),
+            "invoices": await self._parts["invoices"](request, access),
             "dialogs": frozenset[str](),
         }
 
@@ -399,24 +403,24 @@ class RegistrationPages:
     async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the page. An unclaimed ticket redirects to its form, and on the day of the event the link
         redirects to the tickets."""
-        subject = await self._registrations.resolve_for_page(request)
-        registration = subject.registration
+        access = await self._registrations.resolve_for_page(request)
+        registration = access.registration
         query = lenient_query(request.scope)
-        if subject.former_holder is not None:
-            message = self._confirmation(request, subject) if query.get("done") in _ORDER_ACTIONS else ""
-            return await self._renderer.page(request, subject, message)
+        if access.former_holder is not None:
+            message = self._confirmation(request, access) if query.get("done") in _ORDER_ACTIONS else ""
+            return await self._renderer.page(request, access, message)
         awaits_code = needs_mail_code(registration) or registration.status is RegistrationStatus.UNVERIFIED
         if awaits_code and "code" in query:
-            if not self._registrations.is_mail_code(subject, query["code"]):
-                return await self._renderer.page(request, subject, problem=Problem("wrong_mail_code"))
-            return await self._renderer.mail_code_page(request, subject, query["code"])
-        await self._payments.poll_soon(subject.entry.event.organizer, registration)
-        if subject.is_unclaimed and can_change(registration, subject.entry.event):
-            return self._pages.redirect(request, f"/r/{subject.link}/change")
-        if not query.keys() & {"all", "done"} and should_show_tickets_first(subject, self._clock.now_ms()):
-            return self._pages.redirect(request, f"/r/{subject.link}/tickets")
-        response = await self._renderer.page(request, subject, self._confirmation(request, subject))
-        if query.get("done") == "register" and subject.seat is None:
+            if not self._registrations.is_mail_code(access, query["code"]):
+                return await self._renderer.page(request, access, problem=Problem("wrong_mail_code"))
+            return await self._renderer.mail_code_page(request, access, query["code"])
+        await self._payments.poll_soon(access.entry.event.organizer, registration)
+        if access.is_unclaimed and can_change(registration, access.entry.event):
+            return self._pages.redirect(request, f"/r/{access.link}/change")
+        if not query.keys() & {"all", "done"} and should_show_tickets_first(access, self._clock.now_ms()):
+            return self._pages.redirect(request, f"/r/{access.link}/tickets")
+        response = await self._renderer.page(request, access, self._confirmation(request, access))
+        if query.get("done") == "register" and access.seat is None:
             # The event's page then asks before the same address is registered again.
             response.headers.append(
                 self._recent_cookie.set_cookie_header(
@@ -440,9 +444,9 @@ class RegistrationPages:
     @html_page("GET", "/r/{link}/permissions", "permissionsPage", _READERS)
     @html_page("GET", "/r/{link}/refund-account", "refundAccountPage", _READERS)
     async def show_dialog(self, request: HttpRequest) -> HttpResponse:
-        subject = await self._registrations.resolve_for_page(request)
+        access = await self._registrations.resolve_for_page(request)
         name = request.scope["path"].rstrip("/").rpartition("/")[2]
-        return await self._renderer.dialog(request, subject, name)
+        return await self._renderer.dialog(request, access, name)
 
     @html_page("GET", "/r/{link}/confirm", "confirmPage", Audience.EVERYBODY)
     async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
@@ -451,45 +455,45 @@ class RegistrationPages:
 
     @html_page("POST", "/r/{link}/confirm", "confirmForm", Audience.CONTACT)
     async def confirm(self, request: HttpRequest) -> HttpResponse:
-        values, subject = await self._pages.read_registration_form(request)
-        command: Command = ConfirmHold(subject.registration.id)
+        values, access = await self._pages.read_registration_form(request)
+        command: Command = ConfirmHold(access.registration.id)
         if "code" in values:
-            command = await self._registrations.confirmation_by_mail(subject, values["code"])
-        return await self._submit(request, "confirm", values, subject, command)
+            command = await self._registrations.confirmation_by_mail(access, values["code"])
+        return await self._submit(request, "confirm", values, access, command)
 
     @html_page("POST", "/r/{link}/cancel", "cancelForm", Audience.HOLDER)
     async def cancel(self, request: HttpRequest) -> HttpResponse:
         """Cancel the registration, a ticket or an add-on."""
-        values, subject = await self._pages.read_registration_form(request)
+        values, access = await self._pages.read_registration_form(request)
         try:
-            await self._registrations.check_cancellable_separately(subject)
+            await self._registrations.check_cancellable_separately(access)
         except Problem as problem:
-            return await self._renderer.page(request, subject, problem=problem)
-        command = Cancel(subject.registration.id, parse_seat_number(values))
-        return await self._submit(request, "cancel", values, subject, command)
+            return await self._renderer.page(request, access, problem=problem)
+        command = Cancel(access.registration.id, parse_seat_number(values))
+        return await self._submit(request, "cancel", values, access, command)
 
     @html_page("POST", "/r/{link}/addons", "addonsForm", Audience.CONTACT)
     async def add_addon(self, request: HttpRequest) -> HttpResponse:
-        values, subject = await self._pages.read_registration_form(request)
-        category = values.get("category", "")[:_KEY_MAX_CHARS]
-        command = ChooseAddOn(subject.registration.id, parse_seat_number(values) or 0, category)
-        return await self._submit(request, "addons", values, subject, command)
+        values, access = await self._pages.read_registration_form(request)
+        type_key = values.get("category", "")[:_KEY_MAX_CHARS]
+        command = ChooseAddOn(access.registration.id, parse_seat_number(values) or 0, type_key)
+        return await self._submit(request, "addons", values, access, command)
 
     @html_page("POST", "/r/{link}/companion", "companionForm", Audience.CONTACT)
     async def add_companion(self, request: HttpRequest) -> HttpResponse:
-        values, subject = await self._pages.read_registration_form(request)
+        values, access = await self._pages.read_registration_form(request)
         try:
-            command = await self._added_tickets.command(subject, values.get("category", "")[:_KEY_MAX_CHARS])
+            command = await self._added_tickets.command(access, values.get("category", "")[:_KEY_MAX_CHARS])
         except Problem as problem:
-            return await self._renderer.page(request, subject, problem=problem)
-        return await self._submit(request, "companion", values, subject, command)
+            return await self._renderer.page(request, access, problem=problem)
+        return await self._submit(request, "companion", values, access, command)
 
     async def _submit(
         self,
         request: HttpRequest,
         name: str,
         values: dict[str, str],
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         command: Command,
     ) -> HttpResponse:
         """Submit a form's command and redirect, or show the page with the problem."""
@@ -497,46 +501,46 @@ class RegistrationPages:
             content = str(parse_seat_number(values))
             if isinstance(command, ChooseAddOn | AddTicket):
                 content += f" {command.category}"
-            return await self._questions.submit(request, subject, name, values, command, content)
+            return await self._questions.submit(request, access, name, values, command, content)
         except Problem as problem:
             if is_decided(problem):
-                subject = await self._registrations.resolve_for_page(request)
-            if subject.registration.entry and subject.registration.entry.refusal == problem.code:
-                return await self._renderer.page(request, subject)  # its lead says why
-            return await self._renderer.page(request, subject, problem=problem)
+                access = await self._registrations.resolve_for_page(request)
+            if access.registration.entry and access.registration.entry.refusal == problem.code:
+                return await self._renderer.page(request, access)  # its lead says why
+            return await self._renderer.page(request, access, problem=problem)
 
-    def _confirmation(self, request: HttpRequest, subject: RegistrationAccess) -> str:
+    def _confirmation(self, request: HttpRequest, access: RegistrationAccess) -> str:
         """The confirmation message after a redirect, if it is still true."""
         query, text = lenient_query(request.scope), texts(self._pages.language(request), "pages")
-        registration: Registration = subject.registration
+        registration: Registration = access.registration
         done, number, status = query.get("done", ""), query.get("seat", ""), registration.status
         ticket = next(
             (candidate for candidate in registration.seats if str(candidate.number) == number), None
         )
         if done == "cancel" and status is not RegistrationStatus.CANCELLED:
-            if ticket is None or ticket.active or ticket.number == subject.seat:  # the heading says that
+            if ticket is None or ticket.active or ticket.number == access.seat:  # the heading says that
                 return ""
-            return self._cancellation_message(request, subject, ticket)
+            return self._cancellation_message(request, access, ticket)
         if done == "addons" and (ticket is None or not ticket.active):
             return ""
         is_due = done in (*_UNPAID_ACTIONS, "paid") and bool(
-            registration.payment and holder_statement([(subject.entry.event, registration)]).due_minor
+            registration.payment and holder_statement([(access.entry.event, registration)]).due_minor
         )
         if (done in _UNPAID_ACTIONS and not is_due) or (done == "paid" and is_due):
             return ""
-        if done in _HIDDEN_IF_EVENT_CANCELLED and subject.entry.event.status is EventStatus.CANCELLED:
+        if done in _HIDDEN_IF_EVENT_CANCELLED and access.entry.event.status is EventStatus.CANCELLED:
             return ""
         if done == "invoice":
             return str(texts(self._pages.language(request), "invoices")["page"]["done"])
         return text.get(f"done_{done}", "") if _STATUS_AFTER_ACTION.get(done, status) is status else ""
 
-    def _cancellation_message(self, request: HttpRequest, subject: RegistrationAccess, ticket: Ticket) -> str:
+    def _cancellation_message(self, request: HttpRequest, access: RegistrationAccess, ticket: Ticket) -> str:
         """The message that confirms a cancellation: it names an add-on by its title, and a ticket by its
         position."""
         text: Mapping[str, str] = texts(self._pages.language(request), "pages")
         if ticket.addon is UNSET:
-            return text["done_seat"].format(number=subject.registration.place_of(ticket.number))
-        spec = self._pages.translated(request, subject.entry.event).spec
+            return text["done_seat"].format(number=access.registration.place_of(ticket.number))
+        spec = self._pages.translated(request, access.entry.event).spec
         return text["done_addon"].format(addon=seat_label(spec, ticket.kind, self._pages.formatter(request)))
 
 
@@ -548,6 +552,6 @@ def _invoice_summary(part: Mapping[str, Any] | None) -> dict[str, Any] | None:
 
 
 def parse_seat_number(values: dict[str, str]) -> int | None:
-    """The seat number in a form; None if there is none."""
+    """Return the ticket number in the form field `seat`, or None if it is missing or invalid."""
     number = values.get("seat", "")
     return int(number) if number.isascii() and number.isdigit() and len(number) <= _SEAT_DIGITS else None

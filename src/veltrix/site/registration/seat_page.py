@@ -1,4 +1,4 @@
-"""The dialog in which buyers choose other reserved seats."""
+"""The dialog in which buyers change their reserved seats. Routes and stored fields call a seat `spot`."""
 
 from __future__ import annotations
 
@@ -30,28 +30,28 @@ class SeatChoicePages:
 
     @html_page("POST", "/r/{link}/spots", "spotsForm", Audience.CONTACT)
     async def choose(self, request: HttpRequest) -> HttpResponse:
-        values, subject = await self._pages.read_registration_form(request)
-        chosen = _chosen(subject, values)
+        values, access = await self._pages.read_registration_form(request)
+        chosen = _chosen(access, values)
         if "redraw" in values or not chosen:
-            return await self._dialog(request, subject, values)
-        command = ChangeSeats(subject.registration.id, tuple(chosen), tuple(chosen.values()))
+            return await self._dialog(request, access, values)
+        command = ChangeSeats(access.registration.id, tuple(chosen), tuple(chosen.values()))
         try:
-            identity = self._pages.request(subject, "spots", values)
-            return await self._pages.submit_and_redirect(request, subject, identity, command, repr(chosen))
+            identity = self._pages.request(access, "spots", values)
+            return await self._pages.submit_and_redirect(request, access, identity, command, repr(chosen))
         except Problem as problem:
-            return await self._dialog(request, subject, values, problem)
+            return await self._dialog(request, access, values, problem)
 
     async def _dialog(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         values: dict[str, str],
         problem: Problem | None = None,
     ) -> HttpResponse:
-        order, event, pages = subject.registration, subject.entry.event, self._pages
-        hall, chosen = hall_of(event.spec), _chosen(subject, values)
+        order, event, pages = access.registration, access.entry.event, self._pages
+        hall, chosen = hall_of(event.spec), _chosen(access, values)
         if not (hall and chosen and event.spec.choose_spots and can_change(order, event)):
-            return pages.redirect(request, f"/r/{subject.link}", "&all=1")
+            return pages.redirect(request, f"/r/{access.link}", "&all=1")
         await pages.load_branding(request, event.organizer, event.id)
         spec, fmt = pages.translated(request, event).spec, pages.formatter(request)
         taken = (await self._availability.taken(event)).difference(order.spots().values())
@@ -63,7 +63,7 @@ class SeatChoicePages:
         response = pages.page(
             request,
             "order_spots.html",
-            link=subject.link,
+            link=access.link,
             key=pages.new_idempotency_key(),
             seat_map=SeatMap(hall, taken, tickets, values.get("hall_part", ""), fmt.language),
             redrawing={},
@@ -75,10 +75,10 @@ class SeatChoicePages:
         return response
 
 
-def _chosen(subject: RegistrationAccess, values: dict[str, str]) -> dict[int, str]:
+def _chosen(access: RegistrationAccess, values: dict[str, str]) -> dict[int, str]:
     """Each ticket's seat in the form, or else its present one."""
-    hall = hall_of(subject.entry.event.spec)
+    hall = hall_of(access.entry.event.spec)
     return {
         number: wish if hall and (wish := values.get(f"spot.{number}", "")) in hall.spots else present
-        for number, present in subject.registration.spots().items()
+        for number, present in access.registration.spots().items()
     }

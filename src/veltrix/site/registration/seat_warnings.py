@@ -8,7 +8,9 @@ from veltrix.domain.seats.hall import hall_of
 
 
 def spot_warnings(order: Registration, spec: EventSpec) -> list[str]:
-    """Names of texts in `pages/spots`."""
+    """Return the warnings that apply, as text keys in `pages/spots`: a chosen seat was replaced, or the
+    seats are not adjacent.
+    """
     hall = hall_of(spec)
     if hall is None:
         return []

@@ -44,7 +44,10 @@ from veltrix.web.url_repair import lenient_query
 
 
 class ScheduleLine(NamedTuple):
-    """`dialog` is the query of the dialog that changes it; empty if the reader cannot."""
+    """A slot or add-on in a schedule.
+
+    `dialog` is the query string of its change dialog, or "" if it is fixed.
+    """
 
     title: str
     detail: str
@@ -53,7 +56,10 @@ class ScheduleLine(NamedTuple):
 
 
 class TicketSchedule(NamedTuple):
-    """`name` is empty if the order has one ticket. `dialog` adds a slot."""
+    """One ticket's schedule.
+
+    `name` is empty for a single ticket. `dialog` is the query string to add a slot.
+    """
 
     name: str
     lines: list[ScheduleLine]
@@ -61,32 +67,32 @@ class TicketSchedule(NamedTuple):
 
 
 def order_schedule(
-    subject: RegistrationAccess, event: Event, view: RegistrationPageView, fmt: Formatter
+    access: RegistrationAccess, event: Event, view: RegistrationPageView, fmt: Formatter
 ) -> list[TicketSchedule]:
     """The slots of each ticket, and its add-ons with alternatives. A shared entry time is listed once."""
-    spec, order, text = event.spec, subject.registration, texts(fmt.language, "pages")
+    spec, order, text = event.spec, access.registration, texts(fmt.language, "pages")
     if not (spec.slot_rows or any(ticket_type.group for ticket_type in spec.categories)) or not can_change(
         order, event
     ):
         return []
-    seats, may_change = {ticket.number: ticket for ticket in order.seats}, subject.seat is None
+    by_number, may_change = {ticket.number: ticket for ticket in order.seats}, access.seat is None
 
-    def line(seat: Ticket, state: str = "") -> ScheduleLine:
-        slot = find_slot(spec, seat.slot)
-        is_open = may_change and seat.checked_in_ms is None and not has_begun_slot(spec, [seat], fmt.now_ms)
-        dialog = f"add={seat.addon.ticket}" if seat.addon and not seat.active else f"seat={seat.number}"
-        title = slot.title.best(fmt.language) if slot else seat_label(spec, seat.kind, fmt)
+    def line(item: Ticket, state: str = "") -> ScheduleLine:
+        slot = find_slot(spec, item.slot)
+        is_open = may_change and item.checked_in_ms is None and not has_begun_slot(spec, [item], fmt.now_ms)
+        dialog = f"add={item.addon.ticket}" if item.addon and not item.active else f"seat={item.number}"
+        title = slot.title.best(fmt.language) if slot else seat_label(spec, item.kind, fmt)
         details = (slot_time(spec, slot, fmt), slot_place(slot, fmt.language)) if slot else ()
-        if overlaps := overlapping_slots(spec, order, seat):
+        if overlaps := overlapping_slots(spec, order, item):
             state = state or text["slots"]["overlaps"].format(other=overlaps[0].title.best(fmt.language))
         return ScheduleLine(title, " · ".join(filter(None, details)), state, dialog if is_open else "")
 
     tickets, missed = [ticket for ticket in view.seats if ticket.active], missed_slots(order)
     cancelled = closed_slots(spec, order)
-    entries = {seats[ticket.number].slot: seats[ticket.number] for ticket in reversed(tickets)}
+    entries = {by_number[ticket.number].slot: by_number[ticket.number] for ticket in reversed(tickets)}
     schedules = [TicketSchedule("", [line(ticket) for ticket in entries.values() if ticket.slot], "")]
     for ticket in tickets:
-        addons = [(seats[addon.number], addon.state) for addon in ticket.addons]
+        addons = [(by_number[addon.number], addon.state) for addon in ticket.addons]
         lines = [
             line(ticket, state)
             for ticket, state in addons
@@ -95,7 +101,9 @@ def order_schedule(
             or (ticket.active and (ticket.slot or _alternatives(spec, ticket)))
         ]
         may_add = (
-            may_change and event.status is EventStatus.OPEN and _timed_addons(spec, seats[ticket.number], fmt)
+            may_change
+            and event.status is EventStatus.OPEN
+            and _timed_addons(spec, by_number[ticket.number], fmt)
         )
         name = (ticket.attendee or text["seat"].format(number=ticket.place)) if len(tickets) > 1 else ""
         if not name:
@@ -120,12 +128,12 @@ def _timed_addons(spec: EventSpec, ticket: Ticket, fmt: Formatter) -> list[Ticke
 
 
 def _alternatives(spec: EventSpec, ticket: Ticket) -> list[str]:
-    """The other categories of an add-on's group."""
-    own = spec.category(ticket.category)
+    """Return the keys of the other add-ons in this add-on's group."""
+    own_type = spec.category(ticket.category)
     return [
         other.key
         for other in spec.categories
-        if own and own.group and other.group == own.group and other is not own
+        if own_type and own_type.group and other.group == own_type.group and other is not own_type
     ]
 
 
@@ -140,51 +148,51 @@ class SlotChoicePages:
 
     @html_page("GET", "/r/{link}/slots", "slotsPage", Audience.CONTACT)
     async def show(self, request: HttpRequest) -> HttpResponse:
-        subject = await self._registrations.resolve_for_page(request)
-        return await self._dialog(request, subject, lenient_query(request.scope))
+        access = await self._registrations.resolve_for_page(request)
+        return await self._dialog(request, access, lenient_query(request.scope))
 
     @html_page("POST", "/r/{link}/slots", "slotsForm", Audience.CONTACT)
     async def choose(self, request: HttpRequest) -> HttpResponse:
-        values, subject = await self._pages.read_registration_form(request)
+        values, access = await self._pages.read_registration_form(request)
         try:
-            command = _command(subject, values)
+            command = _command(access, values)
             content = repr(sorted(values.items()))
-            return await self._questions.submit(request, subject, "slots", values, command, content)
+            return await self._questions.submit(request, access, "slots", values, command, content)
         except Problem as problem:
-            return await self._dialog(request, subject, values, problem)
+            return await self._dialog(request, access, values, problem)
 
     async def _dialog(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         values: Mapping[str, str],
         problem: Problem | None = None,
     ) -> HttpResponse:
-        order, pages = subject.registration, self._pages
-        view, seat = await self._queries.event(order.event), _named_seat(order, values)
-        if view is None or seat is None or not can_change(order, view.event):
-            return pages.redirect(request, f"/r/{subject.link}", "&all=1")
+        order, pages = access.registration, self._pages
+        view, item = await self._queries.event(order.event), _named_seat(order, values)
+        if view is None or item is None or not can_change(order, view.event):
+            return pages.redirect(request, f"/r/{access.link}", "&all=1")
         await pages.load_branding(request, view.event.organizer, order.event)
         spec, fmt, adds = (
             pages.translated(request, view.event).spec,
             pages.formatter(request),
             "add" in values,
         )
-        ticket = (active_seat(order, seat.addon.ticket) if seat.addon else None) or seat
-        others = [] if adds or seat.slot else _alternatives(spec, seat)
-        may_remove = seat.addon and not seat.price_minor and may_return(spec, order, fmt.now_ms)
+        ticket = (active_seat(order, item.addon.ticket) if item.addon else None) or item
+        others = [] if adds or item.slot else _alternatives(spec, item)
+        may_remove = item.addon and not item.price_minor and may_return(spec, order, fmt.now_ms)
         response = pages.page(
             request,
             "order_slots.html",
-            link=subject.link,
-            sent={"key": pages.new_idempotency_key(), "add" if adds else "seat": seat.number},
-            current="" if adds else seat_label(spec, seat.kind, fmt),
-            price=fmt.money(seat.price_minor, seat.currency) if seat.addon and seat.price_minor else "",
-            groups=_slot_groups(view, order, ticket, None if adds else seat, fmt),
+            link=access.link,
+            sent={"key": pages.new_idempotency_key(), "add" if adds else "seat": item.number},
+            current="" if adds else seat_label(spec, item.kind, fmt),
+            price=fmt.money(item.price_minor, item.currency) if item.addon and item.price_minor else "",
+            groups=_slot_groups(view, order, ticket, None if adds else item, fmt),
             extras=[addon for addon in _addons(spec, ticket, fmt, view.pools) if addon.key in others],
             party=[]
             if adds
-            else [(each.number, order.place_of(each.number)) for each in _party(order, seat)],
+            else [(member.number, order.place_of(member.number)) for member in _party(order, item)],
             may_remove=may_remove,
             values={},
             errors={},
@@ -195,41 +203,45 @@ class SlotChoicePages:
 
 
 def _named_seat(order: Registration, values: Mapping[str, str]) -> Ticket | None:
+    """Return the active ticket or add-on whose number is in the field `add` or `seat`."""
     return active_seat(order, whole_number(values.get("add", values.get("seat", ""))) or 0)
 
 
-def _party(order: Registration, seat: Ticket) -> list[Ticket]:
+def _party(order: Registration, item: Ticket) -> list[Ticket]:
     """The unused tickets with the same entry time."""
     return [
         ticket
         for ticket in order.tickets()
-        if seat.slot and ticket.slot == seat.slot and ticket.checked_in_ms is None
+        if item.slot and ticket.slot == item.slot and ticket.checked_in_ms is None
     ]
 
 
 def _slot_groups(
     view: EventView, order: Registration, ticket: Ticket, swapped: Ticket | None, fmt: Formatter
 ) -> list[SlotGroup]:
-    """Nobody gives up a place for a waitlist. The swapped slot's own group comes first."""
+    """Return the slots on offer, the swapped slot's group first.
+
+    A held place cannot be swapped for a waitlist.
+    """
     spec, has_place = view.event.spec, swapped is not None and swapped.has_place and order.status in SEATED
-    own = [swapped.slot] if swapped and swapped.slot else []
-    if swapped and not own:
+    current_slots = [swapped.slot] if swapped and swapped.slot else []
+    if swapped and not current_slots:
         return []
-    taken = Counter(view.slots_taken) - Counter(own if has_place else ())
+    taken = Counter(view.slots_taken) - Counter(current_slots if has_place else ())
     picker = SlotPicker(replace(view, slots_taken=taken), fmt, may_wait=not has_place)
     if swapped is ticket:
-        return picker.entry_groups([ticket.category], own)
+        return picker.entry_groups([ticket.category], current_slots)
     kept = (
         find_slot(spec, addon.slot) for addon in addon_seats(order, ticket.number) if addon is not swapped
     )
     groups = picker.addon_groups(
-        "", ticket.category, _timed_addons(spec, ticket, fmt), own, list(filter(None, kept))
+        "", ticket.category, _timed_addons(spec, ticket, fmt), current_slots, list(filter(None, kept))
     )
     return sorted(groups, key=lambda group: not any(option.is_chosen for option in group.options))
 
 
-def _command(subject: RegistrationAccess, values: Mapping[str, str]) -> Move | ChooseAddOn:
-    order, spec = subject.registration, subject.entry.event.spec
+def _command(access: RegistrationAccess, values: Mapping[str, str]) -> Move | ChooseAddOn:
+    order, spec = access.registration, access.entry.event.spec
     ticket, slot = _named_seat(order, values), find_slot(spec, values.get("slot", "").removesuffix(WAITS))
     if ticket is not None and values.get("category") in (ticket.category, *_alternatives(spec, ticket)):
         return Move(order.id, ticket.number, values["category"])

@@ -71,16 +71,16 @@ class TicketTransferPages:
     @html_page("POST", "/r/{link}/offer", "offerForm", Audience.HOLDER, *BY_LINK)
     async def create_offer(self, request: HttpRequest) -> HttpResponse:
         """Show an offer link to share. Nothing is stored or changed, so this can be repeated."""
-        values, subject = await self._pages.read_registration_form(request)
+        values, access = await self._pages.read_registration_form(request)
         number = parse_seat_number(values) or 0
         try:
-            offer = await self._offers.build_offer(subject, number)
+            offer = await self._offers.build_offer(access, number)
         except Problem as problem:
-            return await self._registration_pages.page(request, subject, problem=problem)
-        await self._pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
-        event, language = self._pages.translated(request, subject.entry.event), self._pages.language(request)
+            return await self._registration_pages.page(request, access, problem=problem)
+        await self._pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
+        event, language = self._pages.translated(request, access.entry.event), self._pages.language(request)
         text, view = texts(language, "pages"), event_view(event, language, self._clock.now_ms())
-        waitlisted = subject.registration.status is RegistrationStatus.WAITLISTED
+        waitlisted = access.registration.status is RegistrationStatus.WAITLISTED
         message = text["offer_message_waits" if waitlisted else "offer_message"].format(
             title=view.title, url=offer.url
         )
@@ -89,9 +89,9 @@ class TicketTransferPages:
             request,
             "offer_made.html",
             event=view,
-            link=subject.link,
-            title=text["pass_on_title"].format(number=subject.registration.place_of(number))
-            if len(subject.registration.tickets()) > 1 and subject.seat is None
+            link=access.link,
+            title=text["pass_on_title"].format(number=access.registration.place_of(number))
+            if len(access.registration.tickets()) > 1 and access.seat is None
             else text["pass_on_one"],
             url=offer.url,
             message=message,
@@ -118,7 +118,7 @@ class TicketTransferPages:
             _ROUTE, request.params["offer"].lower(), values["key"][:256], False, Actor.REGISTRANT
         )
         try:
-            subject, ticket = await self._offers.resolve_offer(request.params["offer"])
+            access, ticket = await self._offers.resolve_offer(request.params["offer"])
         except Problem:
             earlier_path = await self._accepted_before(request.params["offer"], request_identity)
             if earlier_path is None:
@@ -126,7 +126,7 @@ class TicketTransferPages:
             return self._pages.redirect(request, earlier_path)
         try:
             return self._pages.redirect(
-                request, await self._transfer_ticket(request, values, request_identity, subject, ticket)
+                request, await self._transfer_ticket(request, values, request_identity, access, ticket)
             )
         except Problem as problem:
             values["key"] = self._pages.new_idempotency_key()
@@ -137,23 +137,21 @@ class TicketTransferPages:
         request: HttpRequest,
         values: dict[str, str],
         identity: RequestIdentity,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         ticket: Ticket,
     ) -> str:
         """Transfer the ticket. Returns the path of the new holder's page. Raises `Problem`."""
-        event = subject.entry.event
+        event = access.entry.event
         body = _build_transfer_body(
-            values, subject, ticket, self._settings.current.private_domains, self._pages.language(request)
+            values, access, ticket, self._settings.current.private_domains, self._pages.language(request)
         )
         locale = self._pages.mail_locale(request, event)
-        command = await self._registrations.transfer_command(subject, body, identity, locale)
-        content = fingerprint_content(
-            (identity.route, subject.registration.id), canonical_json(body).decode()
-        )
-        envelope = self._submitter.envelope(identity, subject.entry, command, content)
-        subject.add_preconditions(envelope)
-        await self._submitter.mail_limit.check_change(envelope, event, subject.registration)
-        outcome = await self._submitter.submit_form(request, envelope, subject.entry.partition)
+        command = await self._registrations.transfer_command(access, body, identity, locale)
+        content = fingerprint_content((identity.route, access.registration.id), canonical_json(body).decode())
+        envelope = self._submitter.envelope(identity, access.entry, command, content)
+        access.add_preconditions(envelope)
+        await self._submitter.mail_limit.check_change(envelope, event, access.registration)
+        outcome = await self._submitter.submit_form(request, envelope, access.entry.partition)
         updated_registration: Registration | None = None
         if isinstance(outcome, DecidedCommand):
             if outcome.decision.outcome is not Outcome.ACCEPTED:
@@ -161,19 +159,19 @@ class TicketTransferPages:
             updated_registration = None if outcome.own is None else outcome.own.fact.registration
         if updated_registration is None:  # not decided yet
             split = await self._registrations.transfer_splits_off(
-                subject.registration, ticket.number, subject.entry.partition
+                access.registration, ticket.number, access.entry.partition
             )
-            return f"/r/{await self._offers.new_holder_link(subject.registration, ticket, split=split)}"
+            return f"/r/{await self._offers.new_holder_link(access.registration, ticket, split=split)}"
         return f"/r/{await self._new_link(updated_registration, ticket)}"
 
     async def _new_link(self, updated_registration: Registration, ticket: Ticket) -> str:
         """The new holder's link. `updated_registration` is the previous holder's registration after the
         transfer."""
-        transferred_seat = next(
+        transferred = next(
             candidate for candidate in updated_registration.seats if candidate.number == ticket.number
         )
         return await self._offers.new_holder_link(
-            updated_registration, ticket, split=transferred_seat.passed_on is not UNSET
+            updated_registration, ticket, split=transferred.passed_on is not UNSET
         )
 
     async def _accepted_before(self, token: str, request: RequestIdentity) -> str | None:
@@ -204,14 +202,14 @@ class TicketTransferPages:
         self, request: HttpRequest, values: dict[str, str], problem: Problem | None = None
     ) -> HttpResponse:
         pages, token = self._pages, request.params["offer"]
-        subject, ticket = await self._offers.resolve_offer(token)
-        await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
-        event, language = pages.translated(request, subject.entry.event), pages.language(request)
+        access, ticket = await self._offers.resolve_offer(token)
+        await pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
+        event, language = pages.translated(request, access.entry.event), pages.language(request)
         page_view = event_view(event, language, self._clock.now_ms())
         offer = await self._offers.describe_offer(token, language)
-        registration = subject.registration
-        categories = registration.categories_of(ticket.number)
-        question_keys = {question.key for question in seat_questions(event.spec.form, categories)}
+        registration = access.registration
+        type_keys = registration.categories_of(ticket.number)
+        question_keys = {question.key for question in seat_questions(event.spec.form, type_keys)}
         tickets, fmt = (ticket, *addon_seats(registration, ticket.number)), pages.formatter(request)
         schedule = party_schedule(event.spec, registration, [ticket.number])
         numbers = {offered.number for offered in tickets}
@@ -246,29 +244,29 @@ class TicketTransferPages:
 
 def _build_transfer_body(
     values: dict[str, str],
-    subject: RegistrationAccess,
+    access: RegistrationAccess,
     ticket: Ticket,
     private_domains: tuple[str, ...],
     language: str,
 ) -> TransferBody:
     """The API request body for these fields. Raises `Problem` invalid_body."""
-    form, categories = subject.entry.event.spec.form, subject.registration.categories_of(ticket.number)
-    questions = seat_questions(form, categories)
-    seat_answers = parse_form_answers(values, "s0.q.", questions, QuestionScope.SEAT, language)
+    form, type_keys = access.entry.event.spec.form, access.registration.categories_of(ticket.number)
+    questions = seat_questions(form, type_keys)
+    ticket_answers = parse_form_answers(values, "s0.q.", questions, QuestionScope.SEAT, language)
     registration_answers = parse_form_answers(
         values, "q.", form.questions, QuestionScope.REGISTRATION, language
     )
     contact = {"name": values.get("name", ""), "email": values.get("email", "")}
     try:
         body = msgspec.convert(
-            {"contact": contact, "seat": ticket.number, "answers": registration_answers | seat_answers},
+            {"contact": contact, "seat": ticket.number, "answers": registration_answers | ticket_answers},
             TransferBody,
         )
     except msgspec.ValidationError as error:
         raise invalid_body(parse_msgspec_error(str(error))) from None
     faults = [*check_contact("/contact", body.contact, private_domains)]
-    faults += check_limits(form, subject.entry.event.spec.starts_local, registration_answers, [seat_answers])
-    faults += check_answers(form.with_files_later(), registration_answers, [seat_answers], [categories])
+    faults += check_limits(form, access.entry.event.spec.starts_local, registration_answers, [ticket_answers])
+    faults += check_answers(form.with_files_later(), registration_answers, [ticket_answers], [type_keys])
     if faults:
         raise invalid_body(*faults)
     return body

@@ -194,8 +194,8 @@ class Basket(Checkout):
         quoted = {(line.ticket, line.category.key) for line in date.quote.lines}
         missing = {
             addon_field(index, addon.key, addon.group): addon.title
-            for index, seat in enumerate(self.seats)
-            for addon in seat.addons
+            for index, form in enumerate(self.seats)
+            for addon in form.addons
             if (index, addon.key) not in quoted
         }
         return missing | {"code": self.values["code"]} if self.applied and not date.applied else missing
@@ -234,7 +234,7 @@ class Basket(Checkout):
         )
 
     def _row(self, ticket_type: TicketTypeView, chosen: int) -> TicketRow:
-        """Each date says itself how many seats it has left. A course has one price for all dates."""
+        """Build a ticket row without availability, which is shown per date. A course gets its total price."""
         row = super()._row(ticket_type, chosen)
         if self.is_course:
             price = course_price(ticket_type, [(date.view, date.applied) for date in self.dates], self._fmt)
@@ -314,8 +314,8 @@ def booking_body(
                 UNSET if shown_minor is None else shown_minor,
             )
         )
-    first, same_spots = bodies[0], "same_spots" in values or UNSET
-    return BookingBody(first.contact, dates, first.payment or UNSET, first.invoice or UNSET, same_spots)
+    first, same_seats = bodies[0], "same_spots" in values or UNSET
+    return BookingBody(first.contact, dates, first.payment or UNSET, first.invoice or UNSET, same_seats)
 
 
 def _with_tickets(values: Mapping[str, str], tickets: Sequence[str], spec: EventSpec) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""The addresses of the checkout for several dates of a series. The visitor chooses dates and tickets, and
+"""The pages of the checkout for several dates of a series. The visitor chooses dates and tickets, and
 then gets the details of the ordinary checkout. A course is a series that is sold only as a whole.
 """
 
@@ -67,7 +67,7 @@ from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.url_repair import lenient_query
 
 _CHANGE_FIELD: Final = "change"
-"""Sent by the selection: show it again, unless its button `step` was pressed."""
+"""The field that marks the selection form, which is shown again unless its `step` button was pressed."""
 _POLL_INTERVAL_S: Final = 1.0
 
 
@@ -92,7 +92,7 @@ class BookingPages:
         self._ports = ports
         self._settings = settings
         self._signer = signer
-        self._recent_cookie = RecentRegistrationCookie(signer, "/")  # a series has two addresses
+        self._recent_cookie = RecentRegistrationCookie(signer, "/")  # a series has two URLs
         self._event_cache = event_cache
         self._pages = pages
         self._series_pages = series
@@ -172,7 +172,7 @@ class BookingPages:
             return Feedback(409)
         if basket.price_errors:
             return Feedback(422)
-        if any(lacks_fields(values, seat, basket.view.event.spec) for seat in range(len(basket.steps))):
+        if any(lacks_fields(values, index, basket.view.event.spec) for index in range(len(basket.steps))):
             return Feedback(notice="fields_added")
         if basket.slots.faults or not basket.is_as_shown:
             return Feedback(409, SLOTS_NOTICE if basket.slots.faults else "several_changed")
@@ -228,13 +228,13 @@ class BookingPages:
     @html_page("POST", "/r/{link}/dates/cancel", "datesCancelForm", Audience.CONTACT)
     async def cancel_booking(self, request: HttpRequest) -> HttpResponse:
         """Cancel all occurrences of the booking that can still be cancelled."""
-        values, subject = await self._pages.read_registration_form(request)
-        identity = self._pages.request(subject, "dates/cancel", values)
+        values, access = await self._pages.read_registration_form(request)
+        identity = self._pages.request(access, "dates/cancel", values)
         try:
-            await self._booking_actions.cancel(None, subject.registration, identity.key)
+            await self._booking_actions.cancel(None, access.registration, identity.key)
         except Problem as problem:
-            return await self._registration_pages.page(request, subject, problem=problem)
-        return self._pages.redirect(request, f"/r/{subject.link}", "&done=dates")
+            return await self._registration_pages.page(request, access, problem=problem)
+        return self._pages.redirect(request, f"/r/{access.link}", "&done=dates")
 
     @html_page("GET", "/r/{link}/dates/cancel", "datesCancelPage", Audience.EVERYBODY)
     async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
@@ -332,7 +332,7 @@ def _without_transfer(page: EventPageView, fmt: Formatter) -> EventPageView:
 
 
 def _apply_ticket_choice(values: dict[str, str], spec: EventSpec) -> None:
-    """Create the fields of each seat. Links and forms of earlier releases name a `ticket`."""
+    """Create the fields of each ticket. Links and forms of earlier releases name a `ticket`."""
     if ticket := values.pop("ticket", ""):
         values[QUANTITY_PREFIX + ticket] = str(
             requested_seat_count(values, limits.SEATS_PER_REGISTRATION_MAX)

@@ -1,4 +1,6 @@
-"""What an order's page says about the other occurrences of its booking."""
+"""Builds the order page's section about its booking: the orders for several occurrences of a series that
+were placed and paid together.
+"""
 
 from __future__ import annotations
 
@@ -129,10 +131,10 @@ class BookingPart:
         self._purchases = purchases
         self._booked_occurrences = booked_occurrences
 
-    async def together(self, request: HttpRequest, subject: RegistrationAccess) -> BookingSectionView | None:
+    async def together(self, request: HttpRequest, access: RegistrationAccess) -> BookingSectionView | None:
         """The booking's other occurrences that the same person still holds, or that were cancelled."""
-        registration = subject.registration
-        if subject.seat is not None:
+        registration = access.registration
+        if access.seat is not None:
             return None
         order = await self._booked_occurrences.order_occurrences(registration)
         occurrences = order.held
@@ -148,13 +150,11 @@ class BookingPart:
         total, due, refund, fee = await self._format_amounts(
             order, cancellable, registration.seats[0].currency, language, now_ms
         )
-        is_course = len(active) > 1 and not await self._series_reader.is_sold_individually(
-            subject.entry.event
-        )
+        is_course = len(active) > 1 and not await self._series_reader.is_sold_individually(access.entry.event)
         if is_course and active[0] not in cancellable:  # the course has begun
             cancellable, refund = [], ""
         cancellable_times = [_ticket_start(occurrence, self._fmt(language)) for occurrence in cancellable]
-        current, terms = BookedOccurrence(registration, subject.entry.event), ""
+        current, terms = BookedOccurrence(registration, access.entry.event), ""
         if is_course and current.is_active:
             this, first = (
                 BookedSpec(occurrence.registration, occurrence.event.spec)

@@ -1,5 +1,7 @@
-"""The pages of a pass (a ticket for several visits to a series): remaining visits, the dates on offer,
-and withdrawing from the purchase.
+"""The pages of a pass (a ticket for several visits to a series): remaining visits, the dates on offer, and
+withdrawing from the purchase.
+
+Stored fields and text keys call a pass `card`.
 
 The law prescribes the withdrawal button, its wording and its confirmation step (Directive 2011/83/EU, Article
 11a).
@@ -93,10 +95,12 @@ class PassLinkView(NamedTuple):
 class PassSectionView:
     """The pass section of a registration's page.
 
-    `begins`: the first day that can be booked. `withdraw`: the last day of the withdrawal period; empty once
-    it is over. `paid`: nothing is due, so visits can be booked. `ticket` names the category that each visit
-    uses, if there are several. `later` is the cursor for more occurrences. `goes_on`: the series has upcoming
-    occurrences that are not booked with the pass.
+    - `begins`: the first day that can be booked.
+    - `withdraw`: the last day of the withdrawal period; empty once it is over.
+    - `paid`: nothing is due, so visits can be booked.
+    - `ticket`: the ticket type that each visit uses, if there are several.
+    - `later`: the cursor for more occurrences.
+    - `goes_on`: the series has upcoming occurrences that are not booked with the pass.
     """
 
     left: int
@@ -147,11 +151,11 @@ class PassPart:
         self._store = store
         self._passes = passes
 
-    async def of_visit(self, request: HttpRequest, subject: RegistrationAccess) -> PassLinkView | None:
+    async def of_visit(self, request: HttpRequest, access: RegistrationAccess) -> PassLinkView | None:
         """The link from a visit's page to its pass; None unless the same person holds both."""
-        registration, event = subject.registration, subject.entry.event
+        registration, event = access.registration, access.entry.event
         visit = registration.visit
-        if not visit or subject.seat is not None:
+        if not visit or access.seat is not None:
             return None
         visit_pass = await self._queries.registration(visit.card)
         if visit_pass is None or not await is_same_person(self._vault, visit_pass, registration):
@@ -167,10 +171,10 @@ class PassPart:
                 note = words["card_visit_spent"]
         return PassLinkView(self._signer.link(visit_pass.id, visit_pass.holder), note)
 
-    async def part(self, request: HttpRequest, subject: RegistrationAccess) -> PassSectionView | None:
+    async def part(self, request: HttpRequest, access: RegistrationAccess) -> PassSectionView | None:
         """The pass section; None if the registration is not a pass."""
-        visit_pass, event = subject.registration, subject.entry.event
-        if subject.seat is not None or not cards_of(event.spec, visit_pass):
+        visit_pass, event = access.registration, access.entry.event
+        if access.seat is not None or not cards_of(event.spec, visit_pass):
             return None
         spec, now_ms, language = event.spec, self._clock.now_ms(), self._pages.language(request)
         (personal_data,) = await decrypt_registrations(self._vault, [visit_pass])
@@ -179,7 +183,7 @@ class PassPart:
             and personal_data.person.answers.get(BEGIN_EARLY_QUESTION) is True
         )
         begins_ms, until_ms = (
-            self._passes.earliest_start_ms(subject, asked=begin_early),
+            self._passes.earliest_start_ms(access, asked=begin_early),
             valid_until_ms(spec, visit_pass),
         )
         confirmed = visit_pass.status is RegistrationStatus.CONFIRMED
@@ -234,7 +238,7 @@ class PassPart:
     async def _bookable_occurrences(
         self, series: Series, ticket: str, begins_ms: int, until_ms: int, taken: set[str], after: str
     ) -> list[EventView]:
-        """The next occurrences bookable with a pass for this ticket category: at most `_OFFERED_MAX`, plus
+        """The next occurrences bookable with a pass for this ticket type: at most `_OFFERED_MAX`, plus
         one to show that there are more. Only those that begin after the local time `after` count."""
         now_ms = self._clock.now_ms()
         offers: list[EventView] = []
@@ -263,7 +267,7 @@ class PassPart:
 
 
 class PassPages:
-    """Without `mailer`, a withdrawal is confirmed only by the usual cancellation mail."""
+    """The pages on which a buyer withdraws from the purchase of a pass."""
 
     def __init__(
         self,
@@ -298,31 +302,31 @@ class PassPages:
     @html_page("POST", "/r/{link}/withdraw", "withdrawForm", Audience.CONTACT, "no_card")
     async def withdraw(self, request: HttpRequest) -> HttpResponse:
         """Withdraw from the purchase, and confirm that by mail."""
-        values, subject = await self._pages.read_registration_form(request)
+        values, access = await self._pages.read_registration_form(request)
         name, email = values.get("name", ""), values.get("email", "")
         try:
             contact = Contact(name[: limits.NAME_MAX_CHARS], email[: limits.EMAIL_MAX_CHARS])
             if faults := list(check_contact("", contact, self._settings.current.private_domains)):
                 raise invalid_body(*faults)
-            identity = self._pages.request(subject, "withdraw", values)
-            command = await self._passes.build_withdrawal(subject)
-            response = await self._pages.submit_and_redirect(request, subject, identity, command, "")
+            identity = self._pages.request(access, "withdraw", values)
+            command = await self._passes.build_withdrawal(access)
+            response = await self._pages.submit_and_redirect(request, access, identity, command, "")
         except Problem as problem:
-            return await self._render_withdrawal_form(request, subject, values, problem)
-        await self._send_withdrawal_confirmation(request, subject, contact)
+            return await self._render_withdrawal_form(request, access, values, problem)
+        await self._send_withdrawal_confirmation(request, access, contact)
         return response
 
     async def _render_withdrawal_form(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         values: dict[str, str] | None = None,
         problem: Problem | None = None,
     ) -> HttpResponse:
-        visit_pass, event = subject.registration, self._pages.translated(request, subject.entry.event)
+        visit_pass, event = access.registration, self._pages.translated(request, access.entry.event)
         spec, now_ms, language = event.spec, self._clock.now_ms(), self._pages.language(request)
         if not may_withdraw(spec, visit_pass, now_ms):
-            return self._pages.redirect(request, f"/r/{subject.link}")
+            return self._pages.redirect(request, f"/r/{access.link}")
         await self._pages.load_branding(request, event.organizer, event.id)
         (personal_data,) = await decrypt_registrations(self._vault, [visit_pass])
         person = personal_data.person
@@ -336,7 +340,7 @@ class PassPages:
             values or defaults,
             problem,
             title=spec.title.best(language),
-            link=subject.link,
+            link=access.link,
             refund=fmt.money(statement.refundable_minor, statement.currency) if statement.paid_minor else "",
             kept=fmt.money(statement.fee_minor, statement.currency) if statement.fee_minor else "",
             refunds_others=refunds_previous_holder(event, withdrawn),
@@ -344,12 +348,12 @@ class PassPages:
         )
 
     async def _send_withdrawal_confirmation(
-        self, request: HttpRequest, subject: RegistrationAccess, contact: Contact
+        self, request: HttpRequest, access: RegistrationAccess, contact: Contact
     ) -> None:
         """Mail the confirmation of a withdrawal, with its time, if the form gave an address other than the
         contact's."""
-        event, language = subject.entry.event, self._pages.language(request)
-        (personal_data,) = await decrypt_registrations(self._vault, [subject.registration])
+        event, language = access.entry.event, self._pages.language(request)
+        (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
         is_contact_address = personal_data.person is not None and canonical_email(
             personal_data.person.email
         ) == canonical_email(contact.email)
@@ -360,8 +364,8 @@ class PassPages:
             language,
             title=event.spec.title.best(language),
             received_at=format_local_datetime(received_at, language),  # in full: it is a legal record
-            url=self._links.page(subject.link or ""),
+            url=self._links.page(access.link or ""),
         )
-        deduplication_key = f"{subject.registration.id} withdrawn"
+        deduplication_key = f"{access.registration.id} withdrawn"
         if await self._mail_limit.admit(Allowance.ADDRESSES, contact.email, deduplication_key):
             await self._mailer.send(event.organizer, contact.email, "", mail, once=deduplication_key)

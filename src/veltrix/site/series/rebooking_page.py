@@ -54,37 +54,37 @@ class RebookingPart:
         self._rebookings = rebookings
         self._refunds = refunds
 
-    async def part(self, request: HttpRequest, subject: RegistrationAccess) -> dict[str, Any] | None:
+    async def part(self, request: HttpRequest, access: RegistrationAccess) -> dict[str, Any] | None:
         """The template data for rebooking; None if there is nothing to show.
 
         `dates` lists the alternative occurrences (event id, start, free seats), and `due` is the amount due
-        again after rebooking. `instead` is the occurrence already rebooked to, and `why` the reason that
+        again after rebooking. `instead` is the occurrence already rebooked to, and `reason` the reason that
         rebooking is impossible. `series` links to the series page, for holders without an alternative.
         """
-        if subject.seat is not None or subject.entry.event.spec.series is None:
+        if access.seat is not None or access.entry.event.spec.series is None:
             return None
-        if instead := await self._replacement(request, subject):
+        if instead := await self._replacement(request, access):
             return {"dates": [], "instead": instead, "why": ""}
-        if why := await self._refusal_reason(request, subject):
-            return {"dates": [], "instead": None, "why": why, "series": ""}
-        alternatives = await self._rebookings.alternatives(subject.registration, subject.entry.event)
-        language, event = self._pages.language(request), subject.entry.event
+        if reason := await self._refusal_reason(request, access):
+            return {"dates": [], "instead": None, "why": reason, "series": ""}
+        alternatives = await self._rebookings.alternatives(access.registration, access.entry.event)
+        language, event = self._pages.language(request), access.entry.event
         series = "" if event.spec.series is None else f"/e/{event.organizer}/{event.spec.series.id}"
         if alternatives is None:
-            is_cancelled = event.status is EventStatus.CANCELLED and subject.registration.status in ACTIVE
+            is_cancelled = event.status is EventStatus.CANCELLED and access.registration.status in ACTIVE
             if not (is_cancelled and event.spec.is_date):  # otherwise their mail promised information here
                 return None
             perhaps_later = await self._rebookings.series_if_allowed(
-                subject.registration, event
+                access.registration, event
             )  # as in a course
-            why = "" if perhaps_later else texts(language, "pages")["date_not"]
-            return {"dates": [], "instead": None, "why": why, "series": series}
+            reason = "" if perhaps_later else texts(language, "pages")["date_not"]
+            return {"dates": [], "instead": None, "why": reason, "series": series}
         zone, fmt = event.spec.time_zone, self._pages.formatter(request)
-        times, own = (
-            entry_times(event.spec, subject.registration),
-            {ticket.slot for ticket in subject.registration.tickets()},
+        times, current_slots = (
+            entry_times(event.spec, access.registration),
+            {ticket.slot for ticket in access.registration.tickets()},
         )
-        when = partial(fmt.day, weekday=True) if own != {UNSET} else fmt.when
+        when = partial(fmt.day, weekday=True) if current_slots != {UNSET} else fmt.when
         dates = [
             (
                 occurrence.event.id,
@@ -93,68 +93,66 @@ class RebookingPart:
             )
             for occurrence in alternatives
         ]
-        due_minor = due_again_minor(event, subject.registration)
-        due = fmt.money(due_minor, subject.registration.seats[0].currency) if due_minor else ""
-        from_ms = await self._rebookings.replacements.refunds_from_ms(
-            subject.registration, subject.entry.event
-        )
+        due_minor = due_again_minor(event, access.registration)
+        due = fmt.money(due_minor, access.registration.seats[0].currency) if due_minor else ""
+        from_ms = await self._rebookings.replacements.refunds_from_ms(access.registration, access.entry.event)
         return {
             "dates": dates,
             "instead": None,
             "why": "",
             "due": due,
             "times": [(slot.key, slot_label(event.spec, slot, fmt)) for slot in times],
-            "time": next((slot.key for slot in times if slot.key in own), ""),
+            "time": next((slot.key for slot in times if slot.key in current_slots), ""),
             "same_refunds": from_ms is not None,
             "series": series,
         }
 
-    async def _refusal_reason(self, request: HttpRequest, subject: RegistrationAccess) -> str:
+    async def _refusal_reason(self, request: HttpRequest, access: RegistrationAccess) -> str:
         """Why this registration cannot be rebooked although the series allows it; otherwise empty."""
-        registration, words = subject.registration, texts(self._pages.language(request), "pages")
+        registration, words = access.registration, texts(self._pages.language(request), "pages")
         is_visit = registration.visit is not UNSET
         if not (registration.is_practice or is_visit) or not await self._rebookings.series_if_allowed(
-            registration, subject.entry.event
+            registration, access.entry.event
         ):
             return ""
         if not is_visit:
             return str(words["date_practice"])
         if not await self._bookings.holds_pass(registration):
             return str(words["date_not"])
-        is_cancelled = subject.entry.event.status is EventStatus.CANCELLED
+        is_cancelled = access.entry.event.status is EventStatus.CANCELLED
         return str(words["date_on_card" if is_cancelled else "date_by_card"])
 
-    async def _replacement(self, request: HttpRequest, subject: RegistrationAccess) -> tuple[str, str] | None:
+    async def _replacement(self, request: HttpRequest, access: RegistrationAccess) -> tuple[str, str] | None:
         """The start time and link of the registration that replaced this one."""
         replacement = await self._rebookings.find_replacement(
-            subject.entry.event.organizer, subject.registration
+            access.entry.event.organizer, access.registration
         )
-        if replacement is None or not await is_same_person(self._vault, subject.registration, replacement):
+        if replacement is None or not await is_same_person(self._vault, access.registration, replacement):
             return None
         spec = (await self._event_cache.find(replacement.event)).event.spec
         when = self._pages.formatter(request).when(spec.starts_ms(), spec.time_zone)
         return when, self._signer.link(replacement.id, replacement.holder)
 
-    async def refund_section(self, request: HttpRequest, subject: RegistrationAccess) -> str:
+    async def refund_section(self, request: HttpRequest, access: RegistrationAccess) -> str:
         """The formatted refund that can be claimed for a cancelled occurrence; empty if there is none."""
-        minor = await self.claim_minor(subject)
+        minor = await self.claim_minor(access)
         return (
-            self._pages.formatter(request).money(minor, subject.registration.seats[0].currency)
+            self._pages.formatter(request).money(minor, access.registration.seats[0].currency)
             if minor
             else ""
         )
 
-    async def claim_minor(self, subject: RegistrationAccess) -> int:
+    async def claim_minor(self, access: RegistrationAccess) -> int:
         """The refund that can be claimed for a cancelled occurrence. Zero where the organizer decides: for
         tickets that were used or already cancelled, and after a chargeback."""
-        registration, event = subject.registration, subject.entry.event
-        if subject.seat is not None or event.status is not EventStatus.CANCELLED or not event.spec.is_date:
+        registration, event = access.registration, access.entry.event
+        if access.seat is not None or event.status is not EventStatus.CANCELLED or not event.spec.is_date:
             return 0
         statement = statement_of(event, registration)
         used = any(ticket.checked_in_ms is not None for ticket in registration.seats)
         if used or registration.status not in ACTIVE or statement.undecided_minor:
             return 0
-        if await self._refunds.chargebacks(subject):
+        if await self._refunds.chargebacks(access):
             return 0
         return statement_of(event, if_decided(event, registration)).owed_minor - statement.owed_minor
 
@@ -183,34 +181,34 @@ class RebookingPages:
     @html_page("POST", "/r/{link}/money-back", "moneyBackForm", Audience.CONTACT)
     async def claim_refund(self, request: HttpRequest) -> HttpResponse:
         """Refund a cancelled occurrence, as if the organizer had decided to."""
-        _, subject = await self._pages.read_registration_form(request)
-        registration, done = subject.registration, ""
-        if await self._part.claim_minor(subject):
+        _, access = await self._pages.read_registration_form(request)
+        registration, done = access.registration, ""
+        if await self._part.claim_minor(access):
             command, name = ReturnMoney(registration.id), f"{registration.id}/{registration.version}"
-            await self._submitter.announcer.announce(subject.entry.event.organizer, registration, command)
-            if await self._system_commands.submit_named(subject.entry, command, "money back", name) is None:
+            await self._submitter.announcer.announce(access.entry.event.organizer, registration, command)
+            if await self._system_commands.submit_named(access.entry, command, "money back", name) is None:
                 done = "&done=pending"
-        return self._pages.redirect(request, f"/r/{subject.link}", done)
+        return self._pages.redirect(request, f"/r/{access.link}", done)
 
     @html_page("POST", "/r/{link}/date", "dateForm", Audience.CONTACT, "date_taken")
     async def rebook(self, request: HttpRequest) -> HttpResponse:
         """Rebook to the chosen occurrence, and redirect to the new registration."""
-        values, subject = await self._pages.read_registration_form(request)
-        if subject.seat is not None:
+        values, access = await self._pages.read_registration_form(request)
+        if access.seat is not None:
             raise Problem("organizers_only")
         try:
             new_registration = await self._rebookings.rebook(
-                subject.registration,
-                subject.entry.event,
+                access.registration,
+                access.entry.event,
                 values.get("date", ""),
                 by_link=True,
                 request=request,
                 slot=values.get("slot", ""),
             )
         except Problem as problem:
-            return await self._registration_pages.page(request, subject, problem=problem)
-        if not await self._rebookings.has_same_holder(subject.registration, new_registration):
-            return self._pages.redirect(request, f"/r/{subject.link}")
+            return await self._registration_pages.page(request, access, problem=problem)
+        if not await self._rebookings.has_same_holder(access.registration, new_registration):
+            return self._pages.redirect(request, f"/r/{access.link}")
         link = self._signer.link(new_registration.id, new_registration.holder)
         return self._pages.redirect(request, f"/r/{link}", "&done=date")
 

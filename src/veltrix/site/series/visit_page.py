@@ -44,11 +44,11 @@ class VisitPages:
     async def book(self, request: HttpRequest) -> HttpResponse:
         """Book an occurrence, and redirect to the pass's page. A form with `redraw` first gets the date's
         choices, if it has any."""
-        values, subject = await self._pages.read_registration_form(request)
+        values, access = await self._pages.read_registration_form(request)
         view = None
         try:
-            view = await self._passes.occurrence_for(subject, values.get("event", ""))
-            if "redraw" in values and (dialog := await self._dialog(request, subject, view, values)):
+            view = await self._passes.occurrence_for(access, values.get("event", ""))
+            if "redraw" in values and (dialog := await self._dialog(request, access, view, values)):
                 return dialog
             slots = slot_request(values, 0, values.get("s0.category", ""), view.event.spec)
             appointments = [TimedAddOnIn(**addon) for addon in slots.get("timed_addons", ())]
@@ -59,15 +59,15 @@ class VisitPages:
                 timed_addons=appointments[: limits.TIMED_ADDONS_PER_TICKET_MAX],
             )
             visit = await self._passes.book_visit(
-                subject, self._pages.request(subject, "visits", values), choice
+                access, self._pages.request(access, "visits", values), choice
             )
         except Problem as problem:
-            dialog = await self._dialog(request, subject, view, values, problem) if view else None
+            dialog = await self._dialog(request, access, view, values, problem) if view else None
             return dialog or await self._registration_pages.page(
                 request, await self._registrations.resolve_for_page(request), problem=problem
             )
         done = "visit" if visit.value.stage is VisitStage.BOOKED else "pending"
-        return self._pages.redirect(request, f"/r/{subject.link}", f"&done={done}")
+        return self._pages.redirect(request, f"/r/{access.link}", f"&done={done}")
 
     @html_page("GET", "/r/{link}/visits", "visitPage", Audience.EVERYBODY)
     async def redirect_to_registration(self, request: HttpRequest) -> HttpResponse:
@@ -77,18 +77,21 @@ class VisitPages:
     async def _dialog(
         self,
         request: HttpRequest,
-        subject: RegistrationAccess,
+        access: RegistrationAccess,
         view: EventView,
         values: dict[str, str],
         problem: Problem | None = None,
     ) -> HttpResponse | None:
-        """None if there is nothing to choose. Extras with a price are bought on the ticket's page."""
+        """Render the choice of time and seat, or return None if there is none.
+
+        Paid add-ons are bought on the ticket's page.
+        """
         pages, event = self._pages, view.event
         await pages.load_branding(request, event.organizer, event.id)
         spec, fmt = pages.translated(request, event).spec, pages.formatter(request)
-        ticket = cards_of(subject.entry.event.spec, subject.registration)[0].ticket
+        ticket = cards_of(access.entry.event.spec, access.registration)[0].ticket
         (ticket,) = categories_at(view, [ticket])
-        sent = {"key": pages.new_idempotency_key(), "event": event.id, "s0.category": ticket}
+        hidden_fields = {"key": pages.new_idempotency_key(), "event": event.id, "s0.category": ticket}
         free_addons = [
             addon
             for addon in TicketTypeViewBuilder(spec, fmt.language, fmt.now_ms, view.pools, 0, None).views()
@@ -99,7 +102,7 @@ class VisitPages:
         appointments = picker.addon_groups("s0.t.", ticket, free_addons, values.values())
         if spec.choose_spots and spec.hall:
             occupancy = await self._availability.occupancy(event)
-            seat_map = checkout_map(spec, occupancy, values | sent, fmt.language, None)
+            seat_map = checkout_map(spec, occupancy, values | hidden_fields, fmt.language, None)
         if not (entries or appointments or seat_map):
             return None
         return pages.render_form(
@@ -107,9 +110,9 @@ class VisitPages:
             "visit.html",
             {},
             problem,
-            link=subject.link,
+            link=access.link,
             when=fmt.day(spec.starts_ms(), spec.time_zone, weekday=True),
-            sent=sent,
+            sent=hidden_fields,
             entries=entries,
             appointments=appointments,
             seat_map=seat_map,

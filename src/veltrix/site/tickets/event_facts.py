@@ -14,8 +14,11 @@ from veltrix.texts import texts
 
 
 class EventFacts(NamedTuple):
-    """`month` and `day` fill the calendar tile. `hours` names the time zone if people may attend remotely.
-    With a `schedule`, they are about the current or next day."""
+    """An event's time and place, formatted.
+
+    `month` and `day` fill the calendar tile. `hours` names the time zone for remote attendees. With a
+    `schedule`, the times are those of the current or next day.
+    """
 
     month: str
     day: int

@@ -1,4 +1,7 @@
-"""Where a combined mail leads: a mailbox's current tickets with one organizer, and lifting its mail limit."""
+"""Lists a mailbox's current tickets with one organizer, and lets its owner lift the mail limit.
+
+A mailbox over that limit gets one combined mail, which links here, instead of a mail per order.
+"""
 
 from __future__ import annotations
 
@@ -111,7 +114,10 @@ class MailboxTicketsOperations:
         )
 
     async def _row(self, match: TicketMatch, language: str) -> MailboxRegistration:
-        """The reader has proven their mailbox, so a contact's link has the code of the withheld mail."""
+        """Build a list row.
+
+        Mailbox ownership is proven, so a contact's link includes the withheld confirmation code.
+        """
         registration, spec, signer = match.registration, match.event.spec, self.links.signer
         url, name, needs_code = self.links.page(match.link), "", False
         if match.link == signer.link(registration.id, registration.holder):

@@ -73,7 +73,7 @@ class MyTicketsMail(DirectMail):
 
     @property
     def url(self) -> str:
-        """No button could stand for several."""
+        """The URL of the mail's button; empty if the mail lists several registrations."""
         return self.registrations[0].url if len(self.registrations) == 1 else ""
 
 
@@ -158,8 +158,8 @@ class MyTicketsOperations:
     async def _look_up_and_send(self, email: str, language: str | None) -> None:
         try:
             for organizer in await self._finder.organizers():
-                found = await self._finder.find(organizer, [email])
-                if matches := [match for match in found if match.is_verified]:
+                candidates = await self._finder.find(organizer, [email])
+                if matches := [match for match in candidates if match.is_verified]:
                     await self._send_mail(organizer, email, matches, language)
         except PortError as error:
             _log.warning("tickets_not_mailed", error=str(error))

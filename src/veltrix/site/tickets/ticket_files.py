@@ -72,9 +72,9 @@ class TicketDownloads:
         fact's number) at least as high. It has neither the order's link nor a ticket code, because
         calendars are often shared."""
         tickets = await self._tickets.load_valid_tickets(request)
-        spec, subject, language = tickets.event.spec, tickets.subject, self._pages.language(request)
-        latest = await latest_sequence(self._queries, subject.entry)
-        uid, sequence = entry_identity(subject.registration.id, subject.seat, tickets.person, latest)
+        spec, access, language = tickets.event.spec, tickets.subject, self._pages.language(request)
+        latest = await latest_sequence(self._queries, access.entry)
+        uid, sequence = entry_identity(access.registration.id, access.seat, tickets.person, latest)
         calendar = new_calendar("PUBLISH")
         for day_uid, day, cancelled in calendar_periods(spec, uid, tickets.schedule):
             entry = build_calendar_entry(
@@ -83,7 +83,7 @@ class TicketDownloads:
                 (day.starts_ms(), day.ends_ms()),
                 self._links.event_page(tickets.event.id),
                 cancelled=cancelled,
-                join_url=join_url_for(tickets.event, subject.registration),
+                join_url=join_url_for(tickets.event, access.registration),
             )
             entry.add("uid", day_uid)
             entry.add("sequence", sequence)
@@ -136,9 +136,11 @@ class TicketDownloads:
         """The wallet pass content of the ticket in the path. Raises `Problem` not_found if the ticket is not
         valid."""
         tickets = await self._tickets.load_valid_tickets(request)
-        seat_number = request.params["seat"]
-        seat = next((candidate for candidate in tickets.seats if str(candidate.number) == seat_number), None)
-        if seat is None:
+        ticket_number = request.params["seat"]
+        ticket = next(
+            (candidate for candidate in tickets.seats if str(candidate.number) == ticket_number), None
+        )
+        if ticket is None:
             raise Problem("not_found")
         registration, language = tickets.subject.registration, self._pages.text_language(request)
         return pass_content(
@@ -146,7 +148,7 @@ class TicketDownloads:
             registration,
             tickets.event,
             tickets.view,
-            seat,
+            ticket,
             request.branding,
             language,
             self._clock.now_ms(),
@@ -168,19 +170,19 @@ class TicketDownloads:
             "venue": sanitize_multiline(page_view.venue or ""),
             "people": [
                 {
-                    "name": sanitize_multiline(seat.attendee or tickets.view.name),
-                    "when": ticket_times(seat.number),
-                    "ticket": sanitize_multiline(seat.title),
-                    "spot": sanitize_multiline(seat.spot),
+                    "name": sanitize_multiline(ticket.attendee or tickets.view.name),
+                    "when": ticket_times(ticket.number),
+                    "ticket": sanitize_multiline(ticket.title),
+                    "spot": sanitize_multiline(ticket.spot),
                     "more": fmt.comma.join(
                         sanitize_multiline(addon.title)
-                        for addon in seat.addons
+                        for addon in ticket.addons
                         if addon.active and not addon.waits
                     ),
-                    "code": self._links.ticket_page(tickets.event.id, seat.ticket),
-                    "text": seat.ticket,
+                    "code": self._links.ticket_page(tickets.event.id, ticket.ticket),
+                    "text": ticket.ticket,
                 }
-                for seat in tickets.seats
+                for ticket in tickets.seats
             ],
         }
 

@@ -31,7 +31,7 @@ FULL_PAGE_QUERY: Final = "&all=1"
 """Added to the query of a registration's page, it prevents the redirect to the tickets on the day of the
 event."""
 _LEAD_TIME_MS: Final = 6 * 3_600_000
-"""Attendees of an event that starts soon after midnight leave home the day before."""
+"""How long before the start the tickets are shown, for events that start soon after midnight."""
 
 
 class TicketPage:
@@ -62,11 +62,11 @@ class TicketPage:
             tickets.subject.registration,
         )
         days = {
-            seat.number: scheduled_validity(spec, registration, seat.number, pages.formatter(request))
-            for seat in tickets.seats
+            ticket.number: scheduled_validity(spec, registration, ticket.number, pages.formatter(request))
+            for ticket in tickets.seats
         }
         awaits_check_in = is_today(tickets.event, self._clock.now_ms()) and not all(
-            seat.checked_in for seat in tickets.seats
+            ticket.checked_in for ticket in tickets.seats
         )
         return pages.page(
             request,
@@ -121,12 +121,12 @@ class TicketPage:
         return response
 
 
-def should_show_tickets_first(subject: RegistrationAccess, now_ms: int) -> bool:
+def should_show_tickets_first(access: RegistrationAccess, now_ms: int) -> bool:
     """Whether the link should open the tickets now, instead of the registration's page."""
-    event = subject.entry.event
-    if subject.registration.status is not RegistrationStatus.CONFIRMED:
+    event = access.entry.event
+    if access.registration.status is not RegistrationStatus.CONFIRMED:
         return False
-    if cards_of(event.spec, subject.registration) or is_joined_by_link(event.spec):  # nothing is scanned
+    if cards_of(event.spec, access.registration) or is_joined_by_link(event.spec):  # nothing is scanned
         return False
     return event.status in (EventStatus.OPEN, EventStatus.CLOSED) and is_today(event, now_ms)
 

@@ -15,7 +15,10 @@ from veltrix.texts import texts
 
 
 class TicketValidity(NamedTuple):
-    """`words` is the text to show. `day` is empty for several days, and `clock` for a whole day."""
+    """When a ticket is valid.
+
+    `words` is the display text. `day` is empty for several days, `clock` for a whole day.
+    """
 
     day: str
     clock: str
@@ -29,10 +32,12 @@ def scheduled_validity(
     return ticket_validity(as_scheduled(spec, schedule), registration.categories_of(ticket), fmt)
 
 
-def ticket_validity(spec: EventSpec, categories: Collection[str], fmt: Formatter) -> TicketValidity:
-    """When a ticket of these categories is valid, at an event that is narrowed to its schedule. At a
-    multi-day event, that is a single day if all check-in lists that admit the ticket open on that day. With
-    `days`, it is the next one."""
+def ticket_validity(spec: EventSpec, type_keys: Collection[str], fmt: Formatter) -> TicketValidity:
+    """Return when a ticket of these types is valid. `spec` must be narrowed to the ticket's schedule.
+
+    With `spec.days`, that is the current or next day. At other multi-day events, it is a single day if all
+    check-in lists that admit the ticket open on that day.
+    """
     starts_ms, zone = spec.starts_ms(), spec.time_zone
     if has_only_cancelled_days(spec):
         cancelled = texts(fmt.language, "formats")["days"]["cancelled"]
@@ -47,7 +52,7 @@ def ticket_validity(spec: EventSpec, categories: Collection[str], fmt: Formatter
     opening_days: set[date | None] = {
         None if check_in_list.window is None or check_in_list.window.opens_ms is None
         else local_day(check_in_list.window.opens_ms, zone)
-        for check_in_list in spec.check_in_lists if check_in_list.admits(categories)
+        for check_in_list in spec.check_in_lists if check_in_list.admits(type_keys)
     }  # fmt: skip
     day = opening_days.pop() if len(opening_days) == 1 else None
     if day is None:

@@ -33,7 +33,7 @@ class ValidTickets(NamedTuple):
     @property
     def schedule(self) -> list[ScheduleEntry]:
         return party_schedule(
-            self.event.spec, self.subject.registration, [seat.number for seat in self.seats]
+            self.event.spec, self.subject.registration, [ticket.number for ticket in self.seats]
         )
 
 
@@ -57,24 +57,24 @@ class ValidTicketLoader:
     async def load_valid_tickets(self, request: HttpRequest) -> ValidTickets:
         """The valid tickets behind the link of a request. Raises `Problem` not_found if there is none."""
         pages = self._pages
-        subject = await self._registrations.resolve_for_page(request)
-        await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
-        event = pages.translated(request, subject.entry.event)
-        (personal_data,) = await decrypt_registrations(self._vault, [subject.registration])
+        access = await self._registrations.resolve_for_page(request)
+        await pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
+        event = pages.translated(request, access.entry.event)
+        (personal_data,) = await decrypt_registrations(self._vault, [access.registration])
         language, now_ms = pages.language(request), self._clock.now_ms()
         builder = RegistrationViewBuilder(
-            subject.registration,
+            access.registration,
             event,
             personal_data,
             self._links.signer,
             self._links,
             language,
             now_ms,
-            subject.seat,
+            access.seat,
         )
         builder.accepts_real_payments = await self._online_sales.accepts_real_payments(event)
         view = builder.view()
-        seats = [seat for seat in view.seats if seat.ticket]
-        if not seats:
+        tickets = [ticket for ticket in view.seats if ticket.ticket]
+        if not tickets:
             raise Problem("not_found")
-        return ValidTickets(subject, event, view, seats, personal_data.person)
+        return ValidTickets(access, event, view, tickets, personal_data.person)

@@ -24,31 +24,35 @@ def pass_content(
     registration: Registration,
     event: Event,
     view: RegistrationPageView,
-    seat: TicketView,
+    ticket: TicketView,
     branding: Branding,
     language: str,
     now_ms: int,
 ) -> WalletPassContent:
-    """The content for one ticket. `event` has its texts in the reader's language. Of several days, it
-    starts with the one that is on or next."""
-    schedule = party_schedule(event.spec, registration, [seat.number])
+    """Build one ticket's wallet pass from the translated `event`.
+
+    A multi-day pass starts on the current or next day.
+    """
+    schedule = party_schedule(event.spec, registration, [ticket.number])
     spec = as_scheduled(spanning(event.spec), schedule)
     day = spec.current_day(now_ms)
     starts_ms = spec.starts_ms() if day is None else day.starts_ms(spec.time_zone)
     return WalletPassContent(
         registration=registration.id,
-        seat=seat.number,
-        holder=next(candidate.holder for candidate in registration.seats if candidate.number == seat.number),
+        seat=ticket.number,
+        holder=next(
+            candidate.holder for candidate in registration.seats if candidate.number == ticket.number
+        ),
         event=event.id,
         title=sanitize_multiline(spec.title.best(language)),
         organizer=sanitize_multiline(branding.name) or event.organizer,
         venue=sanitize_multiline(spec.venue.best(language)) if spec.venue else "",
         starts_at=format_iso_local(starts_ms, spec.time_zone),
         ends_at=format_iso_local(spec.ends_ms(), spec.time_zone),
-        name=sanitize_multiline(seat.attendee or view.name),
-        category=sanitize_multiline(f"{seat.spot} · {seat.title}" if seat.spot else seat.title),
-        code=links.ticket_page(event.id, seat.ticket) if seat.ticket else "",
-        ticket=seat.ticket,
+        name=sanitize_multiline(ticket.attendee or view.name),
+        category=sanitize_multiline(f"{ticket.spot} · {ticket.title}" if ticket.spot else ticket.title),
+        code=links.ticket_page(event.id, ticket.ticket) if ticket.ticket else "",
+        ticket=ticket.ticket,
         colour=branding.colour,
         language=language,
         day_ends_at="" if day is None else format_iso_local(day.ends_ms(spec.time_zone), spec.time_zone),
@@ -58,7 +62,10 @@ def pass_content(
 
 
 def _last_change(event: Event, schedule: Sequence[ScheduleEntry], language: str) -> str:
-    """Worded as at the time of the change, because phones announce every new wording."""
+    """Describe the last change as of its own time.
+
+    The text must be stable, because phones announce every edit.
+    """
     if not event.changes or not (last := event.changes[-1]).had_registrations:
         return ""
     fmt = Formatter(language, last.at_ms, read_later=True)

@@ -19,7 +19,7 @@ class WalletData(PersonalDataStore):
             export.wallet_devices += await self._devices(presence)
 
     async def erase(self, subject: DataSubject) -> None:
-        """Their phones are also removed from the tickets of their guests."""
+        """Remove the person's phones from their own and their guests' wallet passes."""
         for presence in subject.presences:
             devices = {phone.device for phone in await self._devices(presence)}
             for registration in (*presence.registrations, *presence.guest_in):

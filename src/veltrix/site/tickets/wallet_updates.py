@@ -136,7 +136,7 @@ class WalletUpdates:
 
     async def content(self, serial: WalletPassSerial, language: str) -> WalletPassContent | None:
         """The current content of a wallet pass. It is void if the ticket is invalid or was transferred; None
-        if there is no such registration or seat."""
+        if there is no such registration or ticket."""
         registration = await self._ports.queries.registration(serial.registration)
         if registration is None or serial.seat not in [candidate.number for candidate in registration.seats]:
             return None
@@ -146,12 +146,12 @@ class WalletUpdates:
         view = RegistrationViewBuilder(
             registration, event, personal_data, self._links.signer, self._links, language, now_ms
         ).view()
-        seat = next((candidate for candidate in view.seats if candidate.number == serial.seat), None)
-        if seat is None:
+        ticket = next((candidate for candidate in view.seats if candidate.number == serial.seat), None)
+        if ticket is None:
             return None
         branding = await self._brandings.find(event.organizer, event.id)
         content = pass_content(
-            self._links, registration, event, view, seat, branding, language, self._ports.clock.now_ms()
+            self._links, registration, event, view, ticket, branding, language, self._ports.clock.now_ms()
         )
         if content.holder != serial.holder:
             content = content._replace(holder=serial.holder, name="", code="", ticket="")
@@ -321,7 +321,7 @@ class WalletUpdates:
 
     async def _upload_to_google(self, content: WalletPassContent, links: WalletPassLinks) -> None:
         """Upload a ticket to Google, and its event unless this process has already uploaded that version."""
-        assert self.objects is not None, "only then there are such passes"
+        assert self.objects is not None, "Google passes are recorded only if updates are enabled"
         for index, (kind, google_object) in enumerate(links.objects(content).items()):
             content_hash = hashlib.sha256(msgspec.json.encode(google_object)).hexdigest()
             if index or self._uploaded_hashes.get(google_object["id"]) != content_hash:
@@ -370,6 +370,9 @@ class WalletUpdates:
 
 
 def _content_hash(content: WalletPassContent) -> str:
-    """Unused newer fields are left out, so that an update sends nothing to phones."""
+    """Hash the content.
+
+    Newer fields count only if set, so that a software upgrade does not notify all phones.
+    """
     fields = (*content[:-3], *filter(None, content[-3:]))
     return hashlib.sha256(msgspec.json.encode(fields)).hexdigest()
