@@ -82,7 +82,7 @@ QUICK = {
 Row = tuple[str, str, str]
 
 
-class Measured(Protocol):
+class BenchmarkResult(Protocol):
     """The result of one part of the benchmarks."""
 
     def rows(self) -> list[Row]:
@@ -90,10 +90,10 @@ class Measured(Protocol):
         ...
 
 
-Sized = Coroutine[Any, Any, Measured]
+BenchmarkRun = Coroutine[Any, Any, BenchmarkResult]
 
 
-def arguments() -> argparse.Namespace:
+def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m benchmarks", description=__doc__)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"any of {', '.join(PARTS)} (default: all)")
     parser.add_argument(
@@ -175,7 +175,7 @@ def _add_browser_sizes(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--typing", type=float, default=0, help="seconds that they need for the form")
 
 
-def measure(args: argparse.Namespace, log: Callable[[str], None]) -> Iterator[tuple[str, Sized]]:
+def measure(args: argparse.Namespace, log: Callable[[str], None]) -> Iterator[tuple[str, BenchmarkRun]]:
     """Yield the name and coroutine of each selected part. Parts that share servers are consecutive."""
     parts = args.parts or PARTS
     settings = dict(setting.split("=", 1) for setting in args.set)
@@ -203,7 +203,7 @@ def measure(args: argparse.Namespace, log: Callable[[str], None]) -> Iterator[tu
     if "growth" in parts:
         yield "growth", growth.compare(args.data, args.full_data, args.full, *comparison_args)
     if {"throughput", "crowd", "processing"} & set(parts):
-        yield from _beside_the_ceiling(args, parts, settings, log)
+        yield from _ceiling_comparisons(args, parts, settings, log)
     if "streams" in parts:
         # Use a new server, so that memory left by earlier runs is not attributed to the clients.
         with servers.veltrix(args.data, settings=streams.settings_for(args.clients)) as fresh_server:
@@ -228,9 +228,9 @@ def measure(args: argparse.Namespace, log: Callable[[str], None]) -> Iterator[tu
             yield "invoices", invoices.measure(fresh_server, args.invoices)
 
 
-def _beside_the_ceiling(
+def _ceiling_comparisons(
     args: argparse.Namespace, parts: Sequence[str], settings: dict[str, str], log: Callable[[str], None]
-) -> Iterator[tuple[str, Sized]]:
+) -> Iterator[tuple[str, BenchmarkRun]]:
     """Yield the parts that compare this version with other versions and with `benchmarks.ceiling`."""
     sizes = {"throughput": (args.connections, args.people), "crowd": (args.crowd, args.crowd)}
     with ExitStack() as stack:
@@ -251,7 +251,7 @@ def _beside_the_ceiling(
                 )
 
 
-def rows_of(part: str, coroutine: Sized, log: Callable[[str], None]) -> list[Row]:
+def run_part(part: str, coroutine: BenchmarkRun, log: Callable[[str], None]) -> list[Row]:
     """Run a part. A failure becomes a row with the reason, so that the other results are not lost."""
     log(f"{part} …")
     try:
@@ -261,14 +261,14 @@ def rows_of(part: str, coroutine: Sized, log: Callable[[str], None]) -> list[Row
 
 
 def main() -> int:
-    args = arguments()
+    args = parse_arguments()
     raise_file_limit()
     facts = machine.facts()
     log = Console(stderr=True, highlight=False).print
     if args.fsync_ms:
         facts.append(("slow disk", f"each fsync of a server takes {args.fsync_ms:g} ms longer"))
     with delayed_fsync(args.fsync_ms) if args.fsync_ms else nullcontext():
-        sections = [rows_of(part, coroutine, log) for part, coroutine in measure(args, log)]
+        sections = [run_part(part, coroutine, log) for part, coroutine in measure(args, log)]
     table = Table(box=SIMPLE_HEAD, pad_edge=False, title="Veltrix benchmarks", title_justify="left")
     for name in ("what", "measured", ""):
         table.add_column(name, overflow="fold")

@@ -34,7 +34,7 @@ class Contact(msgspec.Struct):
     locale: str = "en"
 
 
-class Seat(msgspec.Struct):
+class Ticket(msgspec.Struct):
     """A ticket in a registration request."""
 
     category: str
@@ -45,7 +45,7 @@ class Body(msgspec.Struct):
     """The body of a registration request."""
 
     contact: Contact
-    seats: list[Seat]
+    seats: list[Ticket]
     form_version: int = 1
 
 

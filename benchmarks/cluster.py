@@ -73,7 +73,7 @@ class Sizes:
 
 
 @dataclass(frozen=True)
-class Look:
+class Snapshot:
     """Metrics and CPU time of all processes at one moment."""
 
     pages: dict[Kind, Page]
@@ -98,11 +98,11 @@ class Bench:
             self.cluster.heal()
 
     @property
-    def doors(self) -> list[str]:
+    def registration_urls(self) -> list[str]:
         """Return the URLs of the registration processes."""
         return [f"http://{node.endpoint('http')}" for node in self.cluster.plan.of(Kind.REGISTRATION)]
 
-    def look(self) -> Look:
+    def snapshot(self) -> Snapshot:
         """Read the metrics and CPU times of all running processes."""
         pages, cpu_s = {}, {}
         for kind in Kind:
@@ -122,11 +122,14 @@ class Bench:
                     with urlopen(f"http://{node.endpoint(port)}/metrics", timeout=30) as response:
                         texts.append(response.read().decode())
             pages[kind] = Page("\n".join(texts))
-        return Look(pages, cpu_s)
+        return Snapshot(pages, cpu_s)
 
     def options(self, people: int, number: int = 0, **overrides: object) -> LoadOptions:
         """Return load options with one ticket per person. `number` rotates the list of target processes."""
-        urls = self.doors[number % len(self.doors) :] + self.doors[: number % len(self.doors)]
+        urls = (
+            self.registration_urls[number % len(self.registration_urls) :]
+            + self.registration_urls[: number % len(self.registration_urls)]
+        )
         base: dict[str, object] = {
             "url": urls[0],
             "also": tuple(urls[1:]),
@@ -157,19 +160,19 @@ class Bench:
             primary.drop()
 
 
-def gained(before: Look, after: Look, kind: Kind, name: str) -> Histogram:
+def histogram_delta(before: Snapshot, after: Snapshot, kind: Kind, name: str) -> Histogram:
     """Return the increase of a histogram between two snapshots, over all processes of a kind."""
     return after.pages[kind].histogram(name).since(before.pages[kind].histogram(name))
 
 
-def steps_ms(before: Look, after: Look) -> dict[str, float]:
+def steps_ms(before: Snapshot, after: Snapshot) -> dict[str, float]:
     """Return the mean time of each step.
 
     `queue` is the rest of the decision time: waiting for the batch before. `reply` is the rest of the time
     that registration waits.
     """
     batch = {
-        step: gained(before, after, Kind.PROCESSING, f"veltrix_{name}_seconds").mean_s * 1e3
+        step: histogram_delta(before, after, Kind.PROCESSING, f"veltrix_{name}_seconds").mean_s * 1e3
         for step, name in {
             "load": "batch_load",
             "decide": "batch_decide",
@@ -177,28 +180,30 @@ def steps_ms(before: Look, after: Look) -> dict[str, float]:
             "publish": "publish",
         }.items()
     }
-    decision_ms = gained(before, after, Kind.PROCESSING, "veltrix_decision_seconds").mean_s * 1e3
-    append_ms = gained(before, after, Kind.REGISTRATION, "veltrix_log_append_seconds").mean_s * 1e3
-    waited_ms = gained(before, after, Kind.REGISTRATION, "veltrix_decision_wait_seconds").mean_s * 1e3
+    decision_ms = histogram_delta(before, after, Kind.PROCESSING, "veltrix_decision_seconds").mean_s * 1e3
+    append_ms = histogram_delta(before, after, Kind.REGISTRATION, "veltrix_log_append_seconds").mean_s * 1e3
+    waited_ms = (
+        histogram_delta(before, after, Kind.REGISTRATION, "veltrix_decision_wait_seconds").mean_s * 1e3
+    )
     means_ms = {"append": append_ms, **batch}
     means_ms["queue"] = max(0.0, decision_ms - sum(batch.values()))
     means_ms["reply"] = max(0.0, waited_ms - append_ms - decision_ms + batch["publish"])
     return {step: means_ms[step] for step in STEPS}
 
 
-def cpu_text(before: Look, after: Look, requests: int, unit: str = "request") -> str:
+def cpu_text(before: Snapshot, after: Snapshot, requests: int, unit: str = "request") -> str:
     """Return the CPU time for each request by kind of process, the highest first."""
     used = {kind: (after.cpu_s[kind] - before.cpu_s[kind]) / max(1, requests) * 1e6 for kind in Kind}
     ranked = sorted(used.items(), key=lambda item: -item[1])
     return f"CPU µs a {unit}: " + ", ".join(f"{kind} {value:,.0f}" for kind, value in ranked if value >= 1)
 
 
-async def closed(
+async def run_closed_loop(
     bench: Bench, people: int, connections: int, events: int
-) -> tuple[float, LoadReport, Look, Look]:
+) -> tuple[float, LoadReport, Snapshot, Snapshot]:
     """Run as fast as possible over a few connections. Return registrations a second over all events."""
     await bench.settle()
-    before = bench.look()
+    before = bench.snapshot()
     per_event = max(1, connections // events)
     options = [
         bench.options(people // events, number, concurrency=per_event, connections=per_event)
@@ -206,7 +211,7 @@ async def closed(
     ]
     barrier = asyncio.Barrier(events)
     reports = await asyncio.gather(*(execute(event_options, together=barrier) for event_options in options))
-    after = bench.look()
+    after = bench.snapshot()
     began = min(report.history.attempts[0].sent_ns for report in reports)
     ended = max(
         attempt.settled_ns or attempt.received_ns or 0
@@ -220,17 +225,17 @@ async def closed(
 
 async def throughput(bench: Bench, sizes: Sizes) -> None:
     """Measure one popular event and many in turns, after a run that warms the engines."""
-    runs: dict[int, list[tuple[float, LoadReport, Look, Look]]] = {1: [], sizes.events: []}
-    await closed(bench, sizes.people, sizes.connections, sizes.events)
+    runs: dict[int, list[tuple[float, LoadReport, Snapshot, Snapshot]]] = {1: [], sizes.events: []}
+    await run_closed_loop(bench, sizes.people, sizes.connections, sizes.events)
     for events in [*runs] * sizes.turns:
-        runs[events].append(await closed(bench, sizes.people, sizes.connections, events))
+        runs[events].append(await run_closed_loop(bench, sizes.people, sizes.connections, events))
         bench.say(f"events: {events}, {runs[events][-1][0]:,.0f}/s")
     rates = []
     for events, turns in runs.items():
         rate, _, before, after = sorted(turns, key=lambda turn: turn[0])[len(turns) // 2]
         rates.append(rate)
         what = "one hot event" if events == 1 else f"{events} events"
-        size = gained(before, after, Kind.PROCESSING, "veltrix_batch_commands").mean_s
+        size = histogram_delta(before, after, Kind.PROCESSING, "veltrix_batch_commands").mean_s
         verdicts = " / ".join(sorted({str(report.verdict) for _, report, _, _ in turns}))
         remark = f"{sizes.connections} connections; batches of {size:.1f}; {verdicts}"
         bench.rows.append((f"registrations, {what}", f"{rate:,.0f}/s", remark))
@@ -241,13 +246,13 @@ async def throughput(bench: Bench, sizes: Sizes) -> None:
 async def latency(bench: Bench, rate: float, duration_s: float, goal: str) -> None:
     """Measure an open loop on one event: processing latency, its parts, and the latency at the clients."""
     await bench.settle()
-    before = bench.look()
+    before = bench.snapshot()
     people = round(2 * rate * duration_s)
     options = bench.options(max(50, round(rate * 2)), rate_per_s=rate, duration_s=duration_s, capacity=people)
     report = await execute(options)
-    after = bench.look()
+    after = bench.snapshot()
     client_latency, lateness = report.figures.total.latency, report.figures.lateness
-    decisions = gained(before, after, Kind.PROCESSING, "veltrix_decision_seconds")
+    decisions = histogram_delta(before, after, Kind.PROCESSING, "veltrix_decision_seconds")
     label = f"processing at {rate:,.0f}/s"
     bench.say(f"{label}: mean {decisions.mean_s * 1e3:.1f} ms")
     p99 = f"p50 {decisions.quantile_s(0.5) * 1e3:.1f}, p99 {decisions.quantile_s(0.99) * 1e3:.1f} ms"
@@ -256,7 +261,7 @@ async def latency(bench: Bench, rate: float, duration_s: float, goal: str) -> No
     bench.rows.append(
         ("", "where", ", ".join(f"{step} {value:.1f}" for step, value in steps.items()) + " ms")
     )
-    size = gained(before, after, Kind.PROCESSING, "veltrix_batch_commands").mean_s
+    size = histogram_delta(before, after, Kind.PROCESSING, "veltrix_batch_commands").mean_s
     remark = (
         f"p99 {client_latency.p99_ms:.1f}, max {client_latency.max_ms:.0f} ms; batches of {size:.1f}"
         if client_latency
@@ -272,9 +277,9 @@ async def latency(bench: Bench, rate: float, duration_s: float, goal: str) -> No
 async def crowd(bench: Bench, people: int) -> None:
     """Measure a rush in which everybody registers through the API at the same time."""
     await bench.settle()
-    before = bench.look()
+    before = bench.snapshot()
     report = await execute(bench.options(people, wait_s=30))
-    after = bench.look()
+    after = bench.snapshot()
     client_latency = report.figures.total.latency
     spread = (
         f"p50 {client_latency.p50_ms / 1e3:.1f}, max {client_latency.max_ms / 1e3:.1f} s; "
@@ -289,10 +294,10 @@ async def crowd(bench: Bench, people: int) -> None:
 async def browsers(bench: Bench, people: int) -> None:
     """Measure a rush of simultaneous browsers, with tickets for a fifth of them."""
     await bench.settle()
-    before = bench.look()
+    before = bench.snapshot()
     load = bench.options(people, capacity=people // 5, timeout_s=300.0)
     report = await browse(BrowserOptions(load=load, payment=Payment.DOOR))
-    after = bench.look()
+    after = bench.snapshot()
     what = f"{people:,} browsers at once for {load.capacity:,} tickets, all see their result after"
     remark = f"half after {report.seen_after_s(0.5):.1f} s; {report.verdict}"
     bench.rows.append((what, f"{report.seen_after_s(1.0):.1f} s", remark))
@@ -309,13 +314,15 @@ async def pair(bench: Bench, sizes: Sizes) -> None:
     rates: dict[int, list[float]] = {2: [], 1: []}
     costs_us: dict[int, list[float]] = {2: [], 1: []}
     verdicts: set[str] = set()
-    await closed(bench, sizes.people, sizes.connections, sizes.events)
+    await run_closed_loop(bench, sizes.people, sizes.connections, sizes.events)
     for count in (2, 1) * sizes.turns:
         if count == 1:
             await asyncio.to_thread(bench.cluster.stop, nodes[1:])
         elif rates[2]:
             await asyncio.to_thread(bench.cluster.restart, nodes[1:])
-        rate, report, before, after = await closed(bench, sizes.people, sizes.connections, sizes.events)
+        rate, report, before, after = await run_closed_loop(
+            bench, sizes.people, sizes.connections, sizes.events
+        )
         cost_us = (after.cpu_s[Kind.PROCESSING] - before.cpu_s[Kind.PROCESSING]) / sizes.people * 1e6
         rates[count].append(rate)
         costs_us[count].append(cost_us)
@@ -348,7 +355,7 @@ async def connections(bench: Bench) -> None:
         link.drop()
     remark = f"p50 {median(took_ms):.1f}, max {max(took_ms):.1f} ms; goal: mean at most 5 ms"
     bench.rows.append(("connecting to PostgreSQL, at rest", f"mean {mean(took_ms):.1f} ms", remark))
-    snapshot = bench.look()
+    snapshot = bench.snapshot()
     pages = [snapshot.pages[kind] for kind in SERVICES]
     histograms = [page.histogram("veltrix_postgres_connect_seconds") for page in pages]
     count = sum(histogram.count for histogram in histograms)
@@ -365,7 +372,7 @@ async def connections(bench: Bench) -> None:
 
 async def paid_sale(bench: Bench, doubles: paid.Doubles, sizes: Sizes) -> None:
     """Measure a rush that pays online. Sales with and without the latency take turns."""
-    shop = paid.Shop(bench.doors[0], bench.key, lambda: sum(bench.look().cpu_s.values()))
+    shop = paid.Shop(bench.registration_urls[0], bench.key, lambda: sum(bench.snapshot().cpu_s.values()))
     await paid.sell(shop, doubles, "warming", sizes.buyers // 4)
     comparison = paid.Comparison({})
     for number, round_trip_ms in enumerate(sorted({0, bench.round_trip_ms}) * sizes.turns):
@@ -439,7 +446,7 @@ def is_cluster(directory: Path | None) -> bool:
     return directory is not None and (directory / PLAN_FILE).exists()
 
 
-def rows_of(part: str, args: argparse.Namespace, sizes: Sizes, log: Callable[[str], None]) -> list[Row]:
+def run_part(part: str, args: argparse.Namespace, sizes: Sizes, log: Callable[[str], None]) -> list[Row]:
     """Run a part. A failure becomes a row with the reason, so that the other results are not lost."""
     latency = f"{args.round_trip_ms} ms to the engines and back" if args.round_trip_ms else ""
     rows: list[Row] = [(f"cluster: {part}", "", latency)]
@@ -462,7 +469,7 @@ def rows_of(part: str, args: argparse.Namespace, sizes: Sizes, log: Callable[[st
     return rows
 
 
-def arguments() -> argparse.Namespace:
+def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.cluster", description=__doc__)
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"any of {', '.join(PARTS)} (default: all)")
     parser.add_argument("--quick", action="store_true", help="small and short: shows that it works")
@@ -486,12 +493,12 @@ def arguments() -> argparse.Namespace:
 
 
 def main() -> int:
-    args = arguments()
+    args = parse_arguments()
     raise_file_limit()
     facts = machine.facts()
     log = Console(stderr=True, highlight=False).print
     sizes = Sizes.quick() if args.quick else Sizes()
-    sections = [rows_of(part, args, sizes, log) for part in args.parts or PARTS]
+    sections = [run_part(part, args, sizes, log) for part in args.parts or PARTS]
     failed = any(row[1] == "failed" for section in sections for row in section)
     if args.json:
         rows = [

@@ -10,20 +10,20 @@ from statistics import median
 
 import httpx
 
-from benchmarks.events import asked, event_with
+from benchmarks.events import create_filled_event, request_json
 from benchmarks.servers import Server
 from veltrix.lab.load.client import HttpClient, Target
 from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions
 
 _TIMEOUT_S = 300.0
-_ASKED = 20
+_REQUESTS_PER_PAGE = 20
 _EVENTS = 300
 _EXPORTS = 3
 
 
 @dataclass
-class Console:
+class ConsoleResult:
     """Response times by page, and registrations per second without and with console activity."""
 
     people: int
@@ -63,11 +63,11 @@ class Console:
         ]
 
 
-async def measure(veltrix: Server, stored: int, people: int, connections: int, rounds: int) -> Console:
+async def measure(veltrix: Server, stored: int, people: int, connections: int, rounds: int) -> ConsoleResult:
     """Fill an event, open each page as its owner, then let people register without and with console work."""
-    console = Console(stored)
+    console = ConsoleResult(stored)
     setup_client = HttpClient(Target.of(veltrix.url), veltrix.key, _TIMEOUT_S)
-    path = f"/v1/events/{await event_with(setup_client, 'large', stored)}"
+    path = f"/v1/events/{await create_filled_event(setup_client, 'large', stored)}"
     await setup_client.close()
     headers = {"authorization": f"Bearer {veltrix.key}"}
     async with httpx.AsyncClient(base_url=veltrix.url, headers=headers, timeout=_TIMEOUT_S) as organizer:
@@ -91,12 +91,14 @@ async def measure_first_page(veltrix: Server) -> list[float]:
     async with signed_in(veltrix) as member:
         for number in range(_EVENTS):
             has_task = number % 10 == 0
-            event = await event_with(setup_client, f"season-{number}", 3, {"needs_approval": has_task})
+            event = await create_filled_event(
+                setup_client, f"season-{number}", 3, {"needs_approval": has_task}
+            )
             if has_task:
                 contact = {"name": "Guest", "email": f"guest{number}@example.org"}
                 application = {"contact": contact, "seats": [{"category": "std"}]}
                 (await member.post(f"/v1/events/{event}/registrations", json=application)).raise_for_status()
-        while not (await asked(setup_client, "GET", "/v1/tasks"))["complete"]:
+        while not (await request_json(setup_client, "GET", "/v1/tasks"))["complete"]:
             pass  # each request counts further events
         await setup_client.close()
         assert "1 application" in (await member.get("/console")).text
@@ -122,7 +124,7 @@ async def signed_in(veltrix: Server) -> AsyncIterator[httpx.AsyncClient]:
         yield browser
 
 
-async def _open_pages(console: Console, member: httpx.AsyncClient, path: str) -> None:
+async def _open_pages(console: ConsoleResult, member: httpx.AsyncClient, path: str) -> None:
     event = path.replace("/v1/", "/console/")
     response = await member.get(f"{event}/people")
     first = re.search(rf'href="({event}/people/reg_[0-9a-f]+)', response.text)
@@ -143,7 +145,7 @@ async def _open_pages(console: Console, member: httpx.AsyncClient, path: str) ->
 async def _times_ms(member: httpx.AsyncClient, address: str) -> list[float]:
     times = []
     (await member.get(address)).raise_for_status()
-    for _ in range(_ASKED):
+    for _ in range(_REQUESTS_PER_PAGE):
         began_s = time.perf_counter()
         (await member.get(address)).raise_for_status()
         times.append((time.perf_counter() - began_s) * 1000)

@@ -21,12 +21,12 @@ from veltrix.lab.load.client import Target, connections_allowed
 
 LOST = -1
 """The value recorded for a client that was refused, timed out or lost its connection."""
-_OF_A_PROCESS = 15_000
-_OF_AN_ADDRESS = 5_000
-_AT_ONCE = 64
+_CLIENTS_PER_PROCESS = 15_000
+_CLIENTS_PER_ADDRESS = 5_000
+_CONCURRENCY = 64
 _READ_BYTES = 64 * 1024
-_ROUND_S = 300.0
-_LOOK_S = 5.0
+_ROUND_TIMEOUT_S = 300.0
+_POLL_S = 5.0
 _REFUSED = re.compile(rb"HTTP/1\.1 [45]")
 
 
@@ -44,7 +44,7 @@ class Round:
 
 
 @dataclass
-class Heard:
+class RoundResult:
     """The times at which the clients finished a round, and how many received each number."""
 
     times_s: list[float] = field(default_factory=list)
@@ -57,22 +57,22 @@ class Crowd:
     def __init__(self, pipes: Sequence[Connection]) -> None:
         self._pipes = pipes
 
-    async def ask(self, round_spec: Round) -> Heard:
+    async def run_round(self, round_spec: Round) -> RoundResult:
         """Run a round and return its result."""
         return await (await self.begin(round_spec))
 
-    async def begin(self, round_spec: Round) -> asyncio.Task[Heard]:
+    async def begin(self, round_spec: Round) -> asyncio.Task[RoundResult]:
         """Start a round, and return a task that completes when the last client has finished."""
         for pipe in self._pipes:
             pipe.send(round_spec)
         for pipe in self._pipes:
             await asyncio.to_thread(pipe.recv)
-        return asyncio.create_task(self._heard())
+        return asyncio.create_task(self._collect_results())
 
-    async def _heard(self) -> Heard:
-        total = Heard()
+    async def _collect_results(self) -> RoundResult:
+        total = RoundResult()
         for pipe in self._pipes:
-            result: Heard = await asyncio.to_thread(pipe.recv)
+            result: RoundResult = await asyncio.to_thread(pipe.recv)
             total.times_s += result.times_s
             total.numbers += result.numbers
         total.times_s.sort()
@@ -83,7 +83,7 @@ class Crowd:
 async def crowd(target: Target, clients: int) -> AsyncIterator[Crowd]:
     """Start the client processes. Each client connects when it sends its first request."""
     context = get_context("spawn")
-    per_process = connections_allowed(_OF_A_PROCESS, raise_file_limit())
+    per_process = connections_allowed(_CLIENTS_PER_PROCESS, raise_file_limit())
     pipes, processes = [], []
     for first in range(0, clients, per_process):
         parent_pipe, child_pipe = context.Pipe()
@@ -115,18 +115,18 @@ class _Clients:
         self._selector = DefaultSelector()
         self._selector.register(commands, EVENT_READ)
         self._round = Round(b"")
-        self._left: Iterator[int] = iter(())
+        self._unsent: Iterator[int] = iter(())
         self._waiting: set[int] = set()
-        self._until_s = 0.0
-        self._heard = Heard()
+        self._deadline_s = 0.0
+        self._result = RoundResult()
 
     def run(self) -> None:
         """Run the rounds that the parent process sends, until it closes the pipe."""
         while True:
-            if self._waiting and time.monotonic() > self._until_s:
+            if self._waiting and time.monotonic() > self._deadline_s:
                 for number in list(self._waiting):
                     self._count(number, LOST)
-            for key, _ in self._selector.select(_LOOK_S):
+            for key, _ in self._selector.select(_POLL_S):
                 if key.fileobj is not self._commands:
                     self._read(key.data)
                     continue
@@ -136,24 +136,24 @@ class _Clients:
                     return
 
     def _begin(self, round_spec: Round) -> None:
-        self._round, self._heard = round_spec, Heard()
+        self._round, self._result = round_spec, RoundResult()
         self._waiting = set(self._open or self._numbers)
-        self._until_s = time.monotonic() + _ROUND_S
+        self._deadline_s = time.monotonic() + _ROUND_TIMEOUT_S
         self._commands.send("begun")
         if round_spec.payloads:
-            self._left = iter(sorted(self._waiting))
-            for _ in range(_AT_ONCE if round_spec.patient else len(self._waiting)):
+            self._unsent = iter(sorted(self._waiting))
+            for _ in range(_CONCURRENCY if round_spec.patient else len(self._waiting)):
                 self._send_next()
 
     def _send_next(self) -> None:
-        number = next(self._left, None)
+        number = next(self._unsent, None)
         if number is None:
             return
         client = self._open.get(number) or self._connect(number)
         client.send(self._round.payloads[number % len(self._round.payloads)])
 
     def _connect(self, number: int) -> socket.socket:
-        group = number // _OF_AN_ADDRESS
+        group = number // _CLIENTS_PER_ADDRESS
         source = (f"127.0.1.{group}", 0) if group else None  # the first ones need no further address
         client = self._open[number] = socket.create_connection(self._server, source_address=source)
         client.setblocking(False)
@@ -181,10 +181,10 @@ class _Clients:
         if number not in self._waiting:
             return
         self._waiting.remove(number)
-        self._heard.times_s.append(time.monotonic())
-        self._heard.numbers[value] += 1
+        self._result.times_s.append(time.monotonic())
+        self._result.numbers[value] += 1
         if not self._waiting:
-            self._commands.send(self._heard)
+            self._commands.send(self._result)
         elif self._round.patient:
             self._send_next()
 

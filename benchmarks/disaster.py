@@ -23,8 +23,8 @@ from veltrix.app.process import run_on_fast_loop
 
 PARTS = ("steady", "rush", "outage", "large", "cpu")
 ORDERS_PER_S = 25
-RUSHING = 100
-say = Console(highlight=False, soft_wrap=True).print
+RUSH_BUYERS = 100
+log = Console(highlight=False, soft_wrap=True).print
 
 
 @asynccontextmanager
@@ -39,7 +39,7 @@ async def new_sale(s3: S3 | None) -> AsyncIterator[Sale]:
 
 
 async def rush(sale: Sale, orders: int) -> None:
-    await asyncio.gather(*(sale.run_buyer(orders // RUSHING, pays=False) for _ in range(RUSHING)))
+    await asyncio.gather(*(sale.run_buyer(orders // RUSH_BUYERS, pays=False) for _ in range(RUSH_BUYERS)))
 
 
 async def disaster(part: str, s3: S3, sizes: argparse.Namespace) -> Outcome:
@@ -53,8 +53,8 @@ async def disaster(part: str, s3: S3, sizes: argparse.Namespace) -> Outcome:
             )
             s3.is_away, back_s = False, time.monotonic()
             await sale.machine.wait_until_replicated()
-            say(f"outage: caught up within {time.monotonic() - back_s:.1f} s, after {sizes.away} s away")
-        crowd = sale.start_buyers(ORDERS_PER_S, RUSHING if part == "rush" else 0)
+            log(f"outage: caught up within {time.monotonic() - back_s:.1f} s, after {sizes.away} s away")
+        crowd = sale.start_buyers(ORDERS_PER_S, RUSH_BUYERS if part == "rush" else 0)
         await asyncio.sleep(random.uniform(4, 8))
         return await sale.destroy_and_restore(crowd)
 
@@ -66,7 +66,7 @@ def cpu_s(sale: Sale) -> float:
 
 async def rush_cpu_s(s3: S3 | None, orders: int) -> float:
     async with new_sale(s3) as sale:
-        await rush(sale, RUSHING)
+        await rush(sale, RUSH_BUYERS)
         before_s = cpu_s(sale)
         await rush(sale, orders)
         return cpu_s(sale) - before_s
@@ -76,9 +76,9 @@ async def compare_cpu(s3: S3, sizes: argparse.Namespace) -> None:
     ratios = []
     for _ in range(sizes.rounds):
         without_s, with_s = await rush_cpu_s(None, sizes.orders), await rush_cpu_s(s3, sizes.orders)
-        say(f"cpu: {without_s:.2f} s without and {with_s:.2f} s with a replica, for {sizes.orders:,} orders")
+        log(f"cpu: {without_s:.2f} s without and {with_s:.2f} s with a replica, for {sizes.orders:,} orders")
         ratios.append(with_s / without_s)
-    say(f"cpu: median {statistics.median(ratios) - 1:+.1%}")
+    log(f"cpu: median {statistics.median(ratios) - 1:+.1%}")
 
 
 async def measure(sizes: argparse.Namespace) -> None:
@@ -90,7 +90,7 @@ async def measure(sizes: argparse.Namespace) -> None:
                     continue
                 for _ in range({"steady": sizes.runs, "rush": sizes.rounds}.get(part, 1)):
                     outcome = await disaster(part, s3, sizes)
-                    say(
+                    log(
                         f"{part}: lost {outcome.lost_s:.2f} s, {outcome.lost_orders:,} of {outcome.orders:,} "
                         f"orders and {outcome.lost_payments} of {outcome.payments} payments (all named); "
                         f"selling again after {outcome.down_s:.1f} s"

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from html import unescape
 
-from benchmarks.events import asked, event_with
+from benchmarks.events import create_filled_event, request_json
 from benchmarks.servers import Server
 from veltrix.lab.load.client import HttpClient, Target
 from veltrix.lab.load.command import execute
@@ -22,7 +22,7 @@ _FORM = {"Content-Type": "application/x-www-form-urlencoded"}
 
 
 @dataclass
-class Doors:
+class CheckInResult:
     """The latencies of scans and list requests, and the report of the concurrent registrations."""
 
     phones: int
@@ -38,22 +38,22 @@ class Doors:
         assert self.report is not None, "the benchmark has not run"
         latency = self.report.figures.total.latency
         assert latency is not None, "no request got a response"
-        p50_ms, scanned = _part(self.scans_ms, 0.5), len(self.scans_ms)
+        p50_ms, scanned = _quantile(self.scans_ms, 0.5), len(self.scans_ms)
         reached = scanned / self.took_s
         scans = f"{self.phones} phones, {self.rate_per_s:g} scans a second: p99"
         registered = f"{self.report.people:,} people registered meanwhile: p99"
         return [
             (
                 scans,
-                f"{_part(self.scans_ms, 0.99):.0f} ms",
+                f"{_quantile(self.scans_ms, 0.99):.0f} ms",
                 f"p50 {p50_ms:.0f} ms; {reached:.0f} a second, {self.refused} refused; goal: 150 ms",
             ),
-            ("the phones' list, each second: p99", f"{_part(self.lists_ms, 0.99):.0f} ms", ""),
+            ("the phones' list, each second: p99", f"{_quantile(self.lists_ms, 0.99):.0f} ms", ""),
             (registered, f"{latency.p99_ms:.0f} ms", f"answers checked: {self.report.verdict.word}"),
         ]
 
 
-def _part(values: list[float], share: float) -> float:
+def _quantile(values: list[float], share: float) -> float:
     return sorted(values)[min(len(values) - 1, int(len(values) * share))]
 
 
@@ -61,7 +61,7 @@ def _part(values: list[float], share: float) -> float:
 class Phone:
     """A check-in phone that scans tickets sequentially and polls the ticket list concurrently."""
 
-    doors: Doors
+    doors: CheckInResult
     event: str
     headers: dict[str, str]
     scans: HttpClient
@@ -75,7 +75,7 @@ class Phone:
             began_s = time.perf_counter()
             scan = {"scan_id": ticket, "ticket": ticket, "scanned_at": datetime.now(UTC).isoformat()}
             body = json.dumps({"scans": [scan]}).encode()
-            response = await self.scans.ask("POST", f"/door/{self.event}/scans", body, self.headers)
+            response = await self.scans.request("POST", f"/door/{self.event}/scans", body, self.headers)
             self.doors.scans_ms.append((time.perf_counter() - began_s) * 1000)
             self.doors.refused += json.loads(response.body)["results"][0]["result"] != "in"
 
@@ -84,7 +84,7 @@ class Phone:
         complete = False
         while not complete:
             path = f"/door/{self.event}/tickets?cursor={self.cursor}"
-            page = json.loads((await self.lists.ask("GET", path, headers=self.headers)).body)
+            page = json.loads((await self.lists.request("GET", path, headers=self.headers)).body)
             self.cursor, complete = page["next_cursor"] or "", page["complete"]
 
     async def follow(self) -> None:
@@ -98,14 +98,14 @@ class Phone:
 
 async def measure(
     veltrix: Server, phones: int, rate_per_s: float, seconds: float, people_per_s: float
-) -> Doors:
+) -> CheckInResult:
     """Sell the tickets and load the phones' lists, then scan by a schedule while people register."""
-    doors, organizer = Doors(phones, rate_per_s), veltrix.http()
-    event = await event_with(organizer, "doors", round(rate_per_s * seconds))
+    doors, organizer = CheckInResult(phones, rate_per_s), veltrix.http()
+    event = await create_filled_event(organizer, "doors", round(rate_per_s * seconds))
     path = f"/v1/events/{event}"
-    exported = await organizer.ask("GET", f"{path}/export?by=seat")
+    exported = await organizer.request("GET", f"{path}/export?by=seat")
     tickets = [json.loads(line)["ticket"] for line in exported.body.splitlines()]
-    link = (await asked(organizer, "POST", f"{path}/doors"))["url"]
+    link = (await request_json(organizer, "POST", f"{path}/doors"))["url"]
     staff = [await open_phone(doors, veltrix, event, link[link.index("/door/") :]) for _ in range(phones)]
     await asyncio.gather(*(phone.load() for phone in staff))
     await asyncio.sleep(_SETTLED_S)
@@ -128,12 +128,12 @@ async def measure(
     return doors
 
 
-async def open_phone(doors: Doors, veltrix: Server, event: str, path: str) -> Phone:
+async def open_phone(doors: CheckInResult, veltrix: Server, event: str, path: str) -> Phone:
     """Open the helper link at `path` and return the authorized phone."""
     clients = [HttpClient(Target.of(veltrix.url), None, _TIMEOUT_S) for _ in range(2)]
-    joined = await clients[0].ask("POST", path, b"name=Tom", _FORM)
+    joined = await clients[0].request("POST", path, b"name=Tom", _FORM)
     headers = {"Cookie": joined.headers["set-cookie"].partition(";")[0]}
-    page = (await clients[0].ask("GET", f"/door/{event}", headers=headers)).body.decode()
+    page = (await clients[0].request("GET", f"/door/{event}", headers=headers)).body.decode()
     match = re.search(r'data-door="([^"]*)"', page)
     assert match is not None, page
     headers["X-Door"] = json.loads(unescape(match.group(1)))["csrf"]

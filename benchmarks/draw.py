@@ -19,8 +19,8 @@ from tempfile import TemporaryDirectory
 
 import msgspec
 
-from benchmarks.draw_entries import ENTRIES_FOR_A_TICKET, Prepared, fill
-from benchmarks.events import asked
+from benchmarks.draw_entries import ENTRIES_FOR_A_TICKET, PreparedDraw, fill
+from benchmarks.events import request_json
 from veltrix.adapters.sqlite import SqliteLedger, SqliteNotices
 from veltrix.domain.draws.model import DrawPhase
 from veltrix.domain.draws.protocol import entry_id
@@ -41,7 +41,7 @@ _CLOCK_REQUESTS_MAX = 5_000
 
 
 @dataclass
-class Drawn:
+class DrawResult:
     """The measurements. `decided_s`, `mailed_s` and the CPU times start when the seed is revealed."""
 
     entries: int = 0
@@ -100,7 +100,7 @@ class Drawn:
 
 async def measure(
     data: Path | None, cache_directory: Path | None, entries: int, log: Callable[[str], None]
-) -> Drawn:
+) -> DrawResult:
     """Run the draw on a copy of `cache_directory` (filled if missing), or on temporary data."""
     assert can_measure(), "this system does not tell the CPU time of other processes"
     with ExitStack() as stack:
@@ -127,18 +127,18 @@ def _copy_to_disk(source: str, target: str) -> None:
 class _Observer:
     """Follows the draw through its published proof, and reads the remaining data from the stores."""
 
-    def __init__(self, platform: LocalPlatform, prepared: Prepared, ledger: SqliteLedger) -> None:
+    def __init__(self, platform: LocalPlatform, prepared: PreparedDraw, ledger: SqliteLedger) -> None:
         self._platform = platform
         self._prepared = prepared
         self._ledger = ledger
         self._visitor = HttpClient(Target.of(platform.url), None, _TIMEOUT_S)
         self._path = f"/v1/events/{prepared.event}/draw"
-        self._drawn = Drawn()
-        self._waited_ms = self._drawn.closing_ms
+        self._result = DrawResult()
+        self._waited_ms = self._result.closing_ms
 
-    async def watch(self) -> Drawn:
+    async def watch(self) -> DrawResult:
         """Measure each phase of the draw. Without the beacon, the reveal directly follows the closing."""
-        result, ready_s, deciding = self._drawn, time.time(), [self._platform.process.pid]
+        result, ready_s, deciding = self._result, time.time(), [self._platform.process.pid]
         registering = asyncio.create_task(self._register_elsewhere())
         try:
             proof = await self._proof_when(lambda proof: proof.list_hash is not None)
@@ -157,9 +157,9 @@ class _Observer:
         result.mailed_s = await self._wait_for_notices() - revealed_s
         result.planned_s, result.planned_cpu_s = time.time() - revealed_s, processes.cpu_s() - cpu_s
         began_s = time.time()
-        entry_list = await self._visitor.ask("GET", f"{self._path}/entries")
+        entry_list = await self._visitor.request("GET", f"{self._path}/entries")
         result.listed_s, result.list_bytes = time.time() - began_s, len(entry_list.body)
-        results = await self._visitor.ask("GET", f"{self._path}/results")
+        results = await self._visitor.request("GET", f"{self._path}/results")
         result.peak_memory_bytes = processes.peak_memory_bytes()
         await self._visitor.close()
         result.clock_cpu_s = await self._cpu_s_of_clock(processes)
@@ -170,7 +170,7 @@ class _Observer:
 
     async def _proof_when(self, condition: Callable[[DrawProof], bool]) -> DrawProof:
         while True:
-            proof = msgspec.convert(await asked(self._visitor, "GET", self._path), DrawProof)
+            proof = msgspec.convert(await request_json(self._visitor, "GET", self._path), DrawProof)
             if condition(proof):
                 return proof
             await asyncio.sleep(_POLL_S)
@@ -183,7 +183,7 @@ class _Observer:
                 contact = {"name": "Ada", "email": f"ada{number}@example.org"}
                 body = json.dumps({"contact": contact, "seats": [{"category": "std"}]}).encode()
                 began_s, waited_ms = time.perf_counter(), self._waited_ms
-                response = await client.ask("POST", path, body, {"Prefer": "wait=60"})
+                response = await client.request("POST", path, body, {"Prefer": "wait=60"})
                 assert response.status == 201, response.body
                 waited_ms.append((time.perf_counter() - began_s) * 1000)
                 await asyncio.sleep(2 * _POLL_S)
@@ -195,7 +195,7 @@ class _Observer:
         head, held = await self._ledger.head(0), frozenset({RegistrationStatus.HELD})
         assert head is not None
         winners = await self._ledger.registrations(
-            Filter(self._prepared.event, held), -1, self._drawn.tickets
+            Filter(self._prepared.event, held), -1, self._result.tickets
         )
         notices = await SqliteNotices.open(self._platform.data / "notices.db")
         try:
@@ -207,7 +207,7 @@ class _Observer:
         return max((self._platform.spool / f"{notice}.eml").stat().st_mtime for notice in sent)
 
     async def _cpu_s_of_clock(self, processes: ProcessTree) -> float:
-        requests = min(self._drawn.entries, _CLOCK_REQUESTS_MAX)
+        requests = min(self._result.entries, _CLOCK_REQUESTS_MAX)
         return await cpu_s_of_request(processes, f"{self._platform.url}/time", requests)
 
     async def _check_order(self, proof: DrawProof, lines: list[str], results: list[str]) -> None:
@@ -221,7 +221,7 @@ class _Observer:
             for registration in page:
                 assert entry_id(registration.id) == verification.order[place], f"place {place + 1} differs"
                 place += 1
-                has_won = place <= self._drawn.tickets
+                has_won = place <= self._result.tickets
                 status = RegistrationStatus.HELD if has_won else RegistrationStatus.WAITLISTED
                 assert registration.entry
                 assert (registration.entry.place, registration.status) == (place, status), registration.id

@@ -10,7 +10,7 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.events import asked, event_with
+from benchmarks.events import create_filled_event, request_json
 from benchmarks.servers import running
 from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sqlite import JournalFile, SqliteLedger, SqliteLog, SqliteNotices, SqliteVault
@@ -39,7 +39,7 @@ _PROGRESS_EVERY = 20_000
 
 
 @dataclass(frozen=True)
-class Prepared:
+class PreparedDraw:
     """The ids of the draw's event and of another one, and the organizer's API key."""
 
     event: str
@@ -47,7 +47,7 @@ class Prepared:
     key: str
 
 
-async def fill(directory: Path, entries: int, report_progress: Callable[[str], None]) -> Prepared:
+async def fill(directory: Path, entries: int, report_progress: Callable[[str], None]) -> PreparedDraw:
     """Prepare the draw in `directory`, unless an earlier run already did."""
     marker = directory / "full"
     if not marker.exists():
@@ -57,14 +57,14 @@ async def fill(directory: Path, entries: int, report_progress: Callable[[str], N
         await _enter(directory / "data", prepared.event, entries, report_progress)
         marker.touch(0o600)
         marker.write_text(f"{prepared.event} {prepared.other_event} {prepared.key}", encoding="utf-8")
-    return Prepared(*marker.read_text(encoding="utf-8").split())
+    return PreparedDraw(*marker.read_text(encoding="utf-8").split())
 
 
-async def _create_events(directory: Path, tickets: int) -> Prepared:
+async def _create_events(directory: Path, tickets: int) -> PreparedDraw:
     """Create both events. The draw's event stays a draft, so that this server does not close the draw."""
     with running(directory) as server:
         organizer = server.http()
-        other_event = await event_with(organizer, "talk", 0)
+        other_event = await create_filled_event(organizer, "talk", 0)
         body = {
             "slug": "festival",
             "title": "Festival",
@@ -78,10 +78,10 @@ async def _create_events(directory: Path, tickets: int) -> Prepared:
             "payment": {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}},
             "draw": {"closes_at": rfc3339((int(time.time()) + _OPEN_FOR_S) * 1000), "beacon": False},
         }
-        event = await asked(organizer, "POST", "/v1/events", body)
+        event = await request_json(organizer, "POST", "/v1/events", body)
         await organizer.close()
         assert server.key is not None
-        return Prepared(event["id"], other_event, server.key)
+        return PreparedDraw(event["id"], other_event, server.key)
 
 
 @dataclass

@@ -6,19 +6,19 @@ from typing import Any
 
 from veltrix.lab.load.client import HttpClient
 
-_LINES = {"Content-Type": "application/x-ndjson"}
-_AT_ONCE = 10_000
-_FAMILIES = ("Müller", "Nguyen", "García", "Smith", "Yılmaz", "Kowalski", "Rossi", "Andersson")
+_NDJSON_HEADERS = {"Content-Type": "application/x-ndjson"}
+_IMPORT_BATCH = 10_000
+_SURNAMES = ("Müller", "Nguyen", "García", "Smith", "Yılmaz", "Kowalski", "Rossi", "Andersson")
 
 
-async def asked(organizer: HttpClient, method: str, path: str, body: object = None) -> Any:
+async def request_json(organizer: HttpClient, method: str, path: str, body: object = None) -> Any:
     """Send a request, assert that it succeeds, and return the decoded response."""
-    response = await organizer.ask(method, path, b"" if body is None else json.dumps(body).encode())
+    response = await organizer.request(method, path, b"" if body is None else json.dumps(body).encode())
     assert response.status < 300, response.body
     return json.loads(response.body)
 
 
-async def event_with(
+async def create_filled_event(
     organizer: HttpClient, slug: str, people: int, changes: Mapping[str, object] = {}
 ) -> str:
     """Create an open event with `people` registrations and return its id. Tickets are free by default."""
@@ -32,15 +32,15 @@ async def event_with(
         "categories": [{"key": "std", "pools": ["all"]}],
         **changes,
     }
-    event: str = (await asked(organizer, "POST", "/v1/events", body))["id"]
-    await asked(organizer, "POST", f"/v1/events/{event}/open")
-    for start in range(0, people, _AT_ONCE):
-        lines = "\n".join(map(_row, range(start, min(people, start + _AT_ONCE)))).encode()
-        response = await organizer.ask("POST", f"/v1/events/{event}/imports", lines, _LINES)
+    event: str = (await request_json(organizer, "POST", "/v1/events", body))["id"]
+    await request_json(organizer, "POST", f"/v1/events/{event}/open")
+    for start in range(0, people, _IMPORT_BATCH):
+        lines = "\n".join(map(_row, range(start, min(people, start + _IMPORT_BATCH)))).encode()
+        response = await organizer.request("POST", f"/v1/events/{event}/imports", lines, _NDJSON_HEADERS)
         assert response.status < 300, response.body
     return event
 
 
 def _row(number: int) -> str:
-    contact = {"name": f"Guest {number} {_FAMILIES[number % 8]}", "email": f"g{number}@example.org"}
+    contact = {"name": f"Guest {number} {_SURNAMES[number % 8]}", "email": f"g{number}@example.org"}
     return json.dumps({"contact": contact, "seats": [{"category": "std"}]})

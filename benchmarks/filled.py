@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from benchmarks.events import event_with
+from benchmarks.events import create_filled_event
 from veltrix.adapters.sqlite import SqliteNotices
 from veltrix.lab.load.client import HttpClient, Target
 from veltrix.lab.load.platform import LocalPlatform, PlatformError
@@ -12,7 +12,7 @@ from veltrix.lab.load.platform import LocalPlatform, PlatformError
 LARGE = 100_000
 SMALL = 10_000
 _ORGANIZER = "filled"
-_AT_ONCE = 3
+_CONCURRENCY = 3
 _TIMEOUT_S = 300.0
 
 
@@ -47,13 +47,13 @@ async def fill(directory: Path, people: int, log: Callable[[str], None]) -> None
             organizer = HttpClient(Target.of(platform.url), key, _TIMEOUT_S)
             while waiting:
                 number, size = waiting.pop(0)
-                await event_with(organizer, f"filled-{number}", size)
+                await create_filled_event(organizer, f"filled-{number}", size)
                 done += size
                 log(f"filling: {done:,} of {people:,} registrations")
             await organizer.close()
 
-        await asyncio.gather(*(work() for _ in range(_AT_ONCE)))
-        platform.ask("notice", "release", "--drop", "--organizer", _ORGANIZER)
+        await asyncio.gather(*(work() for _ in range(_CONCURRENCY)))
+        platform.run_command("notice", "release", "--drop", "--organizer", _ORGANIZER)
     finally:
         platform.stop()
     marker.touch()

@@ -22,7 +22,7 @@ PEOPLE_MAX = 8_000
 
 
 @dataclass
-class Kept:
+class ServerResult:
     """The measurements of one server: load runs, file sizes, and the durations of startup and audit."""
 
     name: str
@@ -52,7 +52,7 @@ class Kept:
 
     def finish(self, platform: LocalPlatform) -> None:
         """Measure an audit and the files, now that the server has stopped."""
-        report = json.loads(platform.ask("audit", "--json").stdout)
+        report = json.loads(platform.run_command("audit", "--json").stdout)
         self.registrations, self.audit_s = report["rows"]["registrations"], report["seconds"]
         sizes = {path.name: path.stat().st_size for path in platform.data.glob("*.db*")}
         self.ledger_bytes = sum(size for name, size in sizes.items() if name.startswith("ledger.db"))
@@ -63,8 +63,8 @@ class Kept:
 class Growth:
     """The results of both servers."""
 
-    new: Kept
-    full: Kept
+    new: ServerResult
+    full: ServerResult
 
     def rows(self) -> list[tuple[str, str, str]]:
         """Return the table rows: what, value, remark."""
@@ -90,7 +90,7 @@ async def compare(
         fresh, full = (
             Path(stack.enter_context(TemporaryDirectory(prefix="veltrix-bench-", dir=data))) for _ in range(2)
         )
-        growth = Growth(Kept("new", fresh), Kept("full", cache_directory or full))
+        growth = Growth(ServerResult("new", fresh), ServerResult("full", cache_directory or full))
         results = growth.new, growth.full
         await fill(growth.full.directory, stored, log)
         with ExitStack() as serving:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from statistics import mean, median
 
 from benchmarks import machine
-from benchmarks.events import asked, event_with
+from benchmarks.events import create_filled_event, request_json
 from benchmarks.servers import Server
 from veltrix.lab.browsers.browser import Step
 from veltrix.lab.browsers.command import execute
@@ -131,12 +131,12 @@ async def _pages(veltrix: Server, listed: int) -> dict[str, str]:
     target = Target.of(veltrix.url)
     studio, hall = (HttpClient(target, veltrix.platform.new_key(name)) for name in ("studio", "hall"))
     for number in range(listed):
-        await event_with(hall, f"concert-{number}", 0)
-    weekly = {"event": await event_with(studio, "pottery", 0), "rule": f"FREQ=WEEKLY;COUNT={_DATES}"}
-    series = await asked(studio, "POST", "/v1/series", weekly | {"open": True})
+        await create_filled_event(hall, f"concert-{number}", 0)
+    weekly = {"event": await create_filled_event(studio, "pottery", 0), "rule": f"FREQ=WEEKLY;COUNT={_DATES}"}
+    series = await request_json(studio, "POST", "/v1/series", weekly | {"open": True})
     dates = f"/v1/events?series={series['id']}&status=open&limit={_DATES}"
     async with asyncio.timeout(_TIMEOUT_S):
-        while len((await asked(studio, "GET", dates))["items"]) < _DATES:  # noqa: ASYNC110 - a job makes them
+        while len((await request_json(studio, "GET", dates))["items"]) < _DATES:  # noqa: ASYNC110 - a job makes them
             await asyncio.sleep(0.5)
     await studio.close()
     await hall.close()

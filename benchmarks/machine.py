@@ -41,13 +41,13 @@ def facts() -> list[tuple[str, str]]:
         ("Python", f"{platform.python_implementation()} {platform.python_version()}"),
         ("versions", ", ".join(f"{name} {version(name)}" for name in PACKAGES)),
         ("Veltrix", veltrix.__version__),
-        ("a core's pace", f"{_pace():,.0f} bare POSTs a second (shared cores vary by the hour)"),
+        ("a core's pace", f"{_core_speed():,.0f} bare POSTs a second (shared cores vary by the hour)"),
         ("an fsync", _fsync()),
         ("load before", f"{one_minute:.2f} (what else ran in the last minute; the generator runs here too)"),
     ]
 
 
-def _pace() -> float:
+def _core_speed() -> float:
     with core() as bare_server:
         return bare_server.posts_per_s()
 
@@ -83,16 +83,16 @@ _POST: Final = (
     b"POST / HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-type: application/json\r\ncontent-length: %d\r\n\r\n%s"
     % (len(_BODY), _BODY)
 )
-_ANSWER: Final = b"{}"
+_RESPONSE: Final = b"{}"
 
 
-async def answer(scope: Scope, receive: Receive, send: Send) -> None:
+async def bare_app(scope: Scope, receive: Receive, send: Send) -> None:
     """Read the body and send the shortest possible response."""
     del scope
     await receive()
-    head = [(b"content-type", b"application/json"), (b"content-length", b"%d" % len(_ANSWER))]
+    head = [(b"content-type", b"application/json"), (b"content-length", b"%d" % len(_RESPONSE))]
     await send({"type": "http.response.start", "status": 200, "headers": head})
-    await send({"type": "http.response.body", "body": _ANSWER})
+    await send({"type": "http.response.body", "body": _RESPONSE})
 
 
 class Core:
@@ -113,7 +113,7 @@ class Core:
             (await loop.create_connection(_Client, "127.0.0.1", self._port))[1] for _ in range(CONNECTIONS)
         ]
         for client in clients:
-            client.ask()
+            client.send_request()
         await asyncio.sleep(SECONDS / 10)  # warm up the caches
         before, began_s = sum(client.answered for client in clients), self._cpu_s()
         await asyncio.sleep(SECONDS)
@@ -138,13 +138,13 @@ class _Client(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = transport
 
-    def ask(self) -> None:
+    def send_request(self) -> None:
         self.transport.write(_POST)
 
     def data_received(self, data: bytes) -> None:
-        if data.endswith(_ANSWER):
+        if data.endswith(_RESPONSE):
             self.answered += 1
-            self.ask()
+            self.send_request()
 
 
 @contextmanager
@@ -166,7 +166,7 @@ def main() -> None:
     with socket.create_server(("127.0.0.1", 0), backlog=CONNECTIONS) as listener:
         sys.stdout.write(f"{listener.getsockname()[1]}\n")
         sys.stdout.flush()
-        uvicorn.Server(uvicorn.Config(answer, log_level="error", access_log=False)).run(sockets=[listener])
+        uvicorn.Server(uvicorn.Config(bare_app, log_level="error", access_log=False)).run(sockets=[listener])
 
 
 if __name__ == "__main__":

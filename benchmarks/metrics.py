@@ -67,12 +67,12 @@ class Page:
         return Histogram(bounds, counts, self.total(f"{name}_sum"), self.total(f"{name}_count"))
 
 
-def look_now(url: str) -> Page:
+def scrape_blocking(url: str) -> Page:
     """Fetch the server's metrics synchronously."""
     with urlopen(f"{url}/metrics", timeout=30) as response:
         return Page(response.read().decode())
 
 
-async def look(http: HttpClient) -> Page:
-    response = await http.ask("GET", "/metrics")
+async def scrape_metrics(http: HttpClient) -> Page:
+    response = await http.request("GET", "/metrics")
     return Page(response.body.decode())

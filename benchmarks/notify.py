@@ -24,7 +24,7 @@ from rich.table import Table
 
 from benchmarks import machine
 from benchmarks.notify_sinks import Sink, sink
-from benchmarks.notify_stage import LOOPBACK, SIGNER, Accepted, Stage, stage
+from benchmarks.notify_stage import LOOPBACK, SIGNER, AcceptedCounter, Stage, stage
 from veltrix.adapters.smtp import Security, SmtpChannel
 from veltrix.adapters.system import SystemEntropy
 from veltrix.adapters.webhook import WebhookPoster
@@ -45,44 +45,44 @@ from veltrix.ports.notification.settings import Scheme
 MAILS_GOAL: Final = 2_000
 WEBHOOKS_GOAL: Final = 4_000
 _CONNECTIONS: Final = 8
-_AT_ONCE: Final = 64
+_CONCURRENCY: Final = 64
 _POLL_S: Final = 0.02
-_GIVE_UP_S: Final = 300.0
+_TIMEOUT_S: Final = 300.0
 
 
 @dataclass(frozen=True, slots=True)
-class Spent:
+class Timing:
     """The wall-clock and CPU time that a number of messages took."""
 
-    pieces: int
+    count: int
     wall_s: float
     cpu_s: float
 
     @property
-    def a_second(self) -> float:
-        return self.pieces / self.wall_s
+    def per_second(self) -> float:
+        return self.count / self.wall_s
 
     @property
-    def a_core(self) -> float:
-        return self.pieces / self.cpu_s
+    def per_cpu_second(self) -> float:
+        return self.count / self.cpu_s
 
     @property
     def each_us(self) -> float:
         """Return CPU microseconds per message."""
-        return self.cpu_s / self.pieces * 1e6
+        return self.cpu_s / self.count * 1e6
 
 
 Row = tuple[str, str, str, str]
 
 
-async def measured(count: int, work: Callable[[], Awaitable[object]]) -> Spent:
+async def time_work(count: int, work: Callable[[], Awaitable[object]]) -> Timing:
     """Do the work; return its duration and this process's CPU time."""
     cpu_s, wall_s = time.process_time(), time.perf_counter()
     await work()
-    return Spent(count, time.perf_counter() - wall_s, time.process_time() - cpu_s)
+    return Timing(count, time.perf_counter() - wall_s, time.process_time() - cpu_s)
 
 
-async def spread(count: int, concurrency: int, action: Callable[[int], Awaitable[object]]) -> None:
+async def run_concurrently(count: int, concurrency: int, action: Callable[[int], Awaitable[object]]) -> None:
     """Call `action` for each number below `count`, with limited concurrency."""
     numbers = iter(range(count))
 
@@ -93,13 +93,18 @@ async def spread(count: int, concurrency: int, action: Callable[[int], Awaitable
     await asyncio.gather(*(worker() for _ in range(concurrency)))
 
 
-def row(what: str, timing: Spent, goal: int | None = None, remark: str = "") -> Row:
+def row(what: str, timing: Timing, goal: int | None = None, remark: str = "") -> Row:
     """Return a table row."""
-    aim = "" if goal is None else f"{'' if timing.a_core >= goal else 'below '}>= {goal:,}"
-    return what, f"{timing.a_core:,.0f}", f"{timing.a_second:,.0f}", "; ".join(filter(None, (aim, remark)))
+    aim = "" if goal is None else f"{'' if timing.per_cpu_second >= goal else 'below '}>= {goal:,}"
+    return (
+        what,
+        f"{timing.per_cpu_second:,.0f}",
+        f"{timing.per_second:,.0f}",
+        "; ".join(filter(None, (aim, remark))),
+    )
 
 
-def materials(prepared: Stage, people: dict[str, Person], event: Event) -> list[NoticeData]:
+def build_notice_data(prepared: Stage, people: dict[str, Person], event: Event) -> list[NoticeData]:
     """Return the data for the mails of all registrations, as notification collects it."""
     notice_data = []
     for numbered in prepared.facts:
@@ -118,7 +123,7 @@ def materials(prepared: Stage, people: dict[str, Person], event: Event) -> list[
     return notice_data
 
 
-async def raw_mails(target: Sink, content: bytes, count: int) -> tuple[Spent, float]:
+async def raw_mails(target: Sink, content: bytes, count: int) -> tuple[Timing, float]:
     """Measure the mail sink alone, with prepared bytes from a plain socket in a thread. Also returns the
     sink's CPU time."""
     loop = asyncio.get_running_loop()
@@ -137,11 +142,11 @@ async def raw_mails(target: Sink, content: bytes, count: int) -> tuple[Spent, fl
                 connection.sendall(content + b".\r\n")
                 connection.recv(1000)
 
-    timing = await measured(count, lambda: loop.run_in_executor(None, blast))
+    timing = await time_work(count, lambda: loop.run_in_executor(None, blast))
     return timing, target.cpu_s() - before_s
 
 
-async def raw_posts(target: Sink, body: bytes, count: int) -> tuple[Spent, float]:
+async def raw_posts(target: Sink, body: bytes, count: int) -> tuple[Timing, float]:
     """Measure the webhook sink alone from a plain socket. Return the timing and the sink's CPU time."""
     loop = asyncio.get_running_loop()
     before_s = target.cpu_s()
@@ -154,11 +159,11 @@ async def raw_posts(target: Sink, body: bytes, count: int) -> tuple[Spent, float
                 connection.sendall(request)
                 connection.recv(1000)
 
-    timing = await measured(count, lambda: loop.run_in_executor(None, blast))
+    timing = await time_work(count, lambda: loop.run_in_executor(None, blast))
     return timing, target.cpu_s() - before_s
 
 
-async def mails(prepared: Stage, target: Sink, count: int) -> list[Row]:
+async def measure_mails(prepared: Stage, target: Sink, count: int) -> list[Row]:
     """Measure each step of a mail, and all together."""
     payloads = [
         numbered.fact.registration.box
@@ -176,20 +181,20 @@ async def mails(prepared: Stage, target: Sink, count: int) -> list[Row]:
             assert person is not None
             people[payload.key_id] = person
 
-    opened = await measured(len(payloads), opening)
+    opened = await time_work(len(payloads), opening)
     renderer = Renderer(
         SenderIdentity("Tickets", "no-reply@tickets.example", "https://tickets.example"),
         SIGNER,
         built_in_texts(),
     )
-    notice_data = materials(prepared, people, view.event)
+    notice_data = build_notice_data(prepared, people, view.event)
     renderer.mail(notice_data[0])
     written: list[Mail] = []
 
     async def assembling() -> None:
         written.extend(renderer.mail(notice_data[number % len(notice_data)]) for number in range(count))
 
-    assembled = await measured(count, assembling)
+    assembled = await time_work(count, assembling)
     channel = SmtpChannel("127.0.0.1", target.port, Security.NONE, connections=_CONNECTIONS)
 
     async def send(number: int) -> None:
@@ -200,9 +205,9 @@ async def mails(prepared: Stage, target: Sink, count: int) -> list[Row]:
             await channel.send(renderer.mail(notice_data[number % len(notice_data)]))
         ).sent is Sent.ACCEPTED
 
-    await spread(min(count, 100), _CONNECTIONS, send)
-    sent = await measured(count, lambda: spread(count, _CONNECTIONS, send))
-    both = await measured(count, lambda: spread(count, _CONNECTIONS, assemble_and_send))
+    await run_concurrently(min(count, 100), _CONNECTIONS, send)
+    sent = await time_work(count, lambda: run_concurrently(count, _CONNECTIONS, send))
+    both = await time_work(count, lambda: run_concurrently(count, _CONNECTIONS, assemble_and_send))
     await channel.close()
     raw, sink_s = await raw_mails(target, written[0].content, count)
     size = len(written[0].content)
@@ -220,7 +225,7 @@ async def mails(prepared: Stage, target: Sink, count: int) -> list[Row]:
     ]
 
 
-async def webhooks(prepared: Stage, target: Sink, count: int) -> list[Row]:
+async def measure_webhooks(prepared: Stage, target: Sink, count: int) -> list[Row]:
     """Measure posts with one signature each."""
     poster = WebhookPoster(LOOPBACK)
     body = encode_public_fact(prepared.facts[-1], "https://tickets.example")
@@ -230,8 +235,8 @@ async def webhooks(prepared: Stage, target: Sink, count: int) -> list[Row]:
         request = Post(f"ntc_{number:032x}", "ep_" + "0" * 32, url, body, (secret,), int(time.time()))
         assert (await poster.post(request)).sent is Sent.ACCEPTED
 
-    await spread(min(count, 100), _CONNECTIONS, post)
-    posted = await measured(count, lambda: spread(count, _CONNECTIONS, post))
+    await run_concurrently(min(count, 100), _CONNECTIONS, post)
+    posted = await time_work(count, lambda: run_concurrently(count, _CONNECTIONS, post))
     await poster.close()
     raw, sink_s = await raw_posts(target, body, count)
     return [
@@ -245,23 +250,23 @@ async def webhooks(prepared: Stage, target: Sink, count: int) -> list[Row]:
     ]
 
 
-async def settled(prepared: Stage, accepted: Accepted, count: int) -> None:
+async def wait_until_accepted(prepared: Stage, accepted: AcceptedCounter, count: int) -> None:
     """Wait until this many notices are accepted and stored as such."""
-    async with asyncio.timeout(_GIVE_UP_S):
+    async with asyncio.timeout(_TIMEOUT_S):
         await accepted.all.wait()
         while (await prepared.notices.counts()).get(NoticeStatus.ACCEPTED, 0) < count:  # noqa: ASYNC110 - the last results are recorded within milliseconds, without a signal
             await asyncio.sleep(_POLL_S)
 
 
-async def whole(directory: Path, smtp: Sink, count: int) -> list[Row]:
+async def measure_end_to_end(directory: Path, smtp: Sink, count: int) -> list[Row]:
     """Measure one event's notices from facts to accepted, through the service on SQLite."""
     async with stage(directory, count) as prepared:
         channel = SmtpChannel("127.0.0.1", smtp.port, Security.NONE, connections=_CONNECTIONS)
         poster = WebhookPoster(LOOPBACK)
-        accepted = Accepted(count)
+        accepted = AcceptedCounter(count)
         service = prepared.service([channel], poster, 2 * _CONNECTIONS, accepted)  # as bootstrap does
 
-        timing = await measured(count, partial(_started, service, prepared, accepted, count))
+        timing = await time_work(count, partial(_start_and_wait, service, prepared, accepted, count))
         await service.stop()
         await channel.close()
         await poster.close()
@@ -283,10 +288,10 @@ async def slow_beside_fast(directory: Path, http: Sink, count: int, slow_s: int)
                 await prepared.endpoint(9, f"http://127.0.0.1:{http.port}/slow{slow_s}")
             poster = WebhookPoster(LOOPBACK)
             fast = 3 * len(prepared.facts)
-            accepted = Accepted(fast)
-            service = prepared.service([], poster, _AT_ONCE, accepted)
+            accepted = AcceptedCounter(fast)
+            service = prepared.service([], poster, _CONCURRENCY, accepted)
 
-            timing = await measured(fast, partial(_started, service, prepared, accepted, fast))
+            timing = await time_work(fast, partial(_start_and_wait, service, prepared, accepted, fast))
             await service.stop()
             await poster.close()
             rows.append(
@@ -300,9 +305,11 @@ async def slow_beside_fast(directory: Path, http: Sink, count: int, slow_s: int)
     return rows
 
 
-async def _started(service: NotificationService, prepared: Stage, accepted: Accepted, count: int) -> None:
+async def _start_and_wait(
+    service: NotificationService, prepared: Stage, accepted: AcceptedCounter, count: int
+) -> None:
     await service.start()
-    await settled(prepared, accepted, count)
+    await wait_until_accepted(prepared, accepted, count)
 
 
 async def run(quick: bool) -> list[Row]:
@@ -315,9 +322,9 @@ async def run(quick: bool) -> list[Row]:
     ):
         directory = Path(folder)
         async with stage(directory / "steps", min(count, 2_000)) as prepared:
-            rows = await mails(prepared, smtp, count)
-            rows += await webhooks(prepared, http, count)
-        rows += await whole(directory / "whole", smtp, notices)
+            rows = await measure_mails(prepared, smtp, count)
+            rows += await measure_webhooks(prepared, http, count)
+        rows += await measure_end_to_end(directory / "whole", smtp, notices)
         rows += await slow_beside_fast(directory / "slow", http, hooks, 1 if quick else 10)
     return rows
 

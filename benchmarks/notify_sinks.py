@@ -18,12 +18,12 @@ import psutil
 import uvloop
 
 _GREETING = b"220 sink.test\r\n"
-_OFFERS = b"250-sink.test\r\n250-PIPELINING\r\n250-8BITMIME\r\n250-SMTPUTF8\r\n250 SIZE 50000000\r\n"
-_FINE = b"250 2.1.0 fine\r\n"
-_GO_ON = b"354 go on\r\n"
-_KEPT = b"250 2.0.0 kept\r\n"
+_EHLO_REPLY = b"250-sink.test\r\n250-PIPELINING\r\n250-8BITMIME\r\n250-SMTPUTF8\r\n250 SIZE 50000000\r\n"
+_OK = b"250 2.1.0 fine\r\n"
+_START_DATA = b"354 go on\r\n"
+_ACCEPTED = b"250 2.0.0 kept\r\n"
 _END = b"\r\n.\r\n"
-_ANSWER = b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 2\r\n\r\nok"
+_HTTP_RESPONSE = b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 2\r\n\r\nok"
 _SLOW = re.compile(rb"post /slow(\d+)")
 
 
@@ -43,12 +43,12 @@ class SmtpSink(asyncio.Protocol):
                 self._tail = data[-4:]
                 return
             self._in_message, self._tail = False, b""
-            self._write(_KEPT)
+            self._write(_ACCEPTED)
         elif data.endswith(b"DATA\r\n"):
             self._in_message = True
-            self._write(_FINE * (data.count(b"\n") - 1) + _GO_ON)
+            self._write(_OK * (data.count(b"\n") - 1) + _START_DATA)
         elif data.startswith((b"EHLO", b"HELO")):
-            self._write(_OFFERS)
+            self._write(_EHLO_REPLY)
         elif data.startswith(b"QUIT"):
             self._write(b"221 2.0.0 bye\r\n")
         else:
@@ -60,32 +60,32 @@ class HttpSink(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport
-        self._seen = b""
+        self._buffer = b""
 
     def data_received(self, data: bytes) -> None:
         """Split requests by their length."""
-        self._seen = self._seen + data if self._seen else data
+        self._buffer = self._buffer + data if self._buffer else data
         while True:
-            end = self._seen.find(b"\r\n\r\n")
+            end = self._buffer.find(b"\r\n\r\n")
             if end < 0:
                 return
-            head = self._seen[:end].lower()
+            head = self._buffer[:end].lower()
             header_index = head.find(b"content-length:")
             length = int(head[header_index + 15 :].split(b"\r\n", 1)[0]) if header_index >= 0 else 0
-            if len(self._seen) < end + 4 + length:
+            if len(self._buffer) < end + 4 + length:
                 return
             slow = _SLOW.match(head)
-            self._seen = self._seen[end + 4 + length :]
+            self._buffer = self._buffer[end + 4 + length :]
             if slow:
-                asyncio.get_running_loop().call_later(float(slow.group(1)), self._say)
+                asyncio.get_running_loop().call_later(float(slow.group(1)), self._respond)
             else:
-                self._say()
-            if not self._seen:
+                self._respond()
+            if not self._buffer:
                 return
 
-    def _say(self) -> None:
+    def _respond(self) -> None:
         if not self._transport.is_closing():
-            self._transport.write(_ANSWER)  # type: ignore[attr-defined]  # as above
+            self._transport.write(_HTTP_RESPONSE)  # type: ignore[attr-defined]  # as above
 
 
 async def _serve(kind: str) -> None:

@@ -42,7 +42,7 @@ _BATCH = 400
 LOOPBACK = ("127.0.0.0/8",)
 
 
-class Accepted(NoMetrics):
+class AcceptedCounter(NoMetrics):
     """Sets `all` once the expected notices are accepted. Polling the store would distort the measurement."""
 
     def __init__(self, expected: int) -> None:
@@ -124,14 +124,14 @@ async def stage(directory: Path, people: int) -> AsyncIterator[Stage]:
         stack.push_async_callback(notices.close)
         notification_settings = SqlNotificationSettings(await OutreachFile.open(directory / "outreach.db"))
         stack.push_async_callback(notification_settings.close)
-        facts = await _decided(ledger, vault, people)
+        facts = await _register_people(ledger, vault, people)
         built_in_texts().load()  # a one-time startup cost, which must not be measured
         gc.collect()
         gc.freeze()  # a real process would not spend garbage collection time on these setup objects
         yield Stage(ledger, vault, notices, notification_settings, directory, facts)
 
 
-async def _decided(ledger: SqliteLedger, vault: SqliteVault, people: int) -> list[NumberedFact]:
+async def _register_people(ledger: SqliteLedger, vault: SqliteVault, people: int) -> list[NumberedFact]:
     await ledger.take_over(0, TERM, "bench", LogIdentity("bench", 1, 0))
     state, facts = PartitionState(0), list[NumberedFact]()
     clock, hashes = SystemClock(), KeyedHashes(b"h" * 32)

@@ -16,8 +16,8 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from benchmarks.metrics import look_now
-from benchmarks.servers import Server, until_told
+from benchmarks.metrics import scrape_blocking
+from benchmarks.servers import Server, wait_for_notices
 from benchmarks.throughput import Turn, take_turn
 from veltrix.lab.load.platform import LocalPlatform
 
@@ -85,13 +85,13 @@ def collector() -> Iterator[str]:
 
 
 @contextmanager
-def scraped(url: str) -> Iterator[None]:
+def scraping(url: str) -> Iterator[None]:
     """Scrape the server's metrics periodically in a thread, as Prometheus does."""
     ended = threading.Event()
 
     def scrape() -> None:
         while not ended.wait(SCRAPE_S):
-            look_now(url)
+            scrape_blocking(url)
 
     thread = threading.Thread(target=scrape, daemon=True)
     thread.start()
@@ -107,29 +107,29 @@ async def compare(
 ) -> Cost:
     """Load both servers alternately after a warm-up, reversing their order in each round."""
     with ExitStack() as stack:
-        off = stack.enter_context(_started(directory, "unobserved", UNOBSERVED, {}))
+        off = stack.enter_context(_running_server(directory, "unobserved", UNOBSERVED, {}))
         environment = {
             "VELTRIX_TRACING_ENDPOINT": stack.enter_context(collector()),
             "VELTRIX_LOGGING_FORMAT": "json",
         }
-        on = stack.enter_context(_started(directory, "observed", (), environment))
-        stack.enter_context(scraped(on.url))
+        on = stack.enter_context(_running_server(directory, "observed", (), environment))
+        stack.enter_context(scraping(on.url))
         turns: dict[str, list[Turn]] = {off.name: [], on.name: []}
         for server in (off, on):
             await take_turn(server, min(connections, 100), min(people, 500), 0)
         for number in range(1, rounds + 1):
             for server in (off, on) if number % 2 else (on, off):
                 for other in (off, on):  # pending notices would take CPU from the measured server
-                    await until_told(other)
+                    await wait_for_notices(other)
                 turn = await take_turn(server, connections, people, number)
                 turns[server.name].append(turn)
                 log(f"{server.name}, turn {number}: {turn.rate_per_s:,.0f}/s")
-        spans = look_now(on.url).total("veltrix_spans_total")
+        spans = scrape_blocking(on.url).total("veltrix_spans_total")
     return Cost(turns[off.name], turns[on.name], spans)
 
 
 @contextmanager
-def _started(
+def _running_server(
     directory: Path | None, name: str, program: tuple[str, ...], environment: dict[str, str]
 ) -> Iterator[Server]:
     with TemporaryDirectory(prefix="veltrix-bench-", dir=directory) as fresh:

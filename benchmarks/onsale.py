@@ -29,9 +29,9 @@ import httpx
 
 from benchmarks import servers
 from benchmarks.console import signed_in
-from benchmarks.doors import Doors, open_phone
-from benchmarks.events import asked, event_with
-from benchmarks.metrics import look_now
+from benchmarks.doors import CheckInResult, open_phone
+from benchmarks.events import create_filled_event, request_json
+from benchmarks.metrics import scrape_blocking
 from benchmarks.servers import ROOT, Server
 from veltrix.app.process import raise_file_limit
 from veltrix.lab.browsers.costs import ProcessTree, can_measure
@@ -160,7 +160,7 @@ async def _load(
 def _requests(veltrix: Server) -> Counter[str]:
     """Return the requests by route, without those that only this benchmark and the checks make."""
     counts: Counter[str] = Counter()
-    for name, labels, value in look_now(veltrix.url).samples:
+    for name, labels, value in scrape_blocking(veltrix.url).samples:
         route = _ROUTE.search(labels) if name == "veltrix_http_requests_total" else None
         if route and not _OUR_ROUTES.match(route[1]):
             counts[f"{route[2]} {route[1]}"] += round(value)
@@ -170,11 +170,11 @@ def _requests(veltrix: Server) -> Counter[str]:
 async def _probes(stack: AsyncExitStack, veltrix: Server, proxy_url: str) -> dict[str, Probe]:
     """Return the probes by name. All of them go through the proxy."""
     proxied, organizer = replace(veltrix, url=proxy_url), veltrix.http()
-    event = await event_with(organizer, "other", 500)
-    exported = await organizer.ask("GET", f"/v1/events/{event}/export?by=seat")
+    event = await create_filled_event(organizer, "other", 500)
+    exported = await organizer.request("GET", f"/v1/events/{event}/export?by=seat")
     tickets = itertools.cycle([json.loads(line)["ticket"] for line in exported.body.splitlines()])
-    link = (await asked(organizer, "POST", f"/v1/events/{event}/doors"))["url"]
-    phone = await open_phone(Doors(1, 0.0), proxied, event, link[link.index("/door/") :])
+    link = (await request_json(organizer, "POST", f"/v1/events/{event}/doors"))["url"]
+    phone = await open_phone(CheckInResult(1, 0.0), proxied, event, link[link.index("/door/") :])
     for client in (organizer, phone.scans, phone.lists):
         stack.push_async_callback(client.close)
     member = await stack.enter_async_context(signed_in(proxied))

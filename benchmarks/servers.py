@@ -78,7 +78,7 @@ class Server:
         """Return a link that signs a new owner in."""
         assert self.platform is not None, "the ceiling has no console"
         command = ("member", "invite", "--organizer", "bench", "--role", "owner", "--json")
-        return str(json.loads(self.platform.ask(*command).stdout)["url"])
+        return str(json.loads(self.platform.run_command(*command).stdout)["url"])
 
     def http(self) -> HttpClient:
         """Return a new API client for this server."""
@@ -155,7 +155,7 @@ def running(
         platform.stop()
 
 
-async def until_told(server: Server) -> int:
+async def wait_for_notices(server: Server) -> int:
     """Wait until no notice is pending, and return how many were sent."""
     http = server.http()
     try:

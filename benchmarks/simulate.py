@@ -60,7 +60,7 @@ class Load:
     commands: int = 0
 
 
-class _Timed(PlannedWorkload):
+class _TimedWorkload(PlannedWorkload):
     """A workload that records its CPU time, simulated time and command count in `load`."""
 
     load = Load()
@@ -69,7 +69,7 @@ class _Timed(PlannedWorkload):
         before = self._decided()
         began_s, began_at_s = time.process_time(), self.cluster.loop.time()
         await super().run(seconds)
-        _Timed.load = Load(
+        _TimedWorkload.load = Load(
             time.process_time() - began_s,
             self.cluster.loop.time() - began_at_s,
             self._decided() - before,
@@ -96,7 +96,7 @@ def measure(console: Console, core: machine.Core, seeds: range, seconds: float) 
         posts_per_s = core.posts_per_s()
         began_s = time.process_time()
         result = explore.run(seed, seconds)
-        spent_s, load = time.process_time() - began_s, _Timed.load
+        spent_s, load = time.process_time() - began_s, _TimedWorkload.load
         simulated_s, cpu_s = simulated_s + result.simulated_s, cpu_s + spent_s
         total = Load(
             total.cpu_s + load.cpu_s, total.simulated_s + load.simulated_s, total.commands + load.commands
@@ -175,7 +175,7 @@ def main() -> None:
     console = Console()
     for name, value in machine.facts():
         console.print(f"{name}: {value}", highlight=False, soft_wrap=True)
-    vars(explore)["PlannedWorkload"] = _Timed
+    vars(explore)["PlannedWorkload"] = _TimedWorkload
     explore.run(0, 1.0)  # warm up, to exclude one-time initialization
     with machine.core() as core:
         measure(console, core, range(1, 1 + seeds), seconds)

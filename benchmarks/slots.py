@@ -12,11 +12,11 @@ import secrets
 import time
 from dataclasses import dataclass
 
-from benchmarks.events import asked
+from benchmarks.events import request_json
 from benchmarks.servers import Server
 from veltrix.lab.load.client import HttpClient, Target
 
-TEACHERS, TIMES, WISHES = 40, 18, 3
+TEACHERS, TIMES, SLOTS_PER_FAMILY = 40, 18, 3
 _ROW = {"minutes": 10, "count": TIMES, "capacity": 1, "categories": ["talk"], "once": True}
 _EVENING = {
     "slug": "parents",
@@ -40,25 +40,27 @@ class Evening:
 
     families: int
     last_s: float
-    given: int
+    booked: int
 
     def rows(self) -> list[tuple[str, str, str]]:
         """Return the table rows: what, value, remark."""
-        note = f"{self.given} of {TEACHERS * TIMES} slots given, each once; goal: 5 s for 1,000"
+        note = f"{self.booked} of {TEACHERS * TIMES} slots given, each once; goal: 5 s for 1,000"
         return [(f"{self.families:,} families book slots at once", f"{self.last_s:.1f} s", note)]
 
 
 async def measure(server: Server, families: int) -> Evening:
     """Send all families' bookings concurrently, each on its own connection."""
     organizer, rng = server.http(), random.Random(1)
-    path = f"/v1/events/{(await asked(organizer, 'POST', '/v1/events', _EVENING))['id']}"
-    await asked(organizer, "POST", f"{path}/open")
+    path = f"/v1/events/{(await request_json(organizer, 'POST', '/v1/events', _EVENING))['id']}"
+    await request_json(organizer, "POST", f"{path}/open")
     await organizer.close()
     requested = [
         [
             f"t{teacher}/{turn + 1}"
             for teacher, turn in zip(
-                rng.sample(range(TEACHERS), WISHES), rng.sample(range(TIMES), WISHES), strict=True
+                rng.sample(range(TEACHERS), SLOTS_PER_FAMILY),
+                rng.sample(range(TIMES), SLOTS_PER_FAMILY),
+                strict=True,
             )
         ]
         for _ in range(families)
@@ -80,7 +82,7 @@ async def _book(server: Server, path: str, number: int, slots: list[str]) -> lis
         "seats": [ticket],
     }
     headers = {"Idempotency-Key": secrets.token_hex(16), "Prefer": "wait=30"}
-    response = await client.ask("POST", f"{path}/registrations", json.dumps(body).encode(), headers)
+    response = await client.request("POST", f"{path}/registrations", json.dumps(body).encode(), headers)
     await client.close()
     assert response.status == 201, response.body
     return [

@@ -9,10 +9,10 @@ import re
 from dataclasses import dataclass
 from statistics import median
 
-from benchmarks.crowd import LOST, Heard, Round, crowd
-from benchmarks.servers import Server, until_told
+from benchmarks.crowd import LOST, Round, RoundResult, crowd
+from benchmarks.servers import Server, wait_for_notices
 from veltrix.adapters.master_key import derive, read_master_key
-from veltrix.app.connections import connections_of
+from veltrix.app.connections import max_connections
 from veltrix.app.process import raise_file_limit
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
@@ -25,17 +25,17 @@ _OFFSET = rb'"offset":\s*(\d+)'
 _STATUS = rb"HTTP/1\.1 (\d+)"
 _HELD = re.compile(rb"^veltrix_http_held_requests (\S+)$", re.MULTILINE)
 _RECEIPTS = 1_000
-_UNEVEN = 0.8
+_PLANNED_UTILIZATION = 0.8
 """The share of each connection limit to plan for, since connections spread unevenly over processes."""
 
 
 def settings_for(clients: int) -> dict[str, str]:
     """Return the setting overrides that this number of waiting clients needs."""
     settings = {}
-    if clients > limits.STREAM_CLIENTS_MAX * _UNEVEN:
-        limit = str(round(clients / _UNEVEN))
+    if clients > limits.STREAM_CLIENTS_MAX * _PLANNED_UTILIZATION:
+        limit = str(round(clients / _PLANNED_UTILIZATION))
         settings = {"VELTRIX_HTTP_STREAMS_MAX": limit, "VELTRIX_HTTP_HELD_REQUESTS_MAX": limit}
-    per_process = int(connections_of(raise_file_limit()) * _UNEVEN)
+    per_process = int(max_connections(raise_file_limit()) * _PLANNED_UTILIZATION)
     if clients > per_process:
         settings["VELTRIX_HTTP_PROCESSES"] = str(-(-clients // per_process))
     return settings
@@ -96,16 +96,16 @@ class Holding:
 
 async def measure(veltrix: Server, clients: int, changes: int) -> Streaming:
     """Open the streams of a new event, then register people one after the other."""
-    await until_told(veltrix)
+    await wait_for_notices(veltrix)
     report = await execute(_registrations(veltrix, 1, 0))
     event = report.history.rules.event
-    await until_told(veltrix)
+    await wait_for_notices(veltrix)
     target = Target.of(veltrix.url)
     accept = {"Accept": "text/event-stream"}
     stream = request_bytes(target, "GET", f"/v1/events/{event}/seats/stream", accept)
     before_bytes = veltrix.memory_bytes()
     async with crowd(target, clients) as listeners:
-        first = await listeners.ask(Round(_OFFSET, payloads=[stream], patient=True))
+        first = await listeners.run_round(Round(_OFFSET, payloads=[stream], patient=True))
         assert not first.numbers[LOST], f"{first.numbers[LOST]} clients were refused"
         memory = Memory.since(veltrix, before_bytes, clients)
         offset, half_s, all_s = max(first.numbers), [], []
@@ -122,13 +122,13 @@ async def measure(veltrix: Server, clients: int, changes: int) -> Streaming:
 
 async def hold(veltrix: Server, clients: int, wait_s: int) -> Holding:
     """Let clients wait for decisions that never come."""
-    await until_told(veltrix)
+    await wait_for_notices(veltrix)
     target, before_bytes = Target.of(veltrix.url), veltrix.memory_bytes()
     async with crowd(target, clients) as people:
         liveness_request = request_bytes(target, "GET", "/livez", {})
-        connected = await people.ask(Round(_STATUS, payloads=[liveness_request], patient=True))
+        connected = await people.run_round(Round(_STATUS, payloads=[liveness_request], patient=True))
         assert connected.numbers == {200: clients}, f"answers when connecting: {connected.numbers}"
-        responses = await people.begin(Round(_STATUS, payloads=_questions(veltrix, target, wait_s)))
+        responses = await people.begin(Round(_STATUS, payloads=_decision_requests(veltrix, target, wait_s)))
         await _until_held(veltrix, clients, responses)
         memory = Memory.since(veltrix, before_bytes, clients)
         answered = await responses
@@ -136,7 +136,7 @@ async def hold(veltrix: Server, clients: int, wait_s: int) -> Holding:
     return Holding(memory, answered.times_s[-1] - answered.times_s[0])
 
 
-def _questions(veltrix: Server, target: Target, wait_s: int) -> list[bytes]:
+def _decision_requests(veltrix: Server, target: Target, wait_s: int) -> list[bytes]:
     """Return requests for the decisions of commands whose append had an unknown outcome."""
     assert veltrix.platform is not None, "the ceiling decides nothing"
     links = Links(Signer(derive(read_master_key(veltrix.platform.data / "master.key"), "links")), "")
@@ -146,12 +146,12 @@ def _questions(veltrix: Server, target: Target, wait_s: int) -> list[bytes]:
     return [request_bytes(target, "GET", path, {"Prefer": f"wait={wait_s}"}) for path in paths]
 
 
-async def _until_held(veltrix: Server, clients: int, responses: asyncio.Task[Heard]) -> None:
+async def _until_held(veltrix: Server, clients: int, responses: asyncio.Task[RoundResult]) -> None:
     """Wait until the server holds `clients` requests."""
     http = veltrix.http()
     try:
         while True:
-            match = _HELD.search((await http.ask("GET", "/metrics")).body)
+            match = _HELD.search((await http.request("GET", "/metrics")).body)
             if match is not None and float(match[1]) >= clients:
                 return
             assert not responses.done(), "the first ones were answered before the last one waited"

@@ -14,8 +14,8 @@ from itertools import chain
 from operator import attrgetter
 from statistics import median
 
-from benchmarks.metrics import Histogram, look, look_now
-from benchmarks.servers import DECIDING, Server, until_told
+from benchmarks.metrics import Histogram, scrape_blocking, scrape_metrics
+from benchmarks.servers import DECIDING, Server, wait_for_notices
 from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions
 from veltrix.lab.load.report import LoadReport
@@ -81,7 +81,7 @@ class Comparison:
         rows.append(("answers checked", " / ".join(sorted(verdicts)), "all servers, all turns"))
         rows += self._costs("each registration", self.veltrix)
         for name, other in self.others.items():
-            rows += self._compared(name, other)
+            rows += self._version_rows(name, other)
         return rows
 
     def _costs(self, name: str, turns: list[Turn]) -> Iterator[tuple[str, str, str]]:
@@ -101,7 +101,7 @@ class Comparison:
         times = f"{median(ratios):.1f} × the ceiling's for a request" if ratios else ""
         return f"{median(spent_us):.0f} µs", times
 
-    def _compared(self, name: str, other: list[Turn]) -> Iterator[tuple[str, str, str]]:
+    def _version_rows(self, name: str, other: list[Turn]) -> Iterator[tuple[str, str, str]]:
         """Yield the rows of another version, and the ratios of this version to it."""
         yield f"{name}: registrations", f"{median(turn.rate_per_s for turn in other):,.0f}/s", _spread(other)
         yield f"{name}: ratio", f"{self.ratio(other):.2f}", ""
@@ -158,14 +158,14 @@ async def take_turn_beside(
     others: Iterable[Server], server: Server, connections: int, people: int, seed: int
 ) -> Turn:
     """Run a turn while other servers are idle: their mails would take CPU from it."""
-    await asyncio.gather(*map(until_told, others))
+    await asyncio.gather(*map(wait_for_notices, others))
     return await take_turn(server, connections, people, seed)
 
 
 async def take_turn(server: Server, connections: int, people: int, seed: int) -> Turn:
     """Run a closed loop with one ticket per person and all checks."""
     if server.key is not None:
-        await until_told(server)
+        await wait_for_notices(server)
     options = LoadOptions(
         url=server.url,
         api_key=server.key,
@@ -179,7 +179,7 @@ async def take_turn(server: Server, connections: int, people: int, seed: int) ->
         pools=1,
         mix=SINGLES_ONLY,
     )
-    progress = Meanwhile(server)
+    progress = UsageRecorder(server)
     report = await execute(options, progress)
     figures = report.figures
     latency = figures.total.latency
@@ -198,7 +198,7 @@ async def take_turn(server: Server, connections: int, people: int, seed: int) ->
     )
 
 
-class Meanwhile:
+class UsageRecorder:
     """A progress listener that measures CPU time, written bytes and notices while people register."""
 
     def __init__(self, server: Server) -> None:
@@ -227,7 +227,7 @@ class Meanwhile:
     def _recorded(self) -> int:
         if self._server.key is None:
             return 0
-        return round(look_now(self._server.url).total("veltrix_notices_planned_total"))
+        return round(scrape_blocking(self._server.url).total("veltrix_notices_planned_total"))
 
 
 DECISION = "veltrix_decision_seconds"
@@ -270,7 +270,7 @@ async def measure(
     veltrix: Server, rate_per_s: float, duration_s: float, connections: int, others: Iterable[Server] = ()
 ) -> Processing:
     """Run an open loop on a new event, while other servers are idle."""
-    await asyncio.gather(*map(until_told, [veltrix, *others]))
+    await asyncio.gather(*map(wait_for_notices, [veltrix, *others]))
     http = veltrix.http()
     options = LoadOptions(
         url=veltrix.url,
@@ -285,9 +285,9 @@ async def measure(
         mix=SINGLES_ONLY,
     )
     try:
-        before = (await look(http)).histogram(DECISION)
+        before = (await scrape_metrics(http)).histogram(DECISION)
         report = await execute(options)
-        after = (await look(http)).histogram(DECISION)
+        after = (await scrape_metrics(http)).histogram(DECISION)
     finally:
         await http.close()
     return Processing(veltrix.name, rate_per_s, report.connections, after.since(before), report)

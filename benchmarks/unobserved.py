@@ -12,7 +12,7 @@ from veltrix.observability.checker import Checker
 from veltrix.observability.metrics import Metrics
 from veltrix.processing.lagging import LagWatch
 
-QUIET = (
+DISABLED_METRICS = (
     "answered", "appended", "waited", "line", "gauge", "batch", "decided", "progress", "oldest_undecided",
     "unpublished", "decision_latency", "published", "attempted", "delivered", "loop_lag",
 )  # fmt: skip
@@ -22,17 +22,17 @@ def _nothing(self: Any, *args: Any) -> None:
     """Do nothing."""
 
 
-async def _never(self: Any, *args: Any) -> None:
+async def _wait_forever(self: Any, *args: Any) -> None:
     """Do nothing until cancelled."""
     await asyncio.Event().wait()
 
 
 def main() -> None:
     """Disable observability, then run the `veltrix` command line."""
-    for name in QUIET:
+    for name in DISABLED_METRICS:
         setattr(Metrics, name, _nothing)
-    setattr(Checker, "run", _never)  # noqa: B010 - a method, and mypy keeps methods from being assigned
-    setattr(LagWatch, "run", _never)  # noqa: B010 - likewise
+    setattr(Checker, "run", _wait_forever)  # noqa: B010 - a method, and mypy keeps methods from being assigned
+    setattr(LagWatch, "run", _wait_forever)  # noqa: B010 - likewise
     cli.main()
 
 

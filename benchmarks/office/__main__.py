@@ -7,12 +7,12 @@ from pathlib import Path
 
 from benchmarks import servers
 from benchmarks.console import signed_in
-from benchmarks.events import asked, event_with
-from benchmarks.invoices import PRICE_MINOR, PRICED, SELLER, for_all
+from benchmarks.events import create_filled_event, request_json
+from benchmarks.invoices import PRICE_MINOR, PRICED, SELLER, time_requests
 from veltrix.lab.load.client import HttpClient, Target
 
 _REQUESTS = 10
-_AT_ONCE = 100
+_CONCURRENCY = 100
 _TIMEOUT_S = 300.0
 
 
@@ -20,21 +20,25 @@ async def measure(server: servers.Server, orders: int) -> dict[str, float]:
     """Return the CPU milliseconds of each kind of request, after a warm-up. No PDF is rendered twice."""
     assert server.platform is not None
     scopes = ("--scope", "write", "--scope", "admin")
-    key = json.loads(server.platform.ask("key", "create", "--organizer", "bench", *scopes, "--json").stdout)
-    admin, *clients = [HttpClient(Target.of(server.url), key["key"], _TIMEOUT_S) for _ in range(_AT_ONCE)]
-    event = await event_with(admin, "fair", orders, PRICED)
-    exported = await admin.ask("GET", f"/v1/events/{event}/export")
+    key = json.loads(
+        server.platform.run_command("key", "create", "--organizer", "bench", *scopes, "--json").stdout
+    )
+    admin, *clients = [HttpClient(Target.of(server.url), key["key"], _TIMEOUT_S) for _ in range(_CONCURRENCY)]
+    event = await create_filled_event(admin, "fair", orders, PRICED)
+    exported = await admin.request("GET", f"/v1/events/{event}/export")
     paths = [f"/v1/registrations/{json.loads(line)['id']}/payments" for line in exported.body.splitlines()]
-    await for_all(clients, paths, lambda http, path: asked(http, "POST", path, {"amount_minor": PRICE_MINOR}))
+    await time_requests(
+        clients, paths, lambda http, path: request_json(http, "POST", path, {"amount_minor": PRICE_MINOR})
+    )
     for client in (admin, *clients):
         await client.close()
     admin = HttpClient(Target.of(server.url), key["key"], _TIMEOUT_S)
-    await asked(admin, "PUT", "/v1/invoice-details", SELLER | {"vat_id": "DE123456788"})
+    await request_json(admin, "PUT", "/v1/invoice-details", SELLER | {"vat_id": "DE123456788"})
     requests = [await _addresses(admin, event, number) for number in range(1 + _REQUESTS)]
-    while not (await asked(admin, "GET", f"/v1/events/{event}/summary"))["complete"]:
+    while not (await request_json(admin, "GET", f"/v1/events/{event}/summary"))["complete"]:
         pass  # each request waits for the search index
     await admin.close()
-    await servers.until_told(server)
+    await servers.wait_for_notices(server)
     cpu_ms = {}
     async with signed_in(server) as member:
         for name, first in requests[0].items():
@@ -50,10 +54,10 @@ async def _addresses(admin: HttpClient, event: str, number: int) -> dict[str, st
     """Place an order with an invoice, and return the paths to measure, by label."""
     contact = {"name": f"Buyer {number}", "email": f"buyer{number}@example.org"}
     body = {"contact": contact, "seats": [{"category": "std"}]}
-    order = await asked(admin, "POST", f"/v1/events/{event}/registrations", body)
-    await asked(admin, "POST", f"/v1/registrations/{order['registration']['id']}/invoices", {})
+    order = await request_json(admin, "POST", f"/v1/events/{event}/registrations", body)
+    await request_json(admin, "POST", f"/v1/registrations/{order['registration']['id']}/invoices", {})
     invoices = f"/v1/registrations/{order['link']}/invoices"
-    (invoice,) = (await asked(admin, "GET", invoices))["items"]
+    (invoice,) = (await request_json(admin, "GET", invoices))["items"]
     return {
         "ticket PDF": f"/r/{order['link']}/tickets.pdf",
         "invoice PDF": f"{invoices}/{invoice['number']}/pdf",

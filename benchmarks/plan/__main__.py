@@ -33,12 +33,12 @@ from veltrix.planning.prediction import FASTEST, SLOWEST, busiest, predict
 from veltrix.planning.results import Prediction
 
 _TIMEOUT_S = 300.0
-_TAKEN = 0.5
+_CORES_TAKEN = 0.5
 _SLICE_S = 0.005
 _SATURATED = 0.7
-_WARMING = 100
+_WARM_UP_PEOPLE = 100
 _QUIET_CORES = 0.2
-_QUICK = 0.02
+_QUICK_SCALE = 0.02
 _SEATS_PER_ORDER = sum(seats * share for seats, share in enumerate(Mix().party_weights, 1))
 
 
@@ -108,7 +108,7 @@ class Trial:
             http_processes=self.case.processes,
             partitions=1,
             tls=inputs.Tls.NONE,
-            cores_taken=_TAKEN if self.case.is_disturbed else 0.0,
+            cores_taken=_CORES_TAKEN if self.case.is_disturbed else 0.0,
             bandwidth_mbit=1e6,
             has_generator=True,
         )
@@ -186,7 +186,7 @@ async def measure(file: Path, scale: float) -> None:
         assert first is not None
         key = first.new_key("plan", ("write", "admin"))
         by_processes[1] = replace(by_processes[1], key=key)  # calibration starts its organizer's test mode
-        await _browse(by_processes[2], Case("warming", _WARMING, _WARMING, Payment.DOOR))
+        await _browse(by_processes[2], Case("warming", _WARM_UP_PEOPLE, _WARM_UP_PEOPLE, Payment.DOOR))
         for cases in (FITTING, HELD_OUT):
             costs = await measure_costs(first, key, round(PEOPLE * scale))
             for case in cases:
@@ -247,7 +247,7 @@ def _take_half_a_core() -> None:
     print("started", flush=True)
     parent, began_s, used_s = os.getppid(), time.monotonic(), time.process_time()
     while os.getppid() == parent:
-        if time.process_time() - used_s > _TAKEN * (time.monotonic() - began_s):
+        if time.process_time() - used_s > _CORES_TAKEN * (time.monotonic() - began_s):
             time.sleep(_SLICE_S)
 
 
@@ -260,7 +260,7 @@ def main() -> None:
     if not args.saved:
         raise_file_limit()
         args.file.parent.mkdir(parents=True, exist_ok=True)
-        run_on_fast_loop(measure(args.file, _QUICK if args.quick else 1))
+        run_on_fast_loop(measure(args.file, _QUICK_SCALE if args.quick else 1))
     trials = msgspec.json.decode(args.file.read_bytes(), type=list[Trial])
     for title, is_held_out in (("Fitting", False), ("Held-out", True)):
         if selected := [trial for trial in trials if trial.is_held_out is is_held_out]:

@@ -14,7 +14,7 @@ from random import Random
 from statistics import median
 from typing import Any, NamedTuple
 
-from benchmarks.events import asked, event_with
+from benchmarks.events import create_filled_event, request_json
 from benchmarks.notify_sinks import SmtpSink
 from benchmarks.servers import veltrix
 from tests.payment_doubles.mollie import MollieDouble
@@ -24,7 +24,7 @@ from veltrix.lab.browsers.browser import PATIENCE_S, Browser, Site, Step
 from veltrix.lab.browsers.connection import Network
 from veltrix.lab.browsers.costs import ProcessTree
 from veltrix.lab.browsers.pages import Page, Result
-from veltrix.lab.browsers.visit import Habits, Visit, Visitor
+from veltrix.lab.browsers.visit import Visit, Visitor, VisitorSettings
 from veltrix.lab.load.client import HttpClient, Target
 from veltrix.lab.load.event import find_event
 
@@ -36,7 +36,7 @@ PROVIDERS: Mapping[str, tuple[Any, str, int]] = {
 """The test double, API key and rate limit (requests per second) of each provider."""
 _PER_ENDPOINT = 25
 _PAYING_S = 2.0
-_WARMING = 5
+_WARM_UP_BUYERS = 5
 _HOST = "tickets.example.org"  # Mollie sends no webhooks to a local address
 _RECIPIENT = re.compile(rb"RCPT TO:<([^>]+)>")
 _EVENT = {
@@ -111,7 +111,7 @@ class _PayingBrowser(Browser):
             url, signature, body = self.provider.notices.pop()
             client = HttpClient(self.target)
             while True:  # providers repeat a webhook that failed
-                if (await client.ask("POST", url.partition(_HOST)[2], body, signature)).status < 500:
+                if (await client.request("POST", url.partition(_HOST)[2], body, signature)).status < 500:
                     break
                 await asyncio.sleep(_PAYING_S)
             await client.close()
@@ -137,7 +137,7 @@ async def _measure(sale: Sale, checkout: Path | None) -> dict[str, float]:
             assert server.platform is not None
             key = server.platform.new_key("bench", ("write", "admin"))
             shop = Shop(server.url, key, ProcessTree(server.pid).cpu_s)
-            await sell(shop, doubles, "warming", _WARMING)
+            await sell(shop, doubles, "warming", _WARM_UP_BUYERS)
             return await sell(shop, doubles, "sale", sale.buyers)
 
 
@@ -166,8 +166,8 @@ async def sell(shop: Shop, doubles: Doubles, slug: str, buyers: int) -> dict[str
     """Sell the tickets of a new event, and return the sale's figures."""
     target, provider, mailed_s = Target.of(shop.url), doubles.provider, doubles.mailed_s
     organizer = HttpClient(target, shop.key)
-    await asked(organizer, "PUT", "/v1/payment-account", provider.account)
-    event = await find_event(organizer, await event_with(organizer, slug, 0, _EVENT))
+    await request_json(organizer, "PUT", "/v1/payment-account", provider.account)
+    event = await find_event(organizer, await create_filled_event(organizer, slug, 0, _EVENT))
     await organizer.close()
     forms, began_s, cpu_s, opened_s = asyncio.Barrier(buyers), 0.0, 0.0, list[float]()
 
@@ -181,7 +181,7 @@ async def sell(shop: Shop, doubles: Doubles, slug: str, buyers: int) -> dict[str
             opened_s.append(time.monotonic())
 
     site = Site(Network([target], PATIENCE_S), _HOST, frozenset({_HOST}), wait_for_start)
-    habits = Habits(slug, Random(slug), 0.0, None, None)
+    habits = VisitorSettings(slug, Random(slug), 0.0, None, None)
     provider.on_step, provider.asked = note_checkout, []
 
     async def buy(number: int) -> float:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from statistics import mean, median
 
-from benchmarks.events import event_with
+from benchmarks.events import create_filled_event
 from benchmarks.servers import Server
 from veltrix.domain.seats.hall import parse_hall
 from veltrix.lab.browsers.command import execute
@@ -14,11 +14,11 @@ from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.load.options import LoadOptions, Mix
 
 _TIMEOUT_S = 600.0
-_WARMING = 20
+_WARM_UP_PEOPLE = 20
 _ROW, _ROW_SEATS = "1-20 _ 21-40", 40
 _PARTIES = Mix(party_weights=(0.33, 0.4, 0.16, 0.11))  # just over two tickets, so the hall sells out
 _PLAIN, _BEST, _SAME = "without seats", "best seats", "all choose the same seats on the map"
-_WISHES = tuple(f"Stalls/1/{number}" for number in range(17, 21))
+_REQUESTED_SEATS = tuple(f"Stalls/1/{number}" for number in range(17, 21))
 
 
 @dataclass
@@ -46,7 +46,7 @@ async def measure(veltrix: Server, people: int, rounds: int, log: Callable[[str]
     for number in range(rounds + 1):
         for index, variant in enumerate((_PLAIN, _BEST, _SAME)):
             cpu_s, apart = await _sell(
-                veltrix, f"hall-{number}-{index}", variant, people if number else _WARMING
+                veltrix, f"hall-{number}-{index}", variant, people if number else _WARM_UP_PEOPLE
             )
             if number:
                 sales.cpu_s[variant].append(cpu_s)
@@ -66,13 +66,13 @@ async def _sell(veltrix: Server, slug: str, variant: str, people: int) -> tuple[
     }
     if variant != _PLAIN:
         fields |= {"hall": plan, "choose_spots": True}
-    event = await event_with(organizer, slug, 0, fields)
+    event = await create_filled_event(organizer, slug, 0, fields)
     await organizer.close()
     load = LoadOptions(
         url=f"{veltrix.url}/v1/events/{event}", api_key=veltrix.key, registrants=people, mix=_PARTIES,
         timeout_s=_TIMEOUT_S, telling_s=_TIMEOUT_S,
     )  # fmt: skip
-    options = BrowserOptions(load=load, reloads=0.0, wishes=_WISHES if variant == _SAME else ())
+    options = BrowserOptions(load=load, reloads=0.0, wishes=_REQUESTED_SEATS if variant == _SAME else ())
     report = await execute(options, None, veltrix.platform)
     assert report.verdict.word == "PASS", [finding for finding in report.orders.findings if finding.breaches]
     assert report.server is not None, "this system does not tell the CPU time of other processes"

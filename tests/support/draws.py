@@ -110,7 +110,7 @@ async def open_draw(
     platform: Platform, *, beacon: bool = True, payment_days: int = 3, **changes: Any
 ) -> PlatformDraw:
     """Open an event with a draw and, by default, three seats. `changes` overrides event fields."""
-    await platform.adopted()
+    await platform.wait_for_rules_adoption()
     event = await platform.open_event(
         draw=draw_body(platform, beacon=beacon, payment_days=payment_days), **changes
     )
@@ -131,16 +131,16 @@ class PartitionDraw:
         self.partition: Partition = under_rules(rules)
         self.event = self.partition.create(draw_spec(capacity, **changes))
 
-    def ask(self, body: commands.Command, actor: Actor = Actor.SYSTEM) -> Judgement:
+    def submit(self, body: commands.Command, actor: Actor = Actor.SYSTEM) -> Judgement:
         holder = 1 if actor is Actor.REGISTRANT else None
-        return self.partition.ask(body, self.event, actor=actor, holder=holder)
+        return self.partition.submit(body, self.event, actor=actor, holder=holder)
 
     def request(self, *categories: str, **options: Any) -> str:
         return self.partition.registered(self.event, *categories, **options)
 
     def verify(self, entry: str, mailbox: str = "") -> Judgement:
         contact = self.partition.registration(entry).person
-        return self.ask(commands.VerifyEntry(entry, contact, mailbox or contact), Actor.REGISTRANT)
+        return self.submit(commands.VerifyEntry(entry, contact, mailbox or contact), Actor.REGISTRANT)
 
     def enter(self, *categories: str, **options: Any) -> str:
         entry = self.request(*categories, **options)
@@ -152,21 +152,21 @@ class PartitionDraw:
         self.partition.now_ms = max(
             self.partition.now_ms, self.partition.event(self.event).spec.draw.closes_ms
         )
-        closed = self.ask(commands.CloseDraw())
+        closed = self.submit(commands.CloseDraw())
         if (progress := self.partition.event(self.event).draw) and progress.awaits_relay:
-            self.ask(commands.FixRound(protocol.round_at(self.partition.now_ms) - 1))
-            self.ask(commands.ConfirmPublication())
+            self.submit(commands.FixRound(protocol.round_at(self.partition.now_ms) - 1))
+            self.submit(commands.ConfirmPublication())
         return closed
 
     def reveal(self) -> Judgement:
         awaited = self.partition.event(self.event).draw.awaited_round
-        return self.ask(commands.RevealDraw(SECRET, None if awaited is None else SIGNATURE))
+        return self.submit(commands.RevealDraw(SECRET, None if awaited is None else SIGNATURE))
 
     def finish(self) -> list[Fact]:
         """Close, reveal and complete the draw. Return the facts that follow the reveal."""
         self.close()
         judgement, facts = self.reveal(), []
         while judgement.more:
-            judgement = self.ask(commands.ContinuePromotions())
+            judgement = self.submit(commands.ContinuePromotions())
             facts += judgement.facts
         return facts

@@ -110,7 +110,7 @@ def running(
     """A process that ends with the block, and also with the thread that started it."""
     wrapper = ["setpriv", "--pdeathsig", "KILL"] if shutil.which("setpriv") else []
     if account is not None:
-        wrapper = account.run(wrapper)  # switching users clears the parent-death signal
+        wrapper = account.wrap_command(wrapper)  # switching users clears the parent-death signal
     with log.open("wb") as output:
         process = subprocess.Popen(
             [*wrapper, *command], stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT

@@ -7,11 +7,11 @@ import re
 from contextlib import asynccontextmanager
 from typing import Any
 
-from tests.support.messaging.office import MessageHarness
+from tests.support.messaging.harness import MessageHarness
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import simulated_platform
 from tests.support.payments.transfers import TERMS
-from tests.support.platform import person, quick
+from tests.support.platform import fast_settings, person
 from veltrix.ports.notification.notices import OPEN, Wanted
 
 ADA, GRACE = "Ada Lovelace <ada@example.org>", "grace@example.org"
@@ -19,7 +19,7 @@ FREE = {"key": "std", "title": "Dinner"}
 PAID = {"categories": [FREE | {"price": {"amount_minor": 6500, "currency": "EUR"}}], **TERMS}
 
 
-class Host(MessageHarness):
+class InvitingOrganizer(MessageHarness):
     def __init__(self, platform: Any, event: str) -> None:
         super().__init__(platform, event)
         self.base = f"/v1/events/{event}"
@@ -99,10 +99,10 @@ class Host(MessageHarness):
 
 
 @asynccontextmanager
-async def running_host(settings: Any = None, *, sending: bool = True, **changes: Any):
-    """Yield a `Host` with a free three-seat event and a notification service, in simulated time."""
-    async with simulated_platform(settings=settings or quick()) as platform:
-        host = Host(platform, await platform.open_event(**{"categories": [FREE]} | changes))
+async def inviting_organizer(settings: Any = None, *, sending: bool = True, **changes: Any):
+    """Yield an organizer with a free three-seat event and a notification service, in simulated time."""
+    async with simulated_platform(settings=settings or fast_settings()) as platform:
+        host = InvitingOrganizer(platform, await platform.open_event(**{"categories": [FREE]} | changes))
         if sending:
             await host.notification.start()
         try:

@@ -99,7 +99,17 @@ class Sale:
             judgement = judge(envelope)
             for fact in judgement.facts:
                 seq, now_ms = len(self.ledger.all) + 1, self.partition.now_ms
-                self.ledger.all.append(NumberedFact(0, seq, seq, envelope.id, now_ms, "", fact))
+                self.ledger.all.append(
+                    NumberedFact(
+                        partition=0,
+                        seq=seq,
+                        offset=seq,
+                        command=envelope.id,
+                        log_time_ms=now_ms,
+                        trace="",
+                        fact=fact,
+                    )
+                )
             return judgement
 
         self.partition.judge = record
@@ -108,7 +118,7 @@ class Sale:
         self.event = self.partition.create(event_spec(500, categories=ticket_types, payment=terms))
 
     def ask(self, command, **options):
-        decision = self.partition.ask(command, self.event, **options).decision
+        decision = self.partition.submit(command, self.event, **options).decision
         assert decision.refusal is None, decision.detail
         return decision
 
@@ -120,7 +130,7 @@ class Sale:
         self.ask(RecordPayment(registration, person, amount_minor, reference, MoneySource.TRANSFER, **fields))
 
     def update(self):
-        self.partition.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+        self.partition.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
 
     async def rows(self):
         """Assert that the audit passes, and return the charges and entries so far."""

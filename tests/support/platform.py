@@ -46,7 +46,7 @@ from veltrix.observability.tracing import OFF
 from veltrix.ports.access import Scope
 from veltrix.ports.log import Appended, LogRecord, Record
 from veltrix.ports.notification.accounts import InboxPage, InboxPosition
-from veltrix.ports.notification.channel import Attempt, Finding, Sent, Unfit
+from veltrix.ports.notification.channel import Attempt, Sent, UrlRejection, UrlRejectionReason
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.processing.service import ProcessingService
 from veltrix.server.service import RegistrationService
@@ -67,7 +67,7 @@ EVENT: dict[str, Any] = {
     ],
     "waitlist": {"size": 2, "mode": "strict"},
 }
-QUICK = Settings(
+FAST_SETTINGS = Settings(
     key_block=50, keys_reserved_low=50, line_shown_after_s=5.0, wait_default_s=5.0, stop_timeout_s=5.0
 )
 
@@ -84,7 +84,7 @@ def local_today() -> date:
     return datetime.now(ZoneInfo(EVENT["time_zone"])).date()
 
 
-def strong_key() -> str:
+def new_idempotency_key() -> str:
     """Return a new Idempotency-Key that is long enough for unauthenticated requests."""
     return f"key-{next(_numbers):032d}"
 
@@ -98,7 +98,7 @@ def person(name: str = "Ada", seats: int = 1, category: str = "std", **overrides
     }
 
 
-class QuickLog(MemoryLog):
+class FastPollingLog(MemoryLog):
     """A log with short read waits, so that processing stops quickly.
 
     If `fault` is set, every append raises it. If `keeps` is also set, the record is stored first.
@@ -121,8 +121,12 @@ class QuickLog(MemoryLog):
 class FakeDestinations:
     """A webhook URL validator that rejects only 127.0.0.1."""
 
-    async def judge(self, url: str) -> Finding | None:
-        return Finding(Unfit.NOT_PUBLIC, "127.0.0.1 (loopback)") if "127.0.0.1" in url else None
+    async def judge(self, url: str) -> UrlRejection | None:
+        return (
+            UrlRejection(UrlRejectionReason.NOT_PUBLIC, "127.0.0.1 (loopback)")
+            if "127.0.0.1" in url
+            else None
+        )
 
 
 class AcceptingMailServers:
@@ -135,7 +139,7 @@ class AcceptingMailServers:
         return None
 
     async def read_reports(self, account: Any, after: Any) -> InboxPage:
-        return InboxPage([], InboxPosition(), False)
+        return InboxPage([], InboxPosition(), has_more=False)
 
 
 class Platform:
@@ -143,7 +147,7 @@ class Platform:
 
     def __init__(
         self,
-        settings: Settings = QUICK,
+        settings: Settings = FAST_SETTINGS,
         partitions: int = 1,
         rules_version: int = NEWEST_RULES,
         **changes: Any,
@@ -151,7 +155,7 @@ class Platform:
         clock, cluster = changes.pop("clock", None), changes.pop("cluster", None) or MemoryCluster()
         self.clock = clock or SystemClock()
         self.entropy = changes.pop("entropy", None) or SystemEntropy()
-        self.log: Any = changes.pop("log", None) or QuickLog(partitions, clock=self.clock)
+        self.log: Any = changes.pop("log", None) or FastPollingLog(partitions, clock=self.clock)
         self.ledger: Any = changes.pop("ledger", None) or MemoryLedger(clock=clock)
         self.vault: Any = changes.pop("vault", None) or MemoryVault()
         self.feed = MemoryFeed()
@@ -230,7 +234,7 @@ class Platform:
         await self.access.add(key)
         return text
 
-    async def decide(self) -> None:
+    async def start_processing(self) -> None:
         """Start the processing service, which decides commands."""
         assert self._processing is None
         self._processing = ProcessingService(
@@ -246,7 +250,7 @@ class Platform:
         )
         await self._processing.start()
 
-    async def adopted(self) -> None:
+    async def wait_for_rules_adoption(self) -> None:
         """Wait until the first partition decides by its newest rules."""
         head = None
         async with asyncio.timeout(30):
@@ -256,10 +260,10 @@ class Platform:
 
     async def adopt_newest_rules(self) -> None:
         """Remove the pin of the rules, as an operator would."""
-        await self.pause()
+        await self.stop_processing()
         self._rules_version = NEWEST_RULES
-        await self.decide()
-        await self.adopted()
+        await self.start_processing()
+        await self.wait_for_rules_adoption()
 
     async def appended(self) -> int:
         """How many records were appended to the first partition, decided or not."""
@@ -272,7 +276,7 @@ class Platform:
             while await self.appended() < count:  # noqa: ASYNC110 - the log signals only its readers
                 await asyncio.sleep(POLL_S)
 
-    async def pause(self) -> None:
+    async def stop_processing(self) -> None:
         """Stop deciding commands."""
         if self._processing is not None:
             processing, self._processing = self._processing, None
@@ -290,7 +294,7 @@ class Platform:
 
     async def register(self, event: str, body: Any = None, **headers: str) -> httpx.Response:
         """Post an unauthenticated registration request."""
-        all_headers = {"idempotency-key": strong_key()} | {
+        all_headers = {"idempotency-key": new_idempotency_key()} | {
             name.replace("_", "-"): value for name, value in headers.items()
         }
         return await self.public.post(
@@ -300,12 +304,12 @@ class Platform:
 
 @asynccontextmanager
 async def running_platform(
-    settings: Settings = QUICK, *, deciding: bool = True, **changes: Any
+    settings: Settings = FAST_SETTINGS, *, deciding: bool = True, **changes: Any
 ) -> AsyncIterator[Platform]:
     """Run a platform whose `organizer` client has an admin API key."""
     platform = Platform(settings, **changes)
     if deciding:
-        await platform.decide()
+        await platform.start_processing()
     await platform.service.start()
     platform.key = await platform.new_key("read", "write", "check-in", "admin")
     platform.organizer = platform.client(platform.key)
@@ -313,12 +317,12 @@ async def running_platform(
         yield platform
     finally:
         await platform.service.stop()
-        await platform.pause()
+        await platform.stop_processing()
 
 
-def quick(**changes: Any) -> Settings:
+def fast_settings(**changes: Any) -> Settings:
     """Return the default test settings with the given overrides."""
-    return replace(QUICK, **changes)
+    return replace(FAST_SETTINGS, **changes)
 
 
 async def until(condition: Any, timeout_s: float = 30.0) -> None:

@@ -4,8 +4,8 @@ import asyncio
 from contextlib import asynccontextmanager
 from email import message_from_bytes, policy
 
-from tests.support.invitations import Host
-from tests.support.platform import QUICK, person, running_platform, strong_key
+from tests.support.invitations import InvitingOrganizer
+from tests.support.platform import FAST_SETTINGS, new_idempotency_key, person, running_platform
 from tests.support.slots import EVENING, item
 
 FILM = EVENING | {
@@ -56,12 +56,14 @@ class EventClient:
         return response.json()["registration"]
 
     async def scan(self, order, **fields):
-        body = {"ticket": order["seats"][0]["ticket"], "scan_id": strong_key()} | fields
+        body = {"ticket": order["seats"][0]["ticket"], "scan_id": new_idempotency_key()} | fields
         return await self.platform.organizer.post(f"{self.path}/check-ins", json=body)
 
     async def cancel_as_attendee(self, order, **body):
         path = f"/v1/registrations/{order['link']}/cancel"
-        return await self.platform.public.post(path, json=body, headers={"idempotency-key": strong_key()})
+        return await self.platform.public.post(
+            path, json=body, headers={"idempotency-key": new_idempotency_key()}
+        )
 
     async def slot_starts(self):
         return {slot["key"]: slot["start_time"][:16] for slot in (await self.call("GET", "/slots"))["items"]}
@@ -72,10 +74,10 @@ async def open_event_client(platform, settings=FILM, **changes):
 
 
 @asynccontextmanager
-async def event_with_mail(settings=QUICK, **event):
+async def event_with_mail(settings=FAST_SETTINGS, **event):
     """Yield an open event with mail delivery running, on the clock that `wall_clock` advances."""
     async with running_platform(settings) as platform:
-        host = Host(platform, await platform.open_event(**event))
+        host = InvitingOrganizer(platform, await platform.open_event(**event))
         await host.notification.start()
         try:
             yield host

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-TICKETING: Final = 4
+VERSION_4: Final = 4
 """Add-ons, payments and codes for single categories. People wait only for the pools that are short."""
 
 
@@ -13,7 +13,7 @@ MONEY_SOURCES: Final = 6
 
 VERSION_7: Final = 7
 BOOKINGS: Final = 7
-CARDS: Final = 7
+PASSES: Final = 7
 CHOSEN_PRICES: Final = 7
 
 VERSION_8: Final = 8

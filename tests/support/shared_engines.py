@@ -52,7 +52,7 @@ failed_starts: list[str] = []
 
 
 def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, int]:
-    node = KafkaNode(1, HOST, free_port(), free_port(), directory)
+    node = KafkaNode(id=1, host=HOST, port=free_port(), controller_port=free_port(), directory=directory)
     configuration = directory / "server.properties"
     configuration.write_text(assignments(kafka_properties(node, [node])))
     with configuration.open("a", encoding="utf-8") as file:  # so that a test can restrict its clients
@@ -68,7 +68,7 @@ def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, in
 def _postgres(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, int]:
     node = postgres.PostgresNode("postgres", HOST, free_port(), directory)
     account = unprivileged()
-    account.own(directory)
+    account.chown(directory)
     initialize = [*postgres.init_command(tools, node), "--no-sync"]
     # A test's data need not outlive a power cut.
     unsafe = {"fsync": "off", "synchronous_commit": "off", "full_page_writes": "off"}

@@ -16,11 +16,11 @@ from veltrix.ports.log import Appended, Log, LogIdentity, LogRecord, Record
 
 def renumbered(log: Log) -> Log:
     """Wrap the log so that it uses the offsets of its generation. The first generation needs no wrapper."""
-    return LaterLog(log, first_offset(log.identity.generation)) if log.identity.generation else log
+    return OffsetLog(log, first_offset(log.identity.generation)) if log.identity.generation else log
 
 
 @dataclass(frozen=True, slots=True)
-class LaterLog:
+class OffsetLog:
     """A log whose offsets begin at `base`."""
 
     log: Log

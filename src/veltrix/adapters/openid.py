@@ -15,7 +15,7 @@ from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.ports.identity import Identity, Request
 from veltrix.ports.system import Clock
 
-_FRESH_S: Final = 3_600.0
+_CACHE_S: Final = 3_600.0
 _LEEWAY_S: Final = 60
 _SCOPE: Final = "openid email profile"
 _KINDS: Final = ("RS", "PS", "ES")
@@ -46,13 +46,13 @@ class OpenIdProvider:
         self._client_id = client_id
         self._secret = secret
         self._clock = clock
-        self._described: dict[str, Any] = {}
+        self._metadata: dict[str, Any] = {}
         self._keys: Any = {}
-        self._read_s = float("-inf")
+        self._fetched_s = float("-inf")
 
     async def address(self, request: Request) -> str:
         """Return the authorization URL, at which the browser signs in."""
-        metadata = await self._description()
+        metadata = await self._discover()
         async with self._client(request) as client:
             url, _ = client.create_authorization_url(
                 metadata["authorization_endpoint"],
@@ -64,7 +64,7 @@ class OpenIdProvider:
 
     async def identity(self, request: Request, code: str) -> Identity:
         """Exchange the code for the user's identity. The ID token must match this client and request."""
-        metadata = await self._description()
+        metadata = await self._discover()
         try:
             async with self._client(request) as client:
                 token = await client.fetch_token(
@@ -89,15 +89,15 @@ class OpenIdProvider:
         from joserfc.errors import JoseError
         from joserfc.jwk import KeySet
 
-        issuer = self._described["issuer"]
+        issuer = self._metadata["issuer"]
         for keys_are_new in (False, True):
             if keys_are_new or not self._keys:
-                self._keys = await self._get(self._described["jwks_uri"])
+                self._keys = await self._get(self._metadata["jwks_uri"])
             try:
                 decoded = jwt.decode(
-                    str(token.get("id_token", "")), KeySet(_known_keys(self._keys)), algorithms=_ALGORITHMS
+                    str(token.get("id_token", "")), KeySet(_usable_keys(self._keys)), algorithms=_ALGORITHMS
                 )
-                required = {"iss": _issuer_of(issuer, decoded.claims), "aud": self._client_id}
+                required = {"iss": _expected_issuer(issuer, decoded.claims), "aud": self._client_id}
                 options = {name: {"essential": True, "value": value} for name, value in required.items()}
                 params = {"nonce": nonce, "client_id": self._client_id, "access_token": token["access_token"]}
                 claims = CodeIDToken(decoded.claims, decoded.header, options, params)
@@ -109,25 +109,25 @@ class OpenIdProvider:
                 return dict(claims)
         raise AssertionError("the second attempt returns or raises")
 
-    async def _description(self) -> dict[str, Any]:
+    async def _discover(self) -> dict[str, Any]:
         """Return the provider's OpenID Connect Discovery document, from the cache if it is fresh."""
         now_s = self._clock.monotonic_s()
-        if now_s >= self._read_s + _FRESH_S:
+        if now_s >= self._fetched_s + _CACHE_S:
             metadata = await self._get(f"{self._issuer}/.well-known/openid-configuration")
             missing = {"issuer", "authorization_endpoint", "token_endpoint", "jwks_uri"} - metadata.keys()
             if missing:
                 raise Rejected(
                     f"{self._issuer} is no provider: its description lacks {', '.join(sorted(missing))}"
                 )
-            if not self._is_named(str(metadata["issuer"]).rstrip("/")):
+            if not self._matches_issuer(str(metadata["issuer"]).rstrip("/")):
                 raise Rejected(
                     f"the provider at {self._issuer} calls itself {metadata['issuer']}; if that is "
                     "the one you mean, set openid.issuer to it"
                 )
-            self._described, self._keys, self._read_s = metadata, {}, now_s
-        return self._described
+            self._metadata, self._keys, self._fetched_s = metadata, {}, now_s
+        return self._metadata
 
-    def _is_named(self, issuer: str) -> bool:
+    def _matches_issuer(self, issuer: str) -> bool:
         """Return whether the issuer that the provider reports is the configured one."""
         before, tenant, after = issuer.partition(_TENANT)
         kinds = ("common", "organizations", "consumers") if tenant else ("",)
@@ -146,11 +146,13 @@ class OpenIdProvider:
         return document
 
     def _client(self, request: Request) -> Any:
-        methods = self._described.get("token_endpoint_auth_methods_supported", ["client_secret_basic"])
+        methods = self._metadata.get("token_endpoint_auth_methods_supported", ["client_secret_basic"])
         return AsyncOAuth2Client(
             self._client_id,
             self._secret,
-            token_endpoint_auth_method=_basic if "client_secret_basic" in methods else "client_secret_post",
+            token_endpoint_auth_method=_basic_auth
+            if "client_secret_basic" in methods
+            else "client_secret_post",
             scope=_SCOPE,
             redirect_uri=request.back_url,
             code_challenge_method="S256",
@@ -158,7 +160,7 @@ class OpenIdProvider:
         )
 
 
-def _basic(client: Any, method: str, uri: str, headers: dict[str, str], body: Any) -> Any:
+def _basic_auth(client: Any, method: str, uri: str, headers: dict[str, str], body: Any) -> Any:
     """Add HTTP Basic credentials, form-encoded first as RFC 6749, 2.3.1 requires. Authlib omits that step."""
     del method
     login = f"{quote_plus(client.client_id)}:{quote_plus(client.client_secret)}".encode()
@@ -166,7 +168,7 @@ def _basic(client: Any, method: str, uri: str, headers: dict[str, str], body: An
     return uri, headers, body
 
 
-def _known_keys(jwks: dict[str, Any]) -> list[Any]:
+def _usable_keys(jwks: dict[str, Any]) -> list[Any]:
     """Import the provider's keys, ignoring unsupported ones (RFC 7517, 5)."""
     from joserfc.errors import JoseError
     from joserfc.jwk import import_key
@@ -180,6 +182,6 @@ def _known_keys(jwks: dict[str, Any]) -> list[Any]:
     return keys
 
 
-def _issuer_of(issuer: str, claims: dict[str, Any]) -> str:
+def _expected_issuer(issuer: str, claims: dict[str, Any]) -> str:
     """Return the issuer that a token with these claims must have."""
     return issuer.replace(_TENANT, str(claims.get("tid", "")))

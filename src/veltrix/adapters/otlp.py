@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 _log = logging.getLogger(__name__)
 
-_EVERY_S: Final = 1.0
+_EXPORT_INTERVAL_S: Final = 1.0
 _TIMEOUT_S: Final = 5
 _CLOSE_S: Final = 8.0
 SCOPE: Final = "veltrix"
@@ -84,7 +84,7 @@ class OtlpSpans:
 
     def _run(self) -> None:
         while not self._closing:
-            self._wake.wait(_EVERY_S)
+            self._wake.wait(_EXPORT_INTERVAL_S)
             self._wake.clear()
             self._send_all()
         self._send_all()
@@ -94,11 +94,11 @@ class OtlpSpans:
         queue = self._queue
         while queue:
             spans = [queue.popleft() for _ in range(min(len(queue), limits.SPANS_EXPORT_MAX))]
-            if not self._sent(spans):
+            if not self._export(spans):
                 self.dropped += len(spans)
                 return
 
-    def _sent(self, spans: list[Span]) -> bool:
+    def _export(self, spans: list[Span]) -> bool:
         from opentelemetry.sdk.trace.export import SpanExportResult
 
         try:

@@ -126,7 +126,7 @@ def _write_group(directory: str, mails: Sequence[tuple[str, bytes]], sync: bool)
             attempts.append(_ACCEPTED)
     if sync and open_files:
         try:
-            _settle(directory, open_files)
+            _sync_and_rename(directory, open_files)
         except OSError as error:
             return [Attempt(Sent.UNKNOWN, f"may not be on the disk: {error.strerror}") for _ in mails]
     return attempts
@@ -150,7 +150,7 @@ def _write(directory: str, partial: str, content: bytes) -> int:
     return descriptor
 
 
-def _settle(directory: str, open_files: Sequence[tuple[int, str, str]]) -> None:
+def _sync_and_rename(directory: str, open_files: Sequence[tuple[int, str, str]]) -> None:
     """Wait until the files are on the disk, rename them, and wait for that too."""
     synchronize = getattr(os, "fdatasync", os.fsync)
     advise = getattr(os, "posix_fadvise", None)

@@ -129,8 +129,8 @@ class AnswerDownloads:
                     names[name.casefold()] += 1
                     extension = file.answer.rpartition(".")[2]
                     archive.writestr(f"{name} {names[name.casefold()]}.{extension}", content)
-                    yield buffer.taken()
-        yield buffer.taken()
+                    yield buffer.drain()
+        yield buffer.drain()
 
 
 async def active_files(

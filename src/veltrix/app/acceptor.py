@@ -11,7 +11,7 @@ import socket
 from collections.abc import Callable
 from typing import Final
 
-_AFTER_ERROR_S: Final = 0.1
+_RETRY_DELAY_S: Final = 0.1
 
 
 class Acceptor:
@@ -61,7 +61,7 @@ class Acceptor:
                 return
             except OSError:  # out of files or memory
                 self.close()
-                self._retry = self._loop.call_later(_AFTER_ERROR_S, self._watch)
+                self._retry = self._loop.call_later(_RETRY_DELAY_S, self._watch)
                 return
             task = self._loop.create_task(self._connect(client))
             self._connecting.add(task)

@@ -23,9 +23,9 @@ from veltrix.ports.system import Clock
 
 _log = get_logger("clock")
 _JUMP_S: Final = 2.0
-_APART_S: Final = limits.STAMP_AHEAD_MS // 1000
+_TOLERANCE_S: Final = limits.STAMP_AHEAD_MS // 1000
 """The largest difference at which two clocks count as agreeing. Log time has the same tolerance."""
-_SLOW_S: Final = 1.0
+_MAX_ROUND_TRIP_S: Final = 1.0
 _REMEDY: Final = "let NTP (chrony) keep it right"
 _STEADY: Final = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)  # it also runs while suspended
 
@@ -39,7 +39,7 @@ class JumpWatch:
     """Logs when this machine's clock is set, and calls `jumped`."""
 
     jumped: Callable[[], None]
-    _last: tuple[float, float] | None = None  # when, by the monotonic clock, and by how many seconds
+    _last_jump: tuple[float, float] | None = None  # when, by the monotonic clock, and by how many seconds
 
     async def run(self, interval_s: float = limits.CLOCK_CHECK_S) -> None:
         """Check the clock every `interval_s` until cancelled."""
@@ -48,16 +48,16 @@ class JumpWatch:
             await asyncio.sleep(interval_s)
             now_s = _offset_s()
             if abs(now_s - before_s) > _JUMP_S:
-                self._last = time.monotonic(), now_s - before_s
+                self._last_jump = time.monotonic(), now_s - before_s
                 _log.warning("clock_jumped", by_s=round(now_s - before_s, 1))
                 self.jumped()
             before_s = now_s
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """Report a clock jump within the last hour."""
-        if self._last is None or time.monotonic() - self._last[0] > limits.CLOCK_TOLD_S:
+        if self._last_jump is None or time.monotonic() - self._last_jump[0] > limits.CLOCK_TOLD_S:
             return
-        ago_min, by_s = (time.monotonic() - self._last[0]) / 60, self._last[1]
+        ago_min, by_s = (time.monotonic() - self._last_jump[0]) / 60, self._last_jump[1]
         moved = f"{abs(by_s):,.0f} s {'forward' if by_s > 0 else 'back'}"
         yield Diagnosis("clock", f"this machine's clock was set {moved} {ago_min:.0f} min ago", _REMEDY)
 
@@ -84,7 +84,7 @@ class ClusterClock(SystemClock):
                 yield Diagnosis("clock", f"the clock of {name} is {difference}, whose time is used", _REMEDY)
 
 
-def agreed(clocks: Sequence[int]) -> int:
+def majority_offset(clocks: Sequence[int]) -> int:
     """Return the offset that most clocks agree on, in seconds ahead of the ledger's clock.
 
     The ledger's clock also votes, and breaks ties.
@@ -92,7 +92,7 @@ def agreed(clocks: Sequence[int]) -> int:
     votes = [0, *clocks]
     return max(
         votes,
-        key=lambda candidate: (sum(abs(vote - candidate) <= _APART_S for vote in votes), candidate == 0),
+        key=lambda candidate: (sum(abs(vote - candidate) <= _TOLERANCE_S for vote in votes), candidate == 0),
     )
 
 
@@ -115,9 +115,9 @@ class ClockComparison:
         while True:
             try:
                 await self.compare()
-                trouble.over()
+                trouble.record_success()
             except PortError as error:
-                trouble.again(error)
+                trouble.record_failure(error)
             await asyncio.sleep(limits.CLOCK_CHECK_S)
 
     async def compare(self) -> None:
@@ -125,20 +125,20 @@ class ClockComparison:
         sent_s, began_s = time.time_ns() / 1e9, time.monotonic()
         ledger_ms = await self.ledger_ms()
         round_trip_s = time.monotonic() - began_s
-        if round_trip_s > _SLOW_S:
+        if round_trip_s > _MAX_ROUND_TRIP_S:
             return
         ahead_s = round(sent_s + round_trip_s / 2 - ledger_ms / 1000)
-        majority_s = agreed([ahead_s, *self.tell(ahead_s)])
+        majority_s = majority_offset([ahead_s, *self.tell(ahead_s)])
         self.metrics.clock_ahead(ahead_s - majority_s)
-        self._follow(_unless_small(ahead_s - majority_s), _unless_small(-majority_s))
+        self._apply_offsets(_ignore_small_offset(ahead_s - majority_s), _ignore_small_offset(-majority_s))
 
-    def _follow(self, ahead_s: int, ledger_ahead_s: int) -> None:
+    def _apply_offsets(self, ahead_s: int, ledger_ahead_s: int) -> None:
         clock = self.clock
         for name, before_s, now_s in (
             ("this machine", clock.ahead_s, ahead_s),
             ("PostgreSQL", clock.ledger_ahead_s, ledger_ahead_s),
         ):
-            if now_s and abs(now_s - before_s) > _APART_S:
+            if now_s and abs(now_s - before_s) > _TOLERANCE_S:
                 _log.error("clock_wrong", clock=name, ahead_s=now_s)
             elif before_s and not now_s:
                 _log.info("clock_right", clock=name)
@@ -151,7 +151,7 @@ class TimedLog:
 
     log: Log
     clock: Clock
-    _wrong: dict[int, int] = field(default_factory=dict)  # by partition, in seconds ahead
+    _skew_s: dict[int, int] = field(default_factory=dict)  # by partition, in seconds ahead
 
     @property
     def identity(self) -> LogIdentity:
@@ -163,13 +163,13 @@ class TimedLog:
         at_ms = appended.append_ms
         # A correct append time lies between the request and the response.
         nearest_ms = min(max(at_ms, sent_ms), self.clock.now_ms())
-        ahead_s = _unless_small((at_ms - nearest_ms) // 1000)
-        if ahead_s and partition not in self._wrong:
+        ahead_s = _ignore_small_offset((at_ms - nearest_ms) // 1000)
+        if ahead_s and partition not in self._skew_s:
             _log.error("clock_wrong", clock=f"Kafka's leader of partition {partition}", ahead_s=ahead_s)
         if ahead_s:
-            self._wrong[partition] = ahead_s
-        elif self._wrong:
-            self._wrong.pop(partition, None)
+            self._skew_s[partition] = ahead_s
+        elif self._skew_s:
+            self._skew_s.pop(partition, None)
         return appended
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
@@ -183,14 +183,14 @@ class TimedLog:
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """Report the partitions whose leader has a wrong clock."""
-        if self._wrong:
+        if self._skew_s:
             message = (
-                f"{partitions_of(sorted(self._wrong))}: the clock of the Kafka broker that leads is wrong"
+                f"{partitions_of(sorted(self._skew_s))}: the clock of the Kafka broker that leads is wrong"
             )
-            worst_s = max(self._wrong.values(), key=abs)
+            worst_s = max(self._skew_s.values(), key=abs)
             difference = f"{abs(worst_s):,} s {'ahead' if worst_s > 0 else 'behind'}"
             yield Diagnosis("clock", f"{message}: {difference}", _REMEDY)
 
 
-def _unless_small(seconds: int) -> int:
-    return seconds if abs(seconds) > _APART_S else 0
+def _ignore_small_offset(seconds: int) -> int:
+    return seconds if abs(seconds) > _TOLERANCE_S else 0

@@ -37,15 +37,15 @@ from veltrix.app.engines import (
     shared_signer,
     watch_engines,
 )
-from veltrix.app.erasure_check import refuse_remembered
-from veltrix.app.http_server import connections_of, listen_on, open_to, served, uncancel
+from veltrix.app.erasure_check import require_erased_keys_destroyed
+from veltrix.app.http_server import connections_of, listen_on, serve_http, uncancel, with_cors
 from veltrix.app.log_check import LogCheck
 from veltrix.app.notification_ports import notification_stores_of
 from veltrix.app.operations_server import OperationsApp, State, Status
 from veltrix.app.people_search import people_search
 from veltrix.app.problems.cluster_backup import backup_checks
 from veltrix.app.problems.wiring import operator_alerts
-from veltrix.app.registration import RegistrationPorts, registration_of
+from veltrix.app.registration import RegistrationPorts, build_registration_service
 from veltrix.app.reply_slots import SlotReplies
 from veltrix.app.runtime_settings import apply_logging, following_settings
 from veltrix.app.service_settings import (
@@ -128,12 +128,12 @@ class _TickerService:
             self.task.cancel()
             await asyncio.gather(self.task, return_exceptions=True)
 
-    def ticks(self) -> bool:
+    def is_running(self) -> bool:
         """Whether the ticker runs or waits to become the active one."""
         return self.task is not None and not self.task.done()
 
 
-async def _reply_slot(setup: EngineSetup, coordinator: EtcdCoordinator) -> SlotReplies:
+async def _open_reply_slot(setup: EngineSetup, coordinator: EtcdCoordinator) -> SlotReplies:
     replies = SlotReplies(setup.settings, coordinator, setup.config.kafka.reply_partitions)
     setup.stack.push_async_callback(replies.close)
     await setup.startup_wait.get(
@@ -142,23 +142,23 @@ async def _reply_slot(setup: EngineSetup, coordinator: EtcdCoordinator) -> SlotR
     return replies
 
 
-async def _registration(setup: EngineSetup, port: int, connections: Connections) -> _Process:
+async def _build_registration(setup: EngineSetup, port: int, connections: Connections) -> _Process:
     config, metrics, stack = setup.config, setup.metrics, setup.stack
     signer = shared_signer(config)
     coordinator = await setup.coordinator(await setup.etcd())
     log, kafka = await setup.log()
     feed = await setup.feed(listen=True)
-    replies = await _reply_slot(setup, coordinator)
+    replies = await _open_reply_slot(setup, coordinator)
     postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
     ledger, keys, tables = PostgresLedger(postgres), PostgresVault(vault), PostgresTables(postgres)
-    await refuse_remembered(ledger, keys, log.identity.partitions)
+    await require_erased_keys_destroyed(ledger, keys, log.identity.partitions)
     log_check = LogCheck(log, ledger, feed, kafka)
     await log_check.check()
     engines = EngineChecks({"ledger": postgres.check, "log": kafka.check, "etcd": coordinator.check})
 
     def diagnose() -> list[Diagnosis]:
         problems = [*engines.diagnose(), *setup.diagnose_clocks(), *connections.diagnose()]
-        return problems + alerts.monitor.found()
+        return problems + alerts.monitor.check_results()
 
     def settings(config: Config) -> Settings:
         return registration_settings(
@@ -188,7 +188,7 @@ async def _registration(setup: EngineSetup, port: int, connections: Connections)
         entropy=setup.entropy,
         signer=signer,
     )
-    service = registration_of(config, port, ports, settings(config), metrics, setup.tracer, stack)
+    service = build_registration_service(config, port, ports, settings(config), metrics, setup.tracer, stack)
     backups = backup_checks(config, tables, PostgresTables(vault))
     alerts = operator_alerts(config, ports, metrics, service.diagnose, stack, backups)
     watch_registration(metrics, service)
@@ -198,13 +198,13 @@ async def _registration(setup: EngineSetup, port: int, connections: Connections)
         apply_logging(config)
         service.reconfigure(settings(config))
 
-    app = open_to(service.app, config.http.allowed_origins)
-    background = [log_check.run, engines.run, setup.compares_clocks(ledger, coordinator.tell_clock)]
+    app = with_cors(service.app, config.http.allowed_origins)
+    background = [log_check.run, engines.run, setup.clock_comparison_task(ledger, coordinator.tell_clock)]
     background += [alerts.monitor.run, partial(alerts.run_when_elected, coordinator)]
     return _Process(service, coordinator.member, {}, app, background, apply)
 
 
-async def _processing(setup: EngineSetup) -> _Process:
+async def _build_processing(setup: EngineSetup) -> _Process:
     etcd = await setup.etcd()
     log, kafka = await setup.log()
     feed = await setup.feed(listen=False)
@@ -235,7 +235,7 @@ async def _processing(setup: EngineSetup) -> _Process:
     process = _with_engines(
         setup.metrics, service, coordinator, kafka.check, postgres, checks, service.diagnose
     )
-    background = [*process.background, setup.compares_clocks(ledger, coordinator.tell_clock)]
+    background = [*process.background, setup.clock_comparison_task(ledger, coordinator.tell_clock)]
 
     def apply(config: Config) -> None:
         apply_logging(config)
@@ -244,7 +244,7 @@ async def _processing(setup: EngineSetup) -> _Process:
     return replace(process, background=background, apply=apply)
 
 
-async def _ticker(setup: EngineSetup) -> _Process:
+async def _build_ticker(setup: EngineSetup) -> _Process:
     etcd = await setup.etcd()
     log, kafka = await setup.log()
     postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
@@ -261,11 +261,11 @@ async def _ticker(setup: EngineSetup) -> _Process:
         rules_version=setup.config.processing.rules_version,
     )
     service = _TickerService(ticker)
-    checks = {"campaigning": service.ticks}
+    checks = {"campaigning": service.is_running}
     process = _with_engines(
         setup.metrics, service, coordinator, kafka.check, postgres, checks, ticker.diagnose
     )
-    background = [*process.background, setup.compares_clocks(ledger, coordinator.tell_clock)]
+    background = [*process.background, setup.clock_comparison_task(ledger, coordinator.tell_clock)]
 
     def apply(config: Config) -> None:
         apply_logging(config)
@@ -275,12 +275,12 @@ async def _ticker(setup: EngineSetup) -> _Process:
     return replace(process, background=background, apply=apply)
 
 
-async def _notification(setup: EngineSetup) -> _Process:
+async def _build_notification(setup: EngineSetup) -> _Process:
     signer = shared_signer(setup.config)
     feed = await setup.feed(listen=True)
     postgres, vault = await setup.postgres(), await setup.postgres(vault=True)
     ledger, keys = PostgresLedger(postgres), PostgresVault(vault)
-    await refuse_remembered(ledger, keys, setup.config.log.partitions)
+    await require_erased_keys_destroyed(ledger, keys, setup.config.log.partitions)
     channel, notices = channel_of(setup.config), PostgresNotices(postgres, lambda: setup.clock.ledger_ahead_s)
     setup.stack.push_async_callback(channel.close)
     documents = SqlDocuments(PostgresTables(postgres))
@@ -317,14 +317,14 @@ async def _notification(setup: EngineSetup) -> _Process:
     coordinators: list[EtcdCoordinator] = []  # empty until etcd responds; mail does not need it
 
     async def check() -> None:
-        coordinators.append(await setup.coordinator_when_there(RESOURCE))
+        coordinators.append(await setup.wait_for_coordinator(RESOURCE))
         await checker.run(coordinators[0])
 
     def tell_clock(ahead_s: int) -> list[int]:
         return coordinators[0].tell_clock(ahead_s) if coordinators else []
 
     checks = {"running": lambda: service.ready, "ledger_answers": lambda: engine_checks.answers["ledger"]}
-    background = [engine_checks.run, check, setup.compares_clocks(ledger, tell_clock)]
+    background = [engine_checks.run, check, setup.clock_comparison_task(ledger, tell_clock)]
     return _Process(service, postgres.session, checks, background=background, diagnose=engine_checks.diagnose)
 
 
@@ -355,14 +355,14 @@ def _with_engines(
     )
 
 
-async def _opened(setup: EngineSetup, port: int, connections: Connections) -> _Process:
+async def _build_process(setup: EngineSetup, port: int, connections: Connections) -> _Process:
     if setup.kind is Kind.REGISTRATION:
-        return await _registration(setup, port, connections)
+        return await _build_registration(setup, port, connections)
     if setup.kind is Kind.PROCESSING:
-        return await _processing(setup)
+        return await _build_processing(setup)
     if setup.kind is Kind.NOTIFICATION:
-        return await _notification(setup)
-    return await _ticker(setup)
+        return await _build_notification(setup)
+    return await _build_ticker(setup)
 
 
 async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | None = None) -> None:
@@ -391,21 +391,21 @@ async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | 
         port = listener.getsockname()[1]
         connections = connections_of(config.http if is_api else None, metrics)
         async with (
-            served(operations, [listener], backlog, metrics, connections) as serving,
+            serve_http(operations, [listener], backlog, metrics, connections) as serving,
             AsyncExitStack() as stack,
         ):
             setup = EngineSetup(kind, config, metrics, clock, stack)
-            operations.enter(Status(State.STARTING, diagnose=setup.startup_wait.diagnose))
-            process = await _opened(setup, port, connections)
+            operations.set_status(Status(State.STARTING, diagnose=setup.startup_wait.diagnose))
+            process = await _build_process(setup, port, connections)
             await stack.enter_async_context(
                 following_settings(
                     await setup.cluster_settings(), config, process.apply, metrics.settings_applied
                 )
             )
-            operations.enter(_status(State.STARTING, process, setup))
+            operations.set_status(_status(State.STARTING, process, setup))
             await process.service.start()
             background = [asyncio.ensure_future(run()) for run in (*process.background, setup.jumps.run)]
-            operations.enter(_status(State.RUNNING, process, setup))
+            operations.set_status(_status(State.RUNNING, process, setup))
             try:
                 if ready is not None:
                     ready(_running(kind, config, process, section.host, port))
@@ -413,7 +413,7 @@ async def run(kind: Kind, config: Config, *, ready: Callable[[Running], None] | 
             except asyncio.CancelledError:
                 uncancel()
             finally:
-                operations.enter(_status(State.STOPPING, process, setup))
+                operations.set_status(_status(State.STOPPING, process, setup))
                 await process.service.stop()
                 for task in background:
                     task.cancel()

@@ -17,7 +17,7 @@ CLIENTS: Final = {
 
 def require_extra() -> None:
     """Raises `Unavailable`, with the remedy, if a client library is missing."""
-    missing = [package for module, package in CLIENTS.items() if not _is_there(module)]
+    missing = [package for module, package in CLIENTS.items() if not _is_installed(module)]
     if missing:
         raise Unavailable(
             f"a cluster needs {', '.join(missing)}, which is not installed; run: "
@@ -25,7 +25,7 @@ def require_extra() -> None:
         )
 
 
-def _is_there(module: str) -> bool:
+def _is_installed(module: str) -> bool:
     try:
         return find_spec(module) is not None
     except ModuleNotFoundError:  # the parent package is missing

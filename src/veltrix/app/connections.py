@@ -11,7 +11,7 @@ from operator import attrgetter
 from time import monotonic
 from typing import Any, Final
 
-from veltrix.app.http_protocol import FinishedFiles, HttpProtocol, Outbox, refusal
+from veltrix.app.http_protocol import HttpProtocol, Outbox, StaticResponseCache, refusal
 from veltrix.domain import limits
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
@@ -20,12 +20,12 @@ from veltrix.web.rate_limits import client_network, is_in_networks
 
 _log = get_logger("http")
 
-_LOOKED_AT_ONCE: Final = 1_000
+_SWEEP_BATCH: Final = 1_000
 _CLOSED_SHARE: Final = 0.05  # share closed in one go, because scanning all connections is slow
 # How long to skip the search for idle connections after it has found none.
 _ALL_IN_USE_S: Final = 0.1
-_REFUSED_S: Final = 5.0
-_EXPLAINED: Final = {
+_REFUSED_IDLE_S: Final = 5.0
+_DIAGNOSES: Final = {
     "full": (
         "all connections that the open-file limit allows are taken: idle ones are closed, new ones get 503",
         "raise the limit (ulimit -n, or LimitNOFILE= in the systemd unit), and restart the process",
@@ -65,12 +65,12 @@ class ConnectionLimits:
         headers_s: float = limits.HEADERS_TIMEOUT_S,
     ) -> ConnectionLimits:
         """Derive the limits from the open-file limit `files`, where None means unlimited."""
-        total = connections_of(files)
+        total = max_connections(files)
         default_per_address = max(1, int(total * limits.CONNECTIONS_SHARE_ONE_ADDRESS))
         return cls(total, per_address or default_per_address, tuple(trusted), headers_s)
 
 
-def connections_of(files: int | None) -> int:
+def max_connections(files: int | None) -> int:
     """Return the connection limit, reserving some descriptors for databases, mail and webhooks."""
     if files is None:
         return limits.CONNECTIONS_MAX
@@ -110,12 +110,14 @@ class Connections:
         self._trusted = [ipaddress.ip_network(network, strict=False) for network in allowed.trusted]
         self._metrics = metrics
         self._open: dict[Connection, str] = {}
-        self._of_address: Counter[str] = Counter()
+        self._count_by_address: Counter[str] = Counter()
         self._refused = 0
         self._in_use_until_s: dict[str, float] = {}
-        self._limited = {reason: _Limited(reason) for reason in _EXPLAINED}
+        self._reporters = {reason: _LimitReporter(reason) for reason in _DIAGNOSES}
         metrics.bound("connections", lambda: len(self._open), allowed.most)
-        metrics.connections_limited(lambda: any(reporter.told for reporter in self._limited.values()))
+        metrics.connections_limited(
+            lambda: any(reporter.is_reported for reporter in self._reporters.values())
+        )
 
     def room(self) -> int:
         """Return how many more connections are allowed."""
@@ -126,11 +128,13 @@ class Connections:
         connection.since_s = monotonic()
         address = connection.client[0] if connection.client else ""
         self._open[connection] = key = client_network(address)
-        self._of_address[key] += 1
-        if self._of_address[key] > self._limits.per_address and not is_in_networks(address, self._trusted):
-            if not self._made_room(connection, "address", key):
+        self._count_by_address[key] += 1
+        if self._count_by_address[key] > self._limits.per_address and not is_in_networks(
+            address, self._trusted
+        ):
+            if not self._evict_idle(connection, "address", key):
                 self._refuse(connection, "address", "too_many_requests")
-        elif len(self._open) - self._refused > self._limits.most and not self._made_room(connection, "full"):
+        elif len(self._open) - self._refused > self._limits.most and not self._evict_idle(connection, "full"):
             self._refuse(connection, "full", "overloaded")
 
     def closed(self, connection: Connection) -> None:
@@ -139,26 +143,26 @@ class Connections:
         if key is None:
             return
         self._refused -= connection.refused
-        self._of_address[key] -= 1
-        if not self._of_address[key]:
-            del self._of_address[key]
+        self._count_by_address[key] -= 1
+        if not self._count_by_address[key]:
+            del self._count_by_address[key]
 
     async def watch(self) -> None:
         """Check all connections periodically, and close slow and idle ones."""
         while True:
             await asyncio.sleep(self._limits.sweep_s)
             for number, connection in enumerate(list(self._open), start=1):
-                self._look(connection)
-                if number % _LOOKED_AT_ONCE == 0:
+                self._enforce_timeouts(connection)
+                if number % _SWEEP_BATCH == 0:
                     await asyncio.sleep(0)
-            for reporter in self._limited.values():
-                reporter.calm(monotonic())
+            for reporter in self._reporters.values():
+                reporter.reset_if_quiet(monotonic())
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """Report why connections were refused or closed early in the last minutes."""
-        for reason, reporter in self._limited.items():
-            if reporter.told:
-                yield Diagnosis("connections", *_EXPLAINED[reason])
+        for reason, reporter in self._reporters.items():
+            if reporter.is_reported:
+                yield Diagnosis("connections", *_DIAGNOSES[reason])
 
     def _refuse(self, connection: Connection, reason: str, problem: str) -> None:
         self._count(reason)
@@ -170,7 +174,7 @@ class Connections:
         connection.refused = True
         connection.app_state = {REFUSED: problem}
 
-    def _made_room(self, newest: Connection, reason: str, key: str = "") -> bool:
+    def _evict_idle(self, newest: Connection, reason: str, key: str = "") -> bool:
         """Close the longest-idle connections, only of the address `key` if given. Return whether any were."""
         now_s = monotonic()
         if now_s < self._in_use_until_s.get(key, 0.0):
@@ -178,10 +182,10 @@ class Connections:
         idle = []
         for connection, network in self._open.items():
             if connection is not newest and (not key or network == key) and not connection.answering():
-                self._waited_s(connection, now_s)
+                self._stalled_s(connection, now_s)
                 idle.append(connection)
         if not idle:
-            if len(self._in_use_until_s) > _LOOKED_AT_ONCE:
+            if len(self._in_use_until_s) > _SWEEP_BATCH:
                 self._in_use_until_s.clear()
             self._in_use_until_s[key] = now_s + _ALL_IN_USE_S
             return False
@@ -191,8 +195,8 @@ class Connections:
             self._close(connection, reason)
         return True
 
-    def _look(self, connection: Connection) -> None:
-        waited_s = self._waited_s(connection, monotonic())
+    def _enforce_timeouts(self, connection: Connection) -> None:
+        waited_s = self._stalled_s(connection, monotonic())
         if connection.unsent:
             if waited_s > self._limits.unread_s:
                 self._close(connection, "slow", at_once=True)
@@ -200,16 +204,16 @@ class Connections:
             return
         elif connection.receives_headers() and waited_s > self._limits.headers_s:
             self._close(connection, "slow", refusal(408))
-        elif waited_s > (_REFUSED_S if connection.refused else self._limits.idle_s) and (
-            waited_s > self._limits.proxy_idle_s or connection.refused or not self._of_proxy(connection)
+        elif waited_s > (_REFUSED_IDLE_S if connection.refused else self._limits.idle_s) and (
+            waited_s > self._limits.proxy_idle_s or connection.refused or not self._is_from_proxy(connection)
         ):
             self._close(connection)
 
-    def _of_proxy(self, connection: Connection) -> bool:
+    def _is_from_proxy(self, connection: Connection) -> bool:
         """Return whether the peer is a trusted proxy, which may reuse an idle connection at any time."""
         return connection.client is not None and is_in_networks(connection.client[0], self._trusted)
 
-    def _waited_s(self, connection: Connection, now_s: float) -> float:
+    def _stalled_s(self, connection: Connection, now_s: float) -> float:
         """Return the time since the last progress: a new request, bytes sent, or a running handler."""
         unsent = connection.transport.get_write_buffer_size()
         stuck = unsent and unsent == connection.unsent
@@ -222,52 +226,54 @@ class Connections:
         return now_s - connection.since_s
 
     def _close(
-        self, connection: Connection, reason: str = "", last: bytes = b"", *, at_once: bool = False
+        self, connection: Connection, reason: str = "", final_response: bytes = b"", *, at_once: bool = False
     ) -> None:
         if reason:
             self._count(reason)
         if at_once:
             connection.transport.abort()
             return
-        if last:
-            connection.transport.write(last)
+        if final_response:
+            connection.transport.write(final_response)
         connection.transport.close()
         if not connection.transport.get_write_buffer_size():
             self.closed(connection)
 
     def _count(self, reason: str) -> None:
         self._metrics.connection_closed(reason)
-        self._limited[reason].count(monotonic(), len(self._open), self._limits.most)
+        self._reporters[reason].count(monotonic(), len(self._open), self._limits.most)
 
 
-class _Limited:
+class _LimitReporter:
     """Logs once that connections are closed or refused for a reason, and once that this has ended."""
 
     def __init__(self, reason: str) -> None:
         self._reason = reason
-        self._least = limits.SLOW_CLIENTS_TOLD if reason == "slow" else 1
+        self._threshold = limits.SLOW_CLIENTS_TOLD if reason == "slow" else 1
         self._count = 0
         self._last_s = 0.0
-        self.told = False
+        self.is_reported = False
 
     def count(self, now_s: float, connections: int, limit: int) -> None:
         """Count a closed or refused connection, and log a warning at the threshold."""
         self._count += 1
         self._last_s = now_s
-        if self._count >= self._least and not self.told:
-            self.told = True
+        if self._count >= self._threshold and not self.is_reported:
+            self.is_reported = True
             _log.warning("connections_limited", reason=self._reason, connections=connections, most=limit)
 
-    def calm(self, now_s: float) -> None:
+    def reset_if_quiet(self, now_s: float) -> None:
         """Reset the count after some minutes without closed or refused connections."""
         if self._count and now_s - self._last_s > limits.CONNECTIONS_QUIET_S:
-            if self.told:
+            if self.is_reported:
                 _log.info("works_again", after="connections_limited", reason=self._reason, tries=self._count)
-            self._count, self.told = 0, False
+            self._count, self.is_reported = 0, False
 
 
 def protocol_of(connections: Connections) -> Any:
     """A protocol class whose connections are watched by `connections`."""
     return type(
-        "Connection", (Connection,), {"watched_by": connections, "outbox": Outbox(), "files": FinishedFiles()}
+        "Connection",
+        (Connection,),
+        {"watched_by": connections, "outbox": Outbox(), "files": StaticResponseCache()},
     )

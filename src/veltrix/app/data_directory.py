@@ -138,9 +138,10 @@ class DataDirectory:
             keys = ["--keys", state.keys] if state.keys else []
             retry_command = self.command("restore", "--from", state.backup, *keys)
             raise Mismatch(f"{self.path} has only a part of the backup {state.backup}; run: {retry_command}")
-        if lost := self._lost():
+        if lost := self._missing_files():
             raise Mismatch(
-                f"a restore of {self.path} was interrupted: {_listed(lost)} missing. Repeat it with the same "
+                f"a restore of {self.path} was interrupted: {_names_with_verb(lost)} missing. "
+                "Repeat it with the same "
                 f"backup: {self.command('restore')} --from BACKUP"
             )
 
@@ -153,7 +154,7 @@ class DataDirectory:
 
     def refuse_lost_files(self, *, new_log: bool = False, new_keys: bool = False) -> None:
         """Raise `Mismatch` if existing data lacks its log, vault or master key, or the key is wrong."""
-        lost = self._lost()
+        lost = self._missing_files()
         if self.log in lost and not new_log:
             raise Mismatch(
                 f"{self.log} is missing. Put it back from a backup; if it is lost, run: "
@@ -163,7 +164,8 @@ class DataDirectory:
             return
         if keys := [file for file in lost if file != self.log]:
             raise Mismatch(
-                f"{_listed(keys)} missing: nobody could use links and tickets, or read names. Copy back what "
+                f"{_names_with_verb(keys)} missing: nobody could use links and tickets, or "
+                "read names. Copy back what "
                 "is missing from the latest backup; if it is lost, run: "
                 f"{self.command('restore', '--new-keys')}"
             )
@@ -171,7 +173,7 @@ class DataDirectory:
 
     def refuse_another_key(self) -> None:
         """Raise `Mismatch` if the data was created with a different master key."""
-        if self.vault.is_file() and not self._has_its_key():
+        if self.vault.is_file() and not self._key_matches():
             raise Mismatch(
                 f"{self.key_file} is not the master key of this data: no link or ticket would work. Copy "
                 f"back the one that was backed up with {self.vault}; if it is lost, run: "
@@ -185,7 +187,7 @@ class DataDirectory:
         self.refuse_short_log()
         if names := [self.log.name] if is_log_outdated(self.path) else outdated_databases(self.path):
             raise Mismatch(
-                f"{_listed([self.path / name for name in names])} missing, or older than the other "
+                f"{_names_with_verb([self.path / name for name in names])} missing, or older than the other "
                 f"databases; run: {self.command('restore')}"
             )
 
@@ -204,11 +206,11 @@ class DataDirectory:
         if not self.key_file.exists():
             return False
         return not self.key_file.is_relative_to(self.path) or (
-            note.exists() and note.read_bytes() == self._mark()
+            note.exists() and note.read_bytes() == self._key_fingerprint()
         )
 
     def note_key_saved(self) -> None:
-        write_durably(self.path / _KEY_SAVED, self._mark())
+        write_durably(self.path / _KEY_SAVED, self._key_fingerprint())
 
     def master_key(self) -> bytes:
         """Return the master key, creating it for a new directory.
@@ -224,28 +226,28 @@ class DataDirectory:
 
     async def remember_master_key(self, vault: SqliteVault) -> None:
         """Store the fingerprint of the current master key in the vault."""
-        await vault.remember_master_key(self._mark())
+        await vault.remember_master_key(self._key_fingerprint())
 
-    def _has_its_key(self) -> bool:
+    def _key_matches(self) -> bool:
         from veltrix.adapters.sqlite.vault import master_key_mark  # after the lighter checks
-        from veltrix.app.known_key import could_be_its_key
+        from veltrix.app.known_key import master_key_may_match
 
         fingerprint = master_key_mark(self.vault)
         if fingerprint is None:
-            return could_be_its_key(self.path, read_master_key(self.key_file))
-        return fingerprint == self._mark()
+            return master_key_may_match(self.path, read_master_key(self.key_file))
+        return fingerprint == self._key_fingerprint()
 
-    def _mark(self) -> bytes:
+    def _key_fingerprint(self) -> bytes:
         return derive(read_master_key(self.key_file), "mark")
 
-    def _lost(self) -> list[Path]:
+    def _missing_files(self) -> list[Path]:
         """Return the missing files that must have existed, because files created after them exist."""
         if not self.log.is_file() and not (self.path / "ledger.db").is_file():
             return [self.log] if self.restoring is not None else []
         return [file for file in (self.log, self.vault, self.key_file) if not file.exists()]
 
 
-def _listed(files: list[Path]) -> str:
+def _names_with_verb(files: list[Path]) -> str:
     return f"{' and '.join(map(str, files))} {'are' if len(files) > 1 else 'is'}"
 
 

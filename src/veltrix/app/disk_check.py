@@ -19,9 +19,9 @@ from veltrix.observability.logging import get_logger
 
 _log = get_logger("storage")
 
-_CHECK_S: Final = 2.0
-_WRITE_S: Final = 600.0
-_WRITTEN_BYTES: Final = 64 * 1024
+_CHECK_INTERVAL_S: Final = 2.0
+_PROBE_INTERVAL_S: Final = 600.0
+_PROBE_BYTES: Final = 64 * 1024
 """The size of the test write, which is less than the database needs for one batch of commands."""
 
 
@@ -45,7 +45,7 @@ class DiskCheck:
                 _log.error("disk_unusable", error=f"{self.problem}; {self.remedy}")
             elif previous_problem and not self.problem:
                 _log.info("disk_usable_again")
-            await asyncio.sleep(_CHECK_S)
+            await asyncio.sleep(_CHECK_INTERVAL_S)
 
     def check(self) -> None:
         """Write a temporary file if anything looks wrong, and sometimes anyway, to find an exceeded quota."""
@@ -56,9 +56,9 @@ class DiskCheck:
             )
             if looks_usable and not self.problem and time.monotonic() < self._write_due_s:
                 return
-            self._write_due_s = time.monotonic() + _WRITE_S
+            self._write_due_s = time.monotonic() + _PROBE_INTERVAL_S
             with tempfile.TemporaryFile(dir=self.directory, buffering=0) as file:
-                file.write(b"\1" * _WRITTEN_BYTES)
+                file.write(b"\1" * _PROBE_BYTES)
         except OSError as error:
             reason, self.remedy = REASONS.get(
                 error.errno or 0,

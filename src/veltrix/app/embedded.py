@@ -36,14 +36,14 @@ from veltrix.app.data_directory import DataDirectory, signer_of
 from veltrix.app.disk_check import DiskCheck
 from veltrix.app.erasure_check import ErasureCheck
 from veltrix.app.http_processes.messages import Status
-from veltrix.app.http_processes.parent import HttpProcesses, Served
+from veltrix.app.http_processes.parent import HttpProcesses, ParentResources
 from veltrix.app.http_server import connections_of
 from veltrix.app.log_check import LogCheck
 from veltrix.app.notice_process.parent import NoticeProcess
-from veltrix.app.notification import NoticePorts, notification_of
+from veltrix.app.notification import NoticePorts, build_notification_service
 from veltrix.app.people_search import people_search
 from veltrix.app.problems.wiring import operator_alerts
-from veltrix.app.registration import RegistrationPorts, registration_of
+from veltrix.app.registration import RegistrationPorts, build_registration_service
 from veltrix.app.service_settings import channel_of, passes_of, registration_settings
 from veltrix.app.sqlite_documents import SqliteDocuments
 from veltrix.app.telemetry import embedded_metrics, tracer_of, watch_bounds, watch_registration, watch_storage
@@ -226,7 +226,7 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
         addresses: dict[str, MemoryReplies] = {}
         feed, replies = MemoryFeed(), MemoryReplies(switchboard=addresses)
         metrics.bound("feed_queue_batches", lambda: feed.waiting, limits.FEED_QUEUE_MAX_BATCHES)
-        processing = _processing(config, stores, log, feed, replies, clock, metrics, tracer)
+        processing = _build_processing(config, stores, log, feed, replies, clock, metrics, tracer)
         disk = DiskCheck(directory)
         # Processing would also detect a log that does not match the ledger, but only after requests arrive.
         log_check = LogCheck(log, stores.ledger, attempts=1)
@@ -234,7 +234,7 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
         halted = ChainMap(log_check.halted, processing.failed)
         people = people_search(config, stack)
         ports = stores.ports(log, feed, replies, people, clock, entropy, signer)
-        diagnose, background = _watchers(config, stores, ports, disk, processing, metrics, stack)
+        diagnose, background = _build_monitors(config, stores, ports, disk, processing, metrics, stack)
 
         def status() -> Status:
             return Status(halted, disk.problem, diagnose())
@@ -243,14 +243,16 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
         connections = None
         if http is None:
             connections = connections_of(config.http, metrics)
-            registration = _registration(config, port, ports, status, connections, metrics, tracer, stack)
+            registration = _build_registration(
+                config, port, ports, status, connections, metrics, tracer, stack
+            )
         else:
             registration = http
-            http.offer(Served(config, port, ports, stores.append_all, addresses, metrics, status))
+            http.offer(ParentResources(config, port, ports, stores.append_all, addresses, metrics, status))
         notification: NotificationService | NoticeProcess
         if http is None or http.notices is None:
             notice_ports = stores.notice_ports(ports, channel)
-            notification = notification_of(
+            notification = build_notification_service(
                 config, port, notice_ports, lambda: registration.held, metrics, tracer, stack
             )
         else:
@@ -262,7 +264,7 @@ async def embedded(config: Config, port: int, http: HttpProcesses | None = None)
         )
 
 
-def _registration(
+def _build_registration(
     config: Config,
     port: int,
     ports: RegistrationPorts,
@@ -281,12 +283,12 @@ def _registration(
         log_problem=lambda: status().log_problem,
         diagnose=lambda: [*status().problems, *connections.diagnose()],
     )
-    service = registration_of(config, port, ports, settings, metrics, tracer, stack)
+    service = build_registration_service(config, port, ports, settings, metrics, tracer, stack)
     watch_registration(metrics, service)
     return service
 
 
-def _watchers(
+def _build_monitors(
     config: Config,
     stores: _Stores,
     ports: RegistrationPorts,
@@ -307,7 +309,7 @@ def _watchers(
     return alerts.monitor.diagnose, list(tasks)
 
 
-def _processing(
+def _build_processing(
     config: Config,
     stores: _Stores,
     log: Log,

@@ -49,7 +49,7 @@ AUDIT_ROLE: Final = "veltrix_audit"
 REGISTRATION_ROLE: Final = "veltrix_registration"
 _RETRY_MIN_S: Final = 0.25
 _RETRY_MAX_S: Final = 5.0
-_CHECK_S: Final = 2.0
+_CHECK_INTERVAL_S: Final = 2.0
 
 
 def _revealed(secret: Secret | None) -> str | None:
@@ -171,7 +171,7 @@ class StartupWait:
             )
 
 
-async def opened_etcd(config: Config, stack: AsyncExitStack) -> EtcdClient:
+async def open_etcd(config: Config, stack: AsyncExitStack) -> EtcdClient:
     """Connect to etcd. `stack` closes the client."""
     client = await EtcdClient.open(etcd_settings(config))
     stack.push_async_callback(client.close)
@@ -186,7 +186,7 @@ async def log_of_ledger(postgres: Postgres) -> tuple[str | None, int]:
     return head.topic_id, generation_of(head.next_offset)
 
 
-async def opened_log(
+async def open_log(
     config: Config,
     name: str,
     postgres: Postgres,
@@ -214,7 +214,7 @@ async def opened_log(
     return renumbered(log), log
 
 
-async def opened_postgres(
+async def open_postgres(
     config: Config,
     name: str,
     role: str,
@@ -247,32 +247,32 @@ async def command_pool(config: Config, *, vault: bool = False) -> AsyncIterator[
         await postgres.close()
 
 
-async def opened_for_audit(config: Config, stack: AsyncExitStack) -> tuple[Log, PostgresLedger]:
+async def open_for_audit(config: Config, stack: AsyncExitStack) -> tuple[Log, PostgresLedger]:
     """Open the cluster's log and ledger read-only."""
-    postgres = await opened_postgres(config, "veltrix-audit", AUDIT_ROLE, stack)
-    log, _ = await opened_log(config, "veltrix-audit", postgres, stack, write=False)
+    postgres = await open_postgres(config, "veltrix-audit", AUDIT_ROLE, stack)
+    log, _ = await open_log(config, "veltrix-audit", postgres, stack, write=False)
     return log, PostgresLedger(postgres)
 
 
 async def opened_api_keys(config: Config, stack: AsyncExitStack) -> SqlAccess:
-    return SqlAccess(PostgresTables(await opened_postgres(config, "veltrix-keys", REGISTRATION_ROLE, stack)))
+    return SqlAccess(PostgresTables(await open_postgres(config, "veltrix-keys", REGISTRATION_ROLE, stack)))
 
 
 async def opened_members(config: Config, stack: AsyncExitStack) -> SqlMembers:
     return SqlMembers(
-        PostgresTables(await opened_postgres(config, "veltrix-members", REGISTRATION_ROLE, stack))
+        PostgresTables(await open_postgres(config, "veltrix-members", REGISTRATION_ROLE, stack))
     )
 
 
 async def opened_documents(config: Config, stack: AsyncExitStack) -> SqlDocuments:
     return SqlDocuments(
-        PostgresTables(await opened_postgres(config, "veltrix-documents", REGISTRATION_ROLE, stack))
+        PostgresTables(await open_postgres(config, "veltrix-documents", REGISTRATION_ROLE, stack))
     )
 
 
-_FAILURES: Final = 2
+_FAILURE_THRESHOLD: Final = 2
 """Consecutive failed checks before an engine counts as down, since a busy machine may be slow once."""
-_ANSWERS: Final = {"log": "log_answers", "ledger": "ledger_answers", "etcd": "lease_held"}
+_READINESS_CHECKS: Final = {"log": "log_answers", "ledger": "ledger_answers", "etcd": "lease_held"}
 """The check of /readyz for each engine."""
 
 
@@ -289,22 +289,22 @@ class EngineChecks:
     async def run(self) -> None:
         """Check until cancelled."""
         while True:
-            await asyncio.sleep(_CHECK_S)
-            await asyncio.gather(*(self._ask(name) for name in self._probes))
+            await asyncio.sleep(_CHECK_INTERVAL_S)
+            await asyncio.gather(*(self._probe(name) for name in self._probes))
 
-    async def _ask(self, name: str) -> None:
+    async def _probe(self, name: str) -> None:
         try:
-            async with asyncio.timeout(_CHECK_S):
+            async with asyncio.timeout(_CHECK_INTERVAL_S):
                 await self._probes[name]()
         except Mismatch:  # the engine is reachable; the code that uses it reports the mismatch
             pass
         except (PortError, TimeoutError) as error:
             self._failures[name] += 1
-            if self._failures[name] < _FAILURES:
+            if self._failures[name] < _FAILURE_THRESHOLD:
                 return
-            self.errors[name] = str(error) or f"no answer within {_CHECK_S:g} s"
+            self.errors[name] = str(error) or f"no answer within {_CHECK_INTERVAL_S:g} s"
             if self.answers[name]:
-                _log.warning("engine_silent", engine=name, error=self._told(name).sentence)
+                _log.warning("engine_silent", engine=name, error=self._diagnosis(name).sentence)
             self.answers[name] = False
             return
         self._failures[name] = 0
@@ -315,11 +315,11 @@ class EngineChecks:
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """Report each unreachable engine with its error."""
-        yield from map(self._told, self.errors)
+        yield from map(self._diagnosis, self.errors)
 
-    def _told(self, name: str) -> Diagnosis:
-        problem, remedy = EXPLAINED[_ANSWERS[name]]
-        return of_error(_ANSWERS[name], problem, self.errors[name], remedy)
+    def _diagnosis(self, name: str) -> Diagnosis:
+        problem, remedy = EXPLAINED[_READINESS_CHECKS[name]]
+        return of_error(_READINESS_CHECKS[name], problem, self.errors[name], remedy)
 
 
 _RETRY_S: Final = 5.0
@@ -366,7 +366,7 @@ class EngineSetup:
 
     async def etcd(self) -> EtcdClient:
         """The connection to etcd."""
-        self._etcd = await self.startup_wait.get("etcd", lambda: opened_etcd(self.config, self.stack))
+        self._etcd = await self.startup_wait.get("etcd", lambda: open_etcd(self.config, self.stack))
         return self._etcd
 
     async def cluster_settings(self) -> SavedSettings:
@@ -385,12 +385,12 @@ class EngineSetup:
         self.stack.push_async_callback(coordinator.close)
         return coordinator
 
-    async def coordinator_when_there(self, group: str) -> EtcdCoordinator:
+    async def wait_for_coordinator(self, group: str) -> EtcdCoordinator:
         """Open a coordinator for `group`, retrying without a time limit until etcd responds."""
         while True:
             try:
                 if self._etcd is None:
-                    self._etcd = await opened_etcd(self.config, self.stack)
+                    self._etcd = await open_etcd(self.config, self.stack)
                 coordinator = await EtcdCoordinator.open(self._etcd, group=group)
             except PortError:
                 await asyncio.sleep(_RETRY_S)
@@ -405,7 +405,7 @@ class EngineSetup:
         if self._timed_log is not None:
             yield from self._timed_log.diagnose()
 
-    def compares_clocks(
+    def clock_comparison_task(
         self, ledger: PostgresLedger, tell: Callable[[int], Sequence[int]]
     ) -> Callable[[], Awaitable[None]]:
         """Return a background task that compares the cluster's clocks and corrects `clock`."""
@@ -415,7 +415,7 @@ class EngineSetup:
         """Open the log, and return it together with the underlying `KafkaLog`."""
         postgres = await self.postgres()
         log, kafka = await self.startup_wait.get(
-            "Kafka", lambda: opened_log(self.config, self.name, postgres, self.stack, metrics=self.metrics)
+            "Kafka", lambda: open_log(self.config, self.name, postgres, self.stack, metrics=self.metrics)
         )
         self._timed_log = TimedLog(log, self.clock)
         return self._timed_log, kafka
@@ -437,7 +437,7 @@ class EngineSetup:
         if vault not in self._pools:
             self._pools[vault] = await self.startup_wait.get(
                 engine,
-                lambda: opened_postgres(
+                lambda: open_postgres(
                     self.config, self.name, ROLES[self.kind], self.stack, vault=vault, metrics=self.metrics
                 ),
             )

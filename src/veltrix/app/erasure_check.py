@@ -11,7 +11,7 @@ from veltrix.ports.errors import Mismatch
 from veltrix.ports.ledger import Ledger
 from veltrix.ports.log import Log
 from veltrix.ports.vault import Vault
-from veltrix.processing.erasures import forget_again, remembered, undecided_erasures
+from veltrix.processing.erasures import count_restored_erased_keys, repeat_erasures, undecided_erasures
 from veltrix.processing.service import ProcessingService
 
 _log = get_logger("serve")
@@ -30,20 +30,20 @@ class ErasureCheck:
     async def before_reading(self) -> bool:
         """Destroy the keys of all erased people. Return whether processing had to be started for that."""
         partitions = range(self.log.identity.partitions)
-        destroyed_keys = await forget_again(self.ledger, self.vault, partitions)
+        destroyed_keys = await repeat_erasures(self.ledger, self.vault, partitions)
         if destroyed_keys:
             _log.warning("erased_again", keys=destroyed_keys)
-        end_offsets = {partition: await self._undecided(partition) for partition in partitions}
+        end_offsets = {partition: await self._end_of_pending_erasures(partition) for partition in partitions}
         if not any(end_offsets.values()):
             return False
         await self.processing.start()
         for partition, offset in end_offsets.items():
-            while not await self._decided(partition, offset):  # noqa: ASYNC110 - a ledger gives no signal
+            while not await self._is_decided_up_to(partition, offset):  # noqa: ASYNC110 - a ledger gives no signal
                 await asyncio.sleep(_POLL_S)
-        await forget_again(self.ledger, self.vault, partitions)
+        await repeat_erasures(self.ledger, self.vault, partitions)
         return True
 
-    async def _undecided(self, partition: int) -> int:
+    async def _end_of_pending_erasures(self, partition: int) -> int:
         """Return the offset after the partition's last undecided erasure, or 0 if there is none."""
         head = await self.ledger.head(partition)
         if head is not None and head.topic_id != self.log.identity.topic_id:
@@ -53,19 +53,19 @@ class ErasureCheck:
         except Mismatch:  # the partition's owner reports this and stops
             return 0
 
-    async def _decided(self, partition: int, offset: int) -> bool:
+    async def _is_decided_up_to(self, partition: int, offset: int) -> bool:
         head = await self.ledger.head(partition)
         if partition in self.processing.failed:
             return True
         return offset == 0 or (head is not None and head.next_offset >= offset)
 
 
-async def refuse_remembered(ledger: Ledger, vault: Vault, partitions: int) -> None:
+async def require_erased_keys_destroyed(ledger: Ledger, vault: Vault, partitions: int) -> None:
     """Raise `Mismatch` if the vault has keys of erased people, as after restoring an older backup.
 
     Services that may read keys but not destroy them use this instead of `ErasureCheck`.
     """
-    key_count = await remembered(ledger, vault, range(partitions))
+    key_count = await count_restored_erased_keys(ledger, vault, range(partitions))
     if key_count:
         raise Mismatch(
             f"the vault has {key_count} key(s) of erased people: it was restored from an older backup. "

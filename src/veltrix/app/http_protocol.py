@@ -42,7 +42,7 @@ def refusal(status: int) -> bytes:
 
 
 @lru_cache(maxsize=_TARGETS_CACHED)
-def _target(url: bytes) -> tuple[str, bytes, bytes]:
+def _parse_target(url: bytes) -> tuple[str, bytes, bytes]:
     """Return a URL's decoded path, raw path and query. Cached, because most requests share a few URLs.
 
     An encoded slash stays encoded, because it is not a separator (RFC 3986, 2.2). Proxies that block internal
@@ -115,7 +115,7 @@ class Exchange:
         if self._body is None or self.answered or connection.lost:
             return {"type": "http.disconnect"}
         body, self._body = self._body, None
-        connection.read_on()
+        connection.resume_reading()
         return {"type": "http.request", "body": body, "more_body": not self.whole}
 
     async def send(self, message: Message) -> None:
@@ -150,7 +150,7 @@ class Exchange:
             connection.files.keep(self.scope, rest, self._repeat, connection.server.default_headers)
         connection.outbox.add(self, rest)
 
-    def streams(self) -> bool:
+    def is_streaming(self) -> bool:
         """Return whether the response has started but is not complete."""
         return self.begun and self._start is not None
 
@@ -160,7 +160,7 @@ class Exchange:
             self._connection.transport.write(rest)
             self.answered = True
             self.wake()
-            self._connection.go_on(self)
+            self._connection.on_response_complete(self)
 
     def _head(self, status: int, app_headers: list[tuple[bytes, bytes]]) -> list[bytes]:
         """Build the status line and headers, and choose the framing of the body."""
@@ -180,7 +180,7 @@ class Exchange:
         parts.append(b"\r\n")
         return parts
 
-    def ended(self, task: asyncio.Task[None]) -> None:
+    def on_task_done(self, task: asyncio.Task[None]) -> None:
         """Clean up after the application's task. If it failed, the event loop logs the error."""
         connection = self._connection
         connection.server.tasks.discard(task)
@@ -211,7 +211,7 @@ class Outbox:
             exchange.finish(rest)
 
 
-class FinishedFiles:
+class StaticResponseCache:
     """Caches responses that the application marks as `REPEATABLE`, until their `Date` is outdated.
 
     Many requests are for static files, and a cache hit needs no task.
@@ -246,7 +246,7 @@ class HttpProtocol(asyncio.Protocol):
     """One client connection. Requests are handled in order; reading pauses while any are queued."""
 
     outbox: Outbox
-    files: FinishedFiles
+    files: StaticResponseCache
     """`outbox` and `files` are shared by all connections of a server."""
 
     def __init__(
@@ -301,7 +301,7 @@ class HttpProtocol(asyncio.Protocol):
                 self._parser.feed_data(unread)
                 break
             except httptools.HttpParserUpgrade as upgrade:
-                unread = self._head_without_offer() + unread[upgrade.args[0] :]
+                unread = self._head_without_upgrade() + unread[upgrade.args[0] :]
             except httptools.HttpParserError:
                 self._refuse(400)
         if self._headers is not None and self._parser is not None:
@@ -312,7 +312,7 @@ class HttpProtocol(asyncio.Protocol):
     def eof_received(self) -> bool:
         """Keep a half-closed connection open if a complete request still awaits its response."""
         newest = self._newest
-        if newest is None or newest.answered or newest.streams() or not newest.whole:
+        if newest is None or newest.answered or newest.is_streaming() or not newest.whole:
             return False
         newest.keep_alive = False
         return True
@@ -333,7 +333,7 @@ class HttpProtocol(asyncio.Protocol):
         """Start or queue the request, without waiting for its body."""
         parser = self._parser
         assert parser is not None, "only the parser calls this method"
-        path, raw_path, query = _target(self._url)
+        path, raw_path, query = _parse_target(self._url)
         version = parser.get_http_version()
         method = parser.get_method().decode("ascii")
         if method == "CONNECT":
@@ -387,14 +387,14 @@ class HttpProtocol(asyncio.Protocol):
         if self._newest is not None and self._headers is None:
             self._newest.add(b"", whole=True)
 
-    def go_on(self, exchange: Exchange) -> None:
+    def on_response_complete(self, exchange: Exchange) -> None:
         """Start the next queued request, or close the connection if keep-alive is off."""
         self.server.total_requests += 1
         if not exchange.keep_alive:
-            self._leave(whole=exchange.whole)
+            self._close_gracefully(whole=exchange.whole)
         elif self._waiting:
             self._begin(self._waiting.pop(0))
-        self.read_on()
+        self.resume_reading()
 
     def answering(self) -> bool:
         """Whether a request is being answered. Its body may still be on its way."""
@@ -419,7 +419,7 @@ class HttpProtocol(asyncio.Protocol):
         if full is not None and not full.done():
             full.set_result(None)
 
-    def read_on(self) -> None:
+    def resume_reading(self) -> None:
         """Resume reading unless pipelined requests are queued."""
         if self._paused and not self._waiting and not self.transport.is_closing():
             self._paused = False
@@ -433,9 +433,9 @@ class HttpProtocol(asyncio.Protocol):
     def _begin(self, exchange: Exchange) -> None:
         task = self._loop.create_task(self._app(exchange.scope, exchange.receive, exchange.send))
         self.server.tasks.add(task)
-        task.add_done_callback(exchange.ended)
+        task.add_done_callback(exchange.on_task_done)
 
-    def _head_without_offer(self) -> bytes:
+    def _head_without_upgrade(self) -> bytes:
         """Rebuild the request head without its `Upgrade` header, which Java's client sends.
 
         The request must be parsed again, because the parser treated its body as data of the new protocol.
@@ -454,9 +454,9 @@ class HttpProtocol(asyncio.Protocol):
                 return
         if newest is None or newest.answered or not newest.begun:
             self.transport.write(refusal(status))
-        self._leave(whole=newest is not None and not newest.answered)
+        self._close_gracefully(whole=newest is not None and not newest.answered)
 
-    def _leave(self, *, whole: bool) -> None:
+    def _close_gracefully(self, *, whole: bool) -> None:
         """Close the connection, lingering briefly unless the `whole` request has arrived.
 
         A client that sends data to a closed connection may lose its response (RFC 9112, 9.6).
@@ -467,5 +467,5 @@ class HttpProtocol(asyncio.Protocol):
         self._parser = self._headers = None  # discard further input
         self._waiting.clear()
         self.transport.write_eof()
-        self.read_on()
+        self.resume_reading()
         self._loop.call_later(limits.CONNECTION_LINGER_S, self.transport.close)

@@ -81,7 +81,7 @@ def listen_on(section: str, host: str, port: int, backlog: int) -> socket.socket
         ) from error
 
 
-def listen_beside(listener: socket.socket) -> socket.socket | None:
+def reuse_port_socket(listener: socket.socket) -> socket.socket | None:
     """Bind another socket to the listener's address with SO_REUSEPORT. Return None if that is unsupported.
 
     Linux spreads new connections evenly over such sockets. Processes that share one socket would receive very
@@ -104,7 +104,7 @@ def listen_beside(listener: socket.socket) -> socket.socket | None:
     return sibling
 
 
-def open_to(app: ASGIApp, origins: Sequence[str]) -> ASGIApp:
+def with_cors(app: ASGIApp, origins: Sequence[str]) -> ASGIApp:
     """Allow scripts of these websites to call the application (CORS). It uses no cookies."""
     if not origins:
         return app
@@ -118,7 +118,7 @@ def open_to(app: ASGIApp, origins: Sequence[str]) -> ASGIApp:
 
 
 @asynccontextmanager
-async def served(
+async def serve_http(
     app: ASGIApp,
     listeners: Sequence[socket.socket],
     backlog: int,
@@ -130,8 +130,8 @@ async def served(
     serving = asyncio.create_task(server.serve(sockets=list(listeners)), name="http")
     watching = asyncio.create_task(connections.watch(), name="connections")
     try:
-        await _started(server, serving)
-        async with steady_loop(metrics):
+        await _wait_until_started(server, serving)
+        async with monitored_event_loop(metrics):
             yield serving
     finally:
         server.should_exit = True
@@ -141,7 +141,7 @@ async def served(
 
 
 @asynccontextmanager
-async def steady_loop(metrics: Metrics) -> AsyncIterator[None]:
+async def monitored_event_loop(metrics: Metrics) -> AsyncIterator[None]:
     """Measure event loop lag while the block runs, and tune the garbage collector for short pauses."""
     gc.collect()
     gc.freeze()
@@ -191,7 +191,7 @@ def server_config(app: ASGIApp, backlog: int, connections: Connections) -> uvico
     )
 
 
-async def _started(server: _Server, serving: asyncio.Task[None]) -> None:
+async def _wait_until_started(server: _Server, serving: asyncio.Task[None]) -> None:
     while not server.started:  # uvicorn gives no signal
         if serving.done():
             await serving

@@ -16,18 +16,18 @@ SELECT organizer, id, sealed FROM members WHERE sealed <> x'' ORDER BY created_m
 """
 
 
-def could_be_its_key(directory: Path, master_key: bytes) -> bool:
+def master_key_may_match(directory: Path, master_key: bytes) -> bool:
     """Return whether the key decrypts any stored secret or member, or there is nothing to decrypt."""
     secrets = rows_of(directory / "outreach.db", OutreachFile.kind, "secrets", _SECRETS)
     members = rows_of(directory / "members.db", MembersFile.kind, "members", _MEMBERS)
     if not secrets and not members:
         return True
-    return _opens(derive(master_key, "outreach"), secrets) or _opens(
+    return _decrypts_any(derive(master_key, "outreach"), secrets) or _decrypts_any(
         members_key(derive(master_key, "links")), members
     )
 
 
-def _opens(key: bytes, rows: list[tuple[Any, ...]]) -> bool:
+def _decrypts_any(key: bytes, rows: list[tuple[Any, ...]]) -> bool:
     for owner, name, sealed in rows:
         try:
             decrypt_secret(sealed, key, owner, name)

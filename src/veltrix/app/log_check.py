@@ -20,10 +20,10 @@ from veltrix.processing.batch import record_hash
 
 _log = get_logger("registration")
 
-_CHECK_S: Final = 5.0
+_CHECK_INTERVAL_S: Final = 5.0
 _RETRY_S: Final = 1.0
 _ATTEMPTS: Final = 3
-_BOTH: Final = "they do not belong together. Restore both from the same time."
+_RESTORE_ADVICE: Final = "they do not belong together. Restore both from the same time."
 
 
 class Heads(Protocol):
@@ -65,7 +65,7 @@ class LogCheck:
         log_failure = await self._log_gone()
         for partition in range(self.log.identity.partitions):
             try:
-                reason = log_failure or await self._wrong(partition)
+                reason = log_failure or await self._halt_reason(partition)
             except PortError as error:
                 _log.debug("not_compared", partition=partition, error=str(error))
                 continue
@@ -78,7 +78,7 @@ class LogCheck:
     async def run(self) -> None:
         """Check every few seconds until cancelled."""
         while True:
-            await asyncio.sleep(_CHECK_S)
+            await asyncio.sleep(_CHECK_INTERVAL_S)
             await self.check()
 
     async def _log_gone(self) -> str:
@@ -98,7 +98,7 @@ class LogCheck:
             self.shortage = shortage
         return ""
 
-    async def _wrong(self, partition: int) -> str:
+    async def _halt_reason(self, partition: int) -> str:
         """Return the reason why the partition must not be used, or ""."""
         head = await self.queries.head(partition)
         if head is None:
@@ -108,7 +108,8 @@ class LogCheck:
         if head.topic_id and head.topic_id != self.log.identity.topic_id:
             return (
                 f"partition {partition}: the ledger belongs to the log {head.topic_id}, this one is "
-                f"{self.log.identity.topic_id}; {_BOTH} If that log is lost: veltrix restore --new-log"
+                f"{self.log.identity.topic_id}; {_RESTORE_ADVICE} If that log is lost: "
+                "veltrix restore --new-log"
             )
         try:
             return (
@@ -133,7 +134,7 @@ class LogCheck:
                 return ""
         return (
             f"partition {head.partition}: the ledger is at offset {head.next_offset}, but the log ends at "
-            f"{end_offset}; {_BOTH}"
+            f"{end_offset}; {_RESTORE_ADVICE}"
         )
 
     async def _published_ahead(self, head: Head) -> str:
@@ -176,7 +177,7 @@ class LogCheck:
         if record_hash(records[0].value) != head.last_hash:
             reason = (
                 f"partition {partition}: record {head.next_offset - 1} of the log is not the one that was "
-                f"decided; {_BOTH}"
+                f"decided; {_RESTORE_ADVICE}"
             )
         self._compared[partition] = (head.term, reason)
         return reason

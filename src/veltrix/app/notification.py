@@ -46,7 +46,7 @@ class NoticePorts:
     signer: Signer
 
 
-def notification_of(
+def build_notification_service(
     config: Config,
     port: int,
     ports: NoticePorts,
@@ -76,7 +76,7 @@ def notification_of(
         brandings=brandings,
         attachments=attachments,
         withheld=WithheldMailStore(ports.documents, ports.signer, ports.entropy),
-        throttle=throttle.between,
+        throttle=throttle.wait_while_busy,
         before_sending=throttle.before_sending,
         requests_first=throttle.requests_first,
         metrics=metrics,

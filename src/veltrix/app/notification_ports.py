@@ -40,16 +40,16 @@ def destinations_of(config: Config) -> WebhookDestinations:
 
 
 @asynccontextmanager
-async def opened_notification_ports(config: Config) -> AsyncIterator[NotificationPorts]:
+async def open_notification_ports(config: Config) -> AsyncIterator[NotificationPorts]:
     """Open the ports for a CLI command. A running platform may use the same stores."""
     async with AsyncExitStack() as stack:
         notices: NoticeReads
         if config.clustered:
             require_extra()
             from veltrix.adapters.postgres import PostgresNotices, PostgresTables
-            from veltrix.app.engines import REGISTRATION_ROLE, opened_postgres, shared_signer
+            from veltrix.app.engines import REGISTRATION_ROLE, open_postgres, shared_signer
 
-            postgres = await opened_postgres(config, "veltrix-telling", REGISTRATION_ROLE, stack)
+            postgres = await open_postgres(config, "veltrix-telling", REGISTRATION_ROLE, stack)
             signer = shared_signer(config)
             store, notices = SqlNotificationSettings(PostgresTables(postgres)), PostgresNotices(postgres)
         else:

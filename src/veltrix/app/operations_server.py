@@ -44,11 +44,11 @@ class Status:
         return {
             "started": self.state is not State.STARTING,
             "not_stopping": self.state is not State.STOPPING,
-            **read(self.checks),
+            **run_checks(self.checks),
         }
 
 
-def read(checks: Mapping[str, Callable[[], bool]]) -> dict[str, bool]:
+def run_checks(checks: Mapping[str, Callable[[], bool]]) -> dict[str, bool]:
     return {name: check() for name, check in checks.items()}
 
 
@@ -59,7 +59,7 @@ class OperationsApp:
         self._status = status
         self._metrics = metrics
 
-    def enter(self, status: Status) -> None:
+    def set_status(self, status: Status) -> None:
         self._status = status
 
     def readiness(self) -> dict[str, bool]:
@@ -72,12 +72,12 @@ class OperationsApp:
             return
         if scope["type"] != "http":
             return
-        status, body, headers = self._answer(scope)
+        status, body, headers = self._respond(scope)
         headers += [(b"content-length", str(len(body)).encode()), (b"cache-control", b"no-store")]
         await send({"type": "http.response.start", "status": status, "headers": headers})
         await send({"type": "http.response.body", "body": b"" if scope["method"] == "HEAD" else body})
 
-    def _answer(self, scope: Scope) -> tuple[int, bytes, Headers]:
+    def _respond(self, scope: Scope) -> tuple[int, bytes, Headers]:
         path = scope["path"]
         if path not in PROBES and self._status.state is State.STARTING:  # clients retry
             return _problem(503, "This process is starting.", [(b"retry-after", b"1")])

@@ -38,10 +38,10 @@ from veltrix.records.notes import NoteStore
 from veltrix.registrations.people_index import PeopleIndex
 
 _LENGTH_BYTES: Final = 8
-_QUESTION_MAX_BYTES: Final = 1024 * 1024
+_REQUEST_MAX_BYTES: Final = 1024 * 1024
 
 
-class _Question(msgspec.Struct):
+class _Request(msgspec.Struct):
     """A request to the child. One of the first five fields is set; those ending in `_of` hold an event id.
 
     `offset` and `limit` select a page of payments.
@@ -70,58 +70,58 @@ class PeopleSearchProcess:
 
     def __init__(self, config: Config) -> None:
         self._config = config
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._process: asyncio.subprocess.Process | None = None
 
     async def find(self, query: PeopleQuery) -> PeopleFound:
-        reply = await self._answer(_Question(query))
+        reply = await self._call(_Request(query))
         assert reply.found is not None, "a search was asked for"
         return reply.found
 
     async def totals(self, event: str) -> Totals:
         """Count an event's registrations."""
-        reply = await self._answer(_Question(totals_of=event))
+        reply = await self._call(_Request(totals_of=event))
         assert reply.totals is not None, "totals were asked for"
         return reply.totals
 
     async def counts(self, query: ReportQuery) -> Counts:
         """Count an event's sales and form answers."""
-        reply = await self._answer(_Question(report=query))
+        reply = await self._call(_Request(report=query))
         assert reply.counts is not None, "counts were requested"
         return reply.counts
 
     async def money(self, event: str, offset: int, limit: int) -> Movements:
         """Return a page of an event's payments."""
-        reply = await self._answer(_Question(money_of=event, offset=offset, limit=limit))
+        reply = await self._call(_Request(money_of=event, offset=offset, limit=limit))
         assert reply.money is not None, "payments were asked for"
         return reply.money
 
     async def guest_list(self, event: str) -> GuestList:
-        reply = await self._answer(_Question(guests_of=event))
+        reply = await self._call(_Request(guests_of=event))
         assert reply.guests is not None, "the guest list was requested"
         return reply.guests
 
     async def close(self) -> None:
         """End the process."""
-        await self._end()
+        await self._kill()
 
-    async def _answer(self, request: _Question) -> _Reply:
-        async with self._turn:
+    async def _call(self, request: _Request) -> _Reply:
+        async with self._lock:
             try:
                 async with asyncio.timeout(limits.SEARCH_TIMEOUT_S):
-                    line = await self._ask(msgspec.json.encode(request) + b"\n")
+                    line = await self._exchange(msgspec.json.encode(request) + b"\n")
                 reply = msgspec.json.decode(line, type=_Reply)
             except (OSError, TimeoutError, ValueError) as error:
-                await self._end()
+                await self._kill()
                 raise Unavailable(f"people cannot be searched: {type(error).__name__}") from error
             except BaseException:
-                await self._end()  # a late reply would be mistaken for the next request's
+                await self._kill()  # a late reply would be mistaken for the next request's
                 raise
         if reply.error:
             raise Unavailable(f"people cannot be searched: {reply.error}")
         return reply
 
-    async def _ask(self, request: bytes) -> bytes:
+    async def _exchange(self, request: bytes) -> bytes:
         if self._process is None or self._process.returncode is not None:
             self._process = await self._start()
         process = self._process
@@ -144,7 +144,7 @@ class PeopleSearchProcess:
         process.stdin.write(len(settings).to_bytes(_LENGTH_BYTES, "big") + settings)
         return process
 
-    async def _end(self) -> None:
+    async def _kill(self) -> None:
         process, self._process = self._process, None
         if process is not None and process.returncode is None:
             process.kill()
@@ -158,26 +158,26 @@ def people_search(config: Config, stack: AsyncExitStack) -> PeopleSearchProcess:
     return search
 
 
-async def _answer_all() -> None:
+async def _serve_requests() -> None:
     """Handle requests from standard input until the parent closes it."""
-    settings = _exactly(int.from_bytes(_exactly(_LENGTH_BYTES), "big"))
+    settings = _read_exactly(int.from_bytes(_read_exactly(_LENGTH_BYTES), "big"))
     config: Config = pickle.loads(settings)  # noqa: S301 - written by the platform that started this process
     loop = asyncio.get_running_loop()
-    reader = asyncio.StreamReader(limit=_QUESTION_MAX_BYTES)
+    reader = asyncio.StreamReader(limit=_REQUEST_MAX_BYTES)
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
     async with AsyncExitStack() as stack:
-        index = PeopleIndex(*await _sources(config, stack))
+        index = PeopleIndex(*await _open_stores(config, stack))
         stack.push_async_callback(index.close)
         while request := await reader.readline():
             try:
-                reply = await _reply(index, msgspec.json.decode(request, type=_Question))
+                reply = await _reply(index, msgspec.json.decode(request, type=_Request))
             except PortError as error:
                 reply = _Reply(error=str(error))
             sys.stdout.buffer.write(msgspec.json.encode(reply) + b"\n")
             sys.stdout.buffer.flush()
 
 
-async def _reply(index: PeopleIndex, request: _Question) -> _Reply:
+async def _reply(index: PeopleIndex, request: _Request) -> _Reply:
     if request.query is not None:
         return _Reply(await index.find(request.query))
     if request.report is not None:
@@ -189,7 +189,7 @@ async def _reply(index: PeopleIndex, request: _Question) -> _Reply:
     return _Reply(totals=await index.totals(request.totals_of))
 
 
-def _exactly(size: int) -> bytes:
+def _read_exactly(size: int) -> bytes:
     """Read exactly `size` bytes of standard input. A buffered read could consume the first request."""
     content = b""
     while len(content) < size:
@@ -200,16 +200,16 @@ def _exactly(size: int) -> bytes:
     return content
 
 
-async def _sources(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault, NoteStore]:
+async def _open_stores(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault, NoteStore]:
     signer = signer_of(config)
     if config.clustered:
         require_extra()
         from veltrix.adapters.postgres import PostgresLedger, PostgresTables, PostgresVault
-        from veltrix.app.engines import REGISTRATION_ROLE, opened_postgres
+        from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 
         name = "veltrix-search"
-        postgres = await opened_postgres(config, name, REGISTRATION_ROLE, stack)
-        vault = PostgresVault(await opened_postgres(config, name, REGISTRATION_ROLE, stack, vault=True))
+        postgres = await open_postgres(config, name, REGISTRATION_ROLE, stack)
+        vault = PostgresVault(await open_postgres(config, name, REGISTRATION_ROLE, stack, vault=True))
         notes = NoteStore(SqlDocuments(PostgresTables(postgres)), vault, signer, SystemEntropy())
         return PostgresLedger(postgres), vault, notes
     ledger = await SqliteLedger.open(config.data.directory / "ledger.db", read_only=True)
@@ -222,4 +222,4 @@ async def _sources(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vaul
 
 
 if __name__ == "__main__":
-    asyncio.run(_answer_all())
+    asyncio.run(_serve_requests())

@@ -13,7 +13,7 @@ from veltrix.adapters.master_key import create_master_key, read_master_key
 from veltrix.adapters.postgres import Postgres, PostgresSettings, create_roles, migrate
 from veltrix.adapters.postgres.roles import OWNER
 from veltrix.adapters.system import SystemClock
-from veltrix.app.engines import StartupWait, kafka_settings, log_of_ledger, opened_etcd, postgres_settings
+from veltrix.app.engines import StartupWait, kafka_settings, log_of_ledger, open_etcd, postgres_settings
 from veltrix.app.saved_settings import SavedSettings
 from veltrix.config import Config
 
@@ -28,10 +28,12 @@ async def prepare(config: Config, passwords: Mapping[str, str], *, roles: bool =
     """
     startup_wait = StartupWait(SystemClock(), config.operations.start_wait_s)
     async with AsyncExitStack() as stack:
-        etcd = await startup_wait.get("etcd", lambda: opened_etcd(config, stack))
-        steps: dict[str, Any] = {"kafka": await startup_wait.get("Kafka", lambda: _topics(config))}
-        steps["postgres"] = await startup_wait.get("PostgreSQL", lambda: _databases(config, passwords, roles))
-        postgres = await Postgres.open(_as_owner(config, passwords, roles, vault=False))
+        etcd = await startup_wait.get("etcd", lambda: open_etcd(config, stack))
+        steps: dict[str, Any] = {"kafka": await startup_wait.get("Kafka", lambda: _create_topics(config))}
+        steps["postgres"] = await startup_wait.get(
+            "PostgreSQL", lambda: _create_databases(config, passwords, roles)
+        )
+        postgres = await Postgres.open(_owner_settings(config, passwords, roles, vault=False))
         stack.push_async_callback(postgres.close)
         steps["etcd"] = await startup_wait.get("etcd", lambda: _fill_etcd(config, etcd, postgres))
     key = config.secrets.master_key_file
@@ -44,7 +46,7 @@ async def prepare(config: Config, passwords: Mapping[str, str], *, roles: bool =
     return steps
 
 
-async def _topics(config: Config) -> list[str]:
+async def _create_topics(config: Config) -> list[str]:
     kafka = config.kafka
     return await prepare_topics(
         kafka_settings(config, _NAME),
@@ -55,19 +57,21 @@ async def _topics(config: Config) -> list[str]:
     )
 
 
-async def _databases(config: Config, passwords: Mapping[str, str], roles: bool) -> list[str]:
+async def _create_databases(config: Config, passwords: Mapping[str, str], roles: bool) -> list[str]:
     steps: list[str] = []
     platform = postgres_settings(config, _NAME, "postgres")
     vault = postgres_settings(config, _NAME, "postgres", vault=True)
     if roles:
         steps += await create_roles(platform, vault_settings=vault, passwords=passwords)
     for is_vault in (False, True):
-        owner = _as_owner(config, passwords, roles, vault=is_vault)
+        owner = _owner_settings(config, passwords, roles, vault=is_vault)
         steps += [f"{owner.database}: {step}" for step in await migrate(owner, vault=is_vault)]
     return steps
 
 
-def _as_owner(config: Config, passwords: Mapping[str, str], roles: bool, *, vault: bool) -> PostgresSettings:
+def _owner_settings(
+    config: Config, passwords: Mapping[str, str], roles: bool, *, vault: bool
+) -> PostgresSettings:
     settings = postgres_settings(config, _NAME, OWNER, vault=vault)
     if roles or config.postgres.user is None:
         return replace(settings, user=OWNER, password=passwords.get(OWNER, settings.password))

@@ -50,7 +50,7 @@ def file_limit() -> int | None:
     return None if soft == resource.RLIM_INFINITY else soft
 
 
-def tell_service_manager(state: str) -> None:
+def notify_systemd(state: str) -> None:
     """Send a state such as `READY=1` to systemd, if the unit has Type=notify; see sd_notify(3)."""
     address = os.environ.get("NOTIFY_SOCKET", "")
     if not address:

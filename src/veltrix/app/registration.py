@@ -46,7 +46,7 @@ class RegistrationPorts(Ports):
     signer: Signer
 
 
-def registration_of(
+def build_registration_service(
     config: Config,
     port: int,
     ports: RegistrationPorts,

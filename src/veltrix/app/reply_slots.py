@@ -46,13 +46,13 @@ class SlotReplies:
         """Reserve a slot and open its partition. Raises `Unavailable`."""
         try:
             async with asyncio.timeout(max(wait_s, _RETRY_S)):
-                await self._take()
+                await self._acquire_slot()
         except TimeoutError:
             raise Unavailable(
                 f"all {len(self._slots)} reply partitions are in use; stop a registration process, "
                 "or raise kafka.reply_partitions and run `veltrix cluster prepare`"
             ) from None
-        self._holding = asyncio.create_task(self._hold(), name="reply-slot")
+        self._holding = asyncio.create_task(self._keep_slot(), name="reply-slot")
 
     def send(self, reply_to: str, replies: Sequence[Reply]) -> None:
         """Send replies; drops what cannot be sent."""
@@ -68,23 +68,23 @@ class SlotReplies:
         if self._holding is not None:
             self._holding.cancel()
             await asyncio.gather(self._holding, return_exceptions=True)
-        await self._drop()
+        await self._release_slot()
 
-    async def _hold(self) -> None:
+    async def _keep_slot(self) -> None:
         """Reserve another slot when this one is lost."""
         while True:
             try:
                 if self._grant is None:
-                    await self._take()
+                    await self._acquire_slot()
                 assert self._grant is not None
                 await self._grant.lost.wait()
                 _log.warning("reply_slot_lost", slot=self._grant.resource)
             except PortError as error:
                 _log.warning("no_reply_slot", error=str(error))
                 await asyncio.sleep(_RETRY_S)
-            await self._drop()
+            await self._release_slot()
 
-    async def _take(self) -> None:
+    async def _acquire_slot(self) -> None:
         grant = await self._coordinator.acquire_any(self._slots)
         try:
             replies = await KafkaReplies.open(self._settings, slot=int(grant.resource.removeprefix(_SLOT)))
@@ -99,7 +99,7 @@ class SlotReplies:
     def _forward(self, replies: Sequence[Reply]) -> None:
         self._receive(replies)
 
-    async def _drop(self) -> None:
+    async def _release_slot(self) -> None:
         grant, replies = self._grant, self._replies
         self._grant, self._replies, self._address = None, None, ""
         if replies is not None:

@@ -21,13 +21,13 @@ from contextlib import asynccontextmanager, suppress
 from typing import Final
 
 from veltrix.config import Config
-from veltrix.config.runtime import overlaid
+from veltrix.config.runtime import apply_valid
 from veltrix.observability import logging
 from veltrix.ports.settings import ClusterSettings, SettingsDocument
 
 _log = logging.get_logger("cluster")
 
-_FIRST_S: Final = 2.0
+_INITIAL_WAIT_S: Final = 2.0
 
 
 @asynccontextmanager
@@ -48,7 +48,7 @@ async def following_settings(
     )
     try:
         with suppress(TimeoutError):  # etcd is unavailable: start with the configuration
-            await asyncio.wait_for(first_received.wait(), _FIRST_S)
+            await asyncio.wait_for(first_received.wait(), _INITIAL_WAIT_S)
         yield
     finally:
         task.cancel()
@@ -78,7 +78,7 @@ async def _follow(
 
 
 def _overlay(config: Config, document: SettingsDocument) -> Config:
-    overlay, problems = overlaid(config, document.values)
+    overlay, problems = apply_valid(config, document.values)
     for problem in problems:
         _log.warning("cluster_setting_wrong", version=document.version, problem=str(problem))
     return overlay

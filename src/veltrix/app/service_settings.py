@@ -65,7 +65,7 @@ def registration_settings(
     """Settings of the registration service, which listens on `port`."""
     http, imports = config.http, config.imports
     apple, google = passes_of(config)
-    pushes, objects = _wallets_of(config, apple)
+    pushes, objects = _wallet_update_clients(config, apple)
 
     async def hot_events() -> Mapping[str, object]:
         return metrics.hot.document(limits.HOT_EVENTS_SHOWN)
@@ -142,7 +142,7 @@ def _google_passes(issuer: str, account: Path) -> WalletPassLinks:
         raise Rejected(f"wallet.google_issuer, wallet.google_account_file: {error}") from None
 
 
-def _wallets_of(
+def _wallet_update_clients(
     config: Config, apple: WalletPassFiles | None
 ) -> tuple[PassPushes | None, PassObjects | None]:
     """Return the Apple and Google clients that update changed passes, each None if disabled."""
@@ -151,7 +151,7 @@ def _wallets_of(
     if wallet.updates and apple is not None:
         assert wallet.apple_certificate_file is not None, "Apple passes require a certificate"
         assert wallet.apple_key_file is not None, "Apple passes require a signing key"
-        pushes = _pushes(
+        pushes = _apple_push_client(
             wallet.apple_push_url,
             apple.type,
             wallet.apple_certificate_file,
@@ -159,18 +159,18 @@ def _wallets_of(
             route_of(config),
         )
     if wallet.updates and wallet.google_account_file is not None:
-        objects = _objects(wallet.google_url, wallet.google_account_file, route_of(config))
+        objects = _google_wallet_client(wallet.google_url, wallet.google_account_file, route_of(config))
     return pushes, objects
 
 
 # Cached, so that connections survive when the settings are rebuilt.
 @lru_cache(maxsize=1)
-def _pushes(url: str, pass_type: str, certificates: Path, key: Path, route: Route) -> PassPushes:
+def _apple_push_client(url: str, pass_type: str, certificates: Path, key: Path, route: Route) -> PassPushes:
     return ApplePushes(url, pass_type, certificates, key, route)
 
 
 @lru_cache(maxsize=1)
-def _objects(url: str, account: Path, route: Route) -> PassObjects:
+def _google_wallet_client(url: str, account: Path, route: Route) -> PassObjects:
     return GoogleObjects(url, account, SystemClock(), route)
 
 

@@ -16,7 +16,7 @@ from veltrix.adapters.sqlite.faults import check_files
 from veltrix.adapters.sqlite.uploaded_files import move_out_of_database
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.http_processes.parent import HttpProcesses
-from veltrix.app.http_server import listen_on, open_to, served, steady_loop, uncancel
+from veltrix.app.http_server import listen_on, monitored_event_loop, serve_http, uncancel, with_cors
 from veltrix.app.notice_process.parent import NoticeProcess
 from veltrix.app.process import http_processes_of
 from veltrix.app.replica.fencing import unless_superseded
@@ -50,12 +50,12 @@ async def _serving(
 ) -> AsyncIterator[asyncio.Task[None]]:
     """Serve HTTP while the block runs, in this process or in others."""
     if isinstance(platform.registration, HttpProcesses):
-        async with steady_loop(platform.metrics):
+        async with monitored_event_loop(platform.metrics):
             yield asyncio.create_task(platform.registration.ended(), name="http")
         return
     assert platform.connections is not None, "this process serves HTTP"
-    app = open_to(platform.registration.app, config.http.allowed_origins)
-    async with served(
+    app = with_cors(platform.registration.app, config.http.allowed_origins)
+    async with serve_http(
         app, [listener], config.http.backlog, platform.metrics, platform.connections
     ) as serving:
         yield serving

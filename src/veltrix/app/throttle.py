@@ -9,7 +9,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.ports.system import Clock
 
-_ROUND_S: Final = 0.005
+_BUSY_ITERATION_S: Final = 0.005
 _STEP_S: Final = 0.005
 _STEPS_MAX: Final = 50
 _REQUESTS_STEP_S: Final = 0.05
@@ -26,17 +26,17 @@ class MailThrottle:
     def __init__(self, clock: Clock, held: Callable[[], int], most_s: float = limits.RUSH_DELAY_S) -> None:
         self._clock = clock
         self._held = held
-        self._most_s = most_s
+        self._max_delay_s = most_s
         self._busy_since_s: float | None = None
-        self._last_crowd_s = float("-inf")
+        self._last_busy_s = float("-inf")
 
-    async def between(self) -> None:
+    async def wait_while_busy(self) -> None:
         """Pause between units of work while event loop iterations are slow, for up to about a second."""
         now = self._clock.monotonic_s
         for _ in range(_STEPS_MAX):
             began_s = now()
             await asyncio.sleep(0)
-            if now() - began_s < _ROUND_S:
+            if now() - began_s < _BUSY_ITERATION_S:
                 return
             await asyncio.sleep(_STEP_S)
 
@@ -47,16 +47,16 @@ class MailThrottle:
         """
         while self.requests_first():  # noqa: ASYNC110 - no event signals the number of requests
             await asyncio.sleep(_REQUESTS_STEP_S)
-        await self.between()
+        await self.wait_while_busy()
 
     def requests_first(self) -> bool:
         """Return whether requests have priority over mail, as in the first `most_s` of a rush."""
         now_s = self._clock.monotonic_s()
         if self._held() >= limits.CROWD_HELD:
-            self._last_crowd_s = now_s
-        elif now_s - self._last_crowd_s >= CALM_S:
+            self._last_busy_s = now_s
+        elif now_s - self._last_busy_s >= CALM_S:
             self._busy_since_s = None
             return False
         if self._busy_since_s is None:
             self._busy_since_s = now_s
-        return now_s - self._busy_since_s < self._most_s
+        return now_s - self._busy_since_s < self._max_delay_s

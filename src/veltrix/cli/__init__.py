@@ -6,9 +6,9 @@ import sys
 def main() -> None:
     """Run the command that the arguments name, and end with its exit code."""
     if sys.argv[1:] == ["--version"]:  # fast path that avoids importing the argument parser
-        from veltrix.cli.commit import named
+        from veltrix.cli.commit import version_string
 
-        sys.stdout.write(f"{named()}\n")
+        sys.stdout.write(f"{version_string()}\n")
         return
     from veltrix.cli.app import run
 

@@ -15,13 +15,13 @@ from typing import Annotated, Any, Final, NamedTuple
 
 import typer
 
-from veltrix.cli.commit import named
+from veltrix.cli.commit import version_string
 from veltrix.cli.common.exit_codes import ExitCode, table
 from veltrix.cli.common.options import Json
 from veltrix.cli.help import Commands
 
 
-class Place(NamedTuple):
+class CommandLocation(NamedTuple):
     """A subcommand's module, the name of its function or Typer group there, and its help summary."""
 
     module: str
@@ -29,36 +29,40 @@ class Place(NamedTuple):
     summary: str
 
 
-PLACES: Final = {
-    "setup": Place("setup", "setup", "Turn this Debian or Ubuntu machine into a server."),
-    "serve": Place("serve", "serve", "Run the whole platform on this machine."),
-    "run": Place("serve", "run", "Run one service of a cluster."),
-    "demo": Place("lab.load", "demo", "Show the whole platform under load."),
-    "load": Place("lab.load", "load", "Send many registrations at once and check every response."),
-    "plan": Place("plan.command", "plan", "Predict whether an on-sale will hold."),
-    "doctor": Place("doctor", "doctor", "Check a deployment end to end."),
-    "top": Place("top.command", "top", "Show processes, rates, latencies and lag, live."),
-    "trace": Place("trace", "trace", "Show the path of one registration, step by step."),
-    "audit": Place("audit", "audit", "Compare the ledger with a replay of the log."),
-    "vault": Place("vault", "app", "Check and recover keys, and save the master key."),
-    "draw": Place("draws", "app", "Check a draw from its published files."),
-    "move": Place("maintenance", "move", "Move a data directory into an empty cluster."),
-    "backup": Place("backup", "backup", "Copy the data of a running platform."),
-    "restore": Place("maintenance", "restore", "Put a backup back, or continue after losing the log."),
-    "event": Place("events", "app", "List events."),
-    "key": Place("keys", "app", "Manage API keys."),
-    "member": Place("members", "app", "Manage who may use the console."),
-    "template": Place("templates", "app", "Manage mail templates."),
-    "endpoint": Place("endpoints", "app", "Manage webhook endpoints."),
-    "notice": Place("notices", "app", "List notices, send them again, and release held ones."),
-    "suppression": Place("suppressions", "app", "Manage addresses that get no mail."),
-    "person": Place("people", "app", "Export or erase the data of a person."),
-    "payments": Place("payments", "app", "Check online payments."),
-    "record": Place("records", "app", "List records that were set aside, or skip one."),
-    "bounce": Place("suppressions", "bounce", "Process a bounced mail from standard input."),
-    "config": Place("config", "app", "Show and check the configuration."),
-    "simulate": Place("lab.simulate", "app", "Test the services in simulated time with random faults."),
-    "cluster": Place(
+COMMAND_LOCATIONS: Final = {
+    "setup": CommandLocation("setup", "setup", "Turn this Debian or Ubuntu machine into a server."),
+    "serve": CommandLocation("serve", "serve", "Run the whole platform on this machine."),
+    "run": CommandLocation("serve", "run", "Run one service of a cluster."),
+    "demo": CommandLocation("lab.load", "demo", "Show the whole platform under load."),
+    "load": CommandLocation("lab.load", "load", "Send many registrations at once and check every response."),
+    "plan": CommandLocation("plan.command", "plan", "Predict whether an on-sale will hold."),
+    "doctor": CommandLocation("doctor", "doctor", "Check a deployment end to end."),
+    "top": CommandLocation("top.command", "top", "Show processes, rates, latencies and lag, live."),
+    "trace": CommandLocation("trace", "trace", "Show the path of one registration, step by step."),
+    "audit": CommandLocation("audit", "audit", "Compare the ledger with a replay of the log."),
+    "vault": CommandLocation("vault", "app", "Check and recover keys, and save the master key."),
+    "draw": CommandLocation("draws", "app", "Check a draw from its published files."),
+    "move": CommandLocation("maintenance", "move", "Move a data directory into an empty cluster."),
+    "backup": CommandLocation("backup", "backup", "Copy the data of a running platform."),
+    "restore": CommandLocation(
+        "maintenance", "restore", "Put a backup back, or continue after losing the log."
+    ),
+    "event": CommandLocation("events", "app", "List events."),
+    "key": CommandLocation("keys", "app", "Manage API keys."),
+    "member": CommandLocation("members", "app", "Manage who may use the console."),
+    "template": CommandLocation("templates", "app", "Manage mail templates."),
+    "endpoint": CommandLocation("endpoints", "app", "Manage webhook endpoints."),
+    "notice": CommandLocation("notices", "app", "List notices, send them again, and release held ones."),
+    "suppression": CommandLocation("suppressions", "app", "Manage addresses that get no mail."),
+    "person": CommandLocation("people", "app", "Export or erase the data of a person."),
+    "payments": CommandLocation("payments", "app", "Check online payments."),
+    "record": CommandLocation("records", "app", "List records that were set aside, or skip one."),
+    "bounce": CommandLocation("suppressions", "bounce", "Process a bounced mail from standard input."),
+    "config": CommandLocation("config", "app", "Show and check the configuration."),
+    "simulate": CommandLocation(
+        "lab.simulate", "app", "Test the services in simulated time with random faults."
+    ),
+    "cluster": CommandLocation(
         "lab.rehearse", "cluster_app", "Prepare a cluster, change its settings, or run a test cluster here."
     ),
 }
@@ -78,9 +82,9 @@ def with_commands(wanted: Container[str]) -> typer.Typer:
         context_settings={"help_option_names": ["-h", "--help"]},
     )
     cli.callback()(root)
-    for name, location in PLACES.items():
+    for name, location in COMMAND_LOCATIONS.items():
         if name not in wanted:
-            cli.command(name, short_help=location.summary)(_elsewhere)
+            cli.command(name, short_help=location.summary)(_placeholder)
             continue
         command = getattr(import_module(f"veltrix.cli.{location.module}"), location.name)
         if isinstance(command, typer.Typer):
@@ -91,7 +95,7 @@ def with_commands(wanted: Container[str]) -> typer.Typer:
     return cli
 
 
-def _elsewhere() -> None:
+def _placeholder() -> None:
     raise AssertionError("with_commands() was not told that this command is wanted")
 
 
@@ -102,7 +106,7 @@ def __getattr__(name: str) -> Any:
     """Build the module attribute `app` on first access."""
     if name != "app":
         raise AttributeError(name)
-    globals()["app"] = with_commands(PLACES)
+    globals()["app"] = with_commands(COMMAND_LOCATIONS)
     return globals()["app"]
 
 
@@ -132,7 +136,7 @@ def version(as_json: Json = False) -> None:
         about = {"version": __version__, "commit": commit(), "python": platform.python_version()}
         print_json(about | {"platform": sys.platform})
     else:
-        print_text(named())
+        print_text(version_string())
 
 
 def run() -> int:
@@ -144,7 +148,7 @@ def run() -> int:
     command_name = next((word for word in sys.argv[1:] if not word.startswith("-")), "")
     is_completion = "_VELTRIX_COMPLETE" in os.environ
     try:
-        with_commands(PLACES if is_completion else {command_name})(prog_name="veltrix")
+        with_commands(COMMAND_LOCATIONS if is_completion else {command_name})(prog_name="veltrix")
     except SystemExit as exit_:
         return (
             exit_.code
@@ -162,8 +166,8 @@ def run() -> int:
     except Exception as error:
         failure = failures.explain(error)
         if failure is None:
-            failures.tell_crash(error, sys.argv[1:])
+            failures.print_crash(error, sys.argv[1:])
             return ExitCode.CRASHED
-        failures.tell(failure)
+        failures.print_failure(failure)
         return failure.code
     return ExitCode.OK

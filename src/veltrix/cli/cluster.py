@@ -62,7 +62,7 @@ def cluster() -> None:
     """Prepare a cluster, change its settings, or run a test cluster here."""
 
 
-def made_or_new(
+def open_or_create_cluster(
     directory: Path,
     profile: ProfileName | None,
     default_profile: ProfileName,
@@ -123,20 +123,20 @@ def up(
     from veltrix.cli.common.output import warn
     from veltrix.lab.cluster.monitoring import Monitoring
 
-    with told():
+    with cluster_errors_as_failures():
         directory = directory.resolve()
-        local_cluster, no_hosts_reason = made_or_new(
+        local_cluster, no_hosts_reason = open_or_create_cluster(
             directory, profile, ProfileName.SMALL, hosts, services=services
         )
         if no_hosts_reason:
             warn(f"No test hosts: {no_hosts_reason}. All processes use loopback addresses.")
-        with _steps() as report_step:
+        with _step_reporter() as report_step:
             local_cluster.up(report_step, engines_only=engines)
             warnings = Monitoring(local_cluster).up(report_step) if watch and not engines else []
         statuses = local_cluster.status()
     for message in warnings:
         warn(f"The cluster runs, but {message}")
-    _show(local_cluster, statuses, as_json)
+    _print_status(local_cluster, statuses, as_json)
 
 
 @app.command("down")
@@ -148,13 +148,13 @@ def down(
     """Stop the test cluster. `up` continues with the same data."""
     from veltrix.lab.cluster.monitoring import Monitoring
 
-    with _opened(directory) as local_cluster:
+    with _open_cluster(directory) as local_cluster:
         Monitoring(local_cluster).down()
         local_cluster.down()
         if remove:
             Monitoring(local_cluster).remove()
             local_cluster.remove()
-    _done(
+    _print_result(
         as_json,
         {"down": True, "removed": remove},
         f"The cluster in {directory} is {'removed' if remove else 'down'}.",
@@ -164,9 +164,9 @@ def down(
 @app.command("status")
 def status(directory: Directory = DEFAULT_DIRECTORY, as_json: Json = False) -> None:
     """Show all processes with their state and role. Exit code 1 unless all are ready."""
-    with _opened(directory) as local_cluster:
+    with _open_cluster(directory) as local_cluster:
         statuses = local_cluster.status()
-    _show(local_cluster, statuses, as_json)
+    _print_status(local_cluster, statuses, as_json)
     raise typer.Exit(
         ExitCode.OK if all(process.state == "ready" for process in statuses) else ExitCode.NEGATIVE
     )
@@ -213,7 +213,7 @@ def restart(names: Names, directory: Directory = DEFAULT_DIRECTORY, as_json: Jso
     """Restart processes and wait until they are ready."""
 
     def restart_nodes(local_cluster: LocalCluster, nodes: Sequence[Node]) -> None:
-        with _steps() as report_step:
+        with _step_reporter() as report_step:
             local_cluster.restart(nodes, report_step)
 
     _apply_to(names, directory, as_json, "restarted", restart_nodes)
@@ -233,9 +233,9 @@ def cut(
     if one_way and mute:
         raise typer.BadParameter("without either option, both directions are cut", param_hint="--mute")
     direction = Direction.TO if one_way else Direction.FROM if mute else Direction.BOTH
-    with _opened(directory) as local_cluster:
+    with _open_cluster(directory) as local_cluster:
         local_cluster.cut(host, direction)
-    _done(
+    _print_result(
         as_json,
         {"host": host, "network": "cut", "lost": direction.value},
         f"{host} is cut off ({direction.value}).",
@@ -252,9 +252,9 @@ def delay(
     as_json: Json = False,
 ) -> None:
     """Delay all traffic of a test host."""
-    with _opened(directory) as local_cluster:
+    with _open_cluster(directory) as local_cluster:
         local_cluster.delay(host, milliseconds)
-    _done(
+    _print_result(
         as_json,
         {"host": host, "network": "delayed", "delay_ms": milliseconds},
         f"Traffic of {host} is delayed by {milliseconds} ms.",
@@ -270,14 +270,14 @@ def heal(
     as_json: Json = False,
 ) -> None:
     """End disconnections and delays."""
-    with _opened(directory) as local_cluster:
+    with _open_cluster(directory) as local_cluster:
         local_cluster.heal(hosts or [])
         healed = hosts or [host.name for host in local_cluster.plan.hosts]
-    _done(as_json, {"healed": healed}, f"Healed: {', '.join(healed)}.")
+    _print_result(as_json, {"healed": healed}, f"Healed: {', '.join(healed)}.")
 
 
 @contextmanager
-def told() -> Iterator[None]:
+def cluster_errors_as_failures() -> Iterator[None]:
     """Convert errors of the cluster to `Failure`."""
     from veltrix.cli.common.failures import Failure
     from veltrix.lab.cluster.local import ClusterError
@@ -295,16 +295,16 @@ def told() -> Iterator[None]:
 
 
 @contextmanager
-def _opened(directory: Path) -> Iterator[LocalCluster]:
+def _open_cluster(directory: Path) -> Iterator[LocalCluster]:
     from veltrix.lab.cluster.local import LocalCluster
     from veltrix.lab.cluster.tools import Tools
 
-    with told():
+    with cluster_errors_as_failures():
         yield LocalCluster.open(directory.resolve(), Tools.here())
 
 
 @contextmanager
-def _steps() -> Iterator[Callable[[str, int, int], None]]:
+def _step_reporter() -> Iterator[Callable[[str, int, int], None]]:
     """Yield a progress callback that updates a status line on a terminal, and otherwise prints new steps."""
     from veltrix.cli.common.output import console, escape
 
@@ -336,7 +336,7 @@ def _apply_to(
     """Apply `action` to the named processes and print the result. Only a restart includes stopped ones."""
     from veltrix.lab.cluster.local import ClusterError
 
-    with _opened(directory) as local_cluster:
+    with _open_cluster(directory) as local_cluster:
         nodes: list[Node] = []
         for name in names:
             try:
@@ -354,10 +354,10 @@ def _apply_to(
             )
         action(local_cluster, nodes)
     node_names = [node.name for node in nodes]
-    _done(as_json, {past_tense: node_names}, f"{past_tense.capitalize()}: {', '.join(node_names)}.")
+    _print_result(as_json, {past_tense: node_names}, f"{past_tense.capitalize()}: {', '.join(node_names)}.")
 
 
-def _done(as_json: bool, document: dict[str, Any], text: str) -> None:
+def _print_result(as_json: bool, document: dict[str, Any], text: str) -> None:
     from veltrix.cli.common.output import console, print_json
 
     if as_json:
@@ -366,7 +366,7 @@ def _done(as_json: bool, document: dict[str, Any], text: str) -> None:
         console().print(text, markup=False, soft_wrap=True)
 
 
-def _show(local_cluster: LocalCluster, statuses: Sequence[Status], as_json: bool) -> None:
+def _print_status(local_cluster: LocalCluster, statuses: Sequence[Status], as_json: bool) -> None:
     """Print all processes."""
     from veltrix.cli.common.output import print_json, print_table
     from veltrix.lab.cluster.monitoring import Monitoring
@@ -382,7 +382,7 @@ def _show(local_cluster: LocalCluster, statuses: Sequence[Status], as_json: bool
                 "configuration": str(local_cluster.directory / "veltrix.toml"),
                 "urls": urls,
                 "hosts": [{"name": host.name, "address": host.address} for host in local_cluster.plan.hosts],
-                "processes": [_document(local_cluster, process) for process in statuses],
+                "processes": [_status_json(local_cluster, process) for process in statuses],
                 "watchers": [
                     {
                         "name": process.name,
@@ -426,7 +426,7 @@ def _show(local_cluster: LocalCluster, statuses: Sequence[Status], as_json: bool
     )
 
 
-def _document(local_cluster: LocalCluster, process: Status) -> dict[str, Any]:
+def _status_json(local_cluster: LocalCluster, process: Status) -> dict[str, Any]:
     return {
         "name": process.node.name,
         "kind": process.node.kind.value,

@@ -51,7 +51,7 @@ def get(
     _refuse_unknown(keys or [])
     rows = [_row(config, document, key) for key in CHANGEABLE if not keys or key in keys]
     if as_json:
-        print_json({**_head(document), "settings": rows})
+        print_json({**_metadata(document), "settings": rows})
         return
     from rich.table import Table
 
@@ -82,13 +82,13 @@ def set_(
 ) -> None:
     """Change settings, all or none. Processes apply them within two seconds."""
     config = configured(file).config
-    from veltrix.config.runtime import changed
+    from veltrix.config.runtime import apply_assignments
 
     async def change(settings: ClusterSettings) -> SettingsDocument:
         current = await settings.get()
         _require_version(current, version)
         with _checked_values():
-            values = changed(config, current.values, assignments)
+            values = apply_assignments(config, current.values, assignments)
         return await _put(settings, current, values, note)
 
     _print_version(_with_settings(config, change), as_json)
@@ -106,7 +106,7 @@ def history(file: ConfigFile = None, as_json: Json = False) -> None:
     from veltrix.cli.common.output import console, escape, print_json, print_table
 
     if as_json:
-        print_json([{**_head(document), "values": dict(document.values)} for document in documents])
+        print_json([{**_metadata(document), "values": dict(document.values)} for document in documents])
         return
     if not documents:
         console().print("No settings were changed yet.")
@@ -117,7 +117,7 @@ def history(file: ConfigFile = None, as_json: Json = False) -> None:
     for column in ("Version", "When", "By", "Values", "Note"):
         table.add_column(column, overflow="fold")
     for document in documents:
-        metadata = _head(document)
+        metadata = _metadata(document)
         values = ", ".join(f"{key}={value}" for key, value in document.values.items())
         table.add_row(
             str(document.version),
@@ -137,7 +137,7 @@ def rollback(
 ) -> None:
     """Restore the values of an older version as a new version; 0 removes all values."""
     config = configured(file).config
-    from veltrix.config.runtime import checked
+    from veltrix.config.runtime import apply_all
 
     async def roll_back(settings: ClusterSettings) -> SettingsDocument:
         from veltrix.cli.common.failures import Failure
@@ -152,7 +152,7 @@ def rollback(
             )
         values = {} if old is None else dict(old.values)
         with _checked_values():
-            checked(config, values)
+            apply_all(config, values)
         return await _put(settings, current, values, f"rolled back to version {version}")
 
     _print_version(_with_settings(config, roll_back), as_json)
@@ -256,7 +256,7 @@ async def _put(
     from veltrix.ports.errors import Rejected
     from veltrix.ports.settings import SettingsDocument
 
-    document = SettingsDocument(current.version + 1, values, SystemClock().now_ms(), _who(), note)
+    document = SettingsDocument(current.version + 1, values, SystemClock().now_ms(), _current_user(), note)
     try:
         await settings.set(document)
     except Rejected as error:
@@ -268,7 +268,7 @@ async def _put(
     return document
 
 
-def _who() -> str:
+def _current_user() -> str:
     """The current user, for the history."""
     import getpass
     import platform
@@ -283,13 +283,13 @@ def _print_version(document: SettingsDocument, as_json: bool) -> None:
     from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
-        print_json({**_head(document), "values": dict(document.values)})
+        print_json({**_metadata(document), "values": dict(document.values)})
         return
     values = ", ".join(f"{key}={value}" for key, value in document.values.items())
     print_text(f"Current version: {document.version} ({values or 'no values'}).")
 
 
-def _head(document: SettingsDocument) -> dict[str, Any]:
+def _metadata(document: SettingsDocument) -> dict[str, Any]:
     moment = datetime.fromtimestamp(document.changed_ms / 1000, UTC).isoformat(timespec="seconds")
     return {
         "version": document.version,
@@ -302,7 +302,7 @@ def _head(document: SettingsDocument) -> dict[str, Any]:
 def _summary(document: SettingsDocument) -> str:
     if not document.version:
         return "Version 0: no settings were changed; all processes use their configuration."
-    metadata = _head(document)
+    metadata = _metadata(document)
     note = f" ({document.note})" if document.note else ""
     return f"Version {document.version}, set {metadata['changed']} by {document.changed_by}{note}."
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 
-def named() -> str:
+def version_string() -> str:
     """Return the program's name and version, with the short commit hash if it is known."""
     from veltrix import __version__  # this reads the package's metadata
 

@@ -68,7 +68,7 @@ def show(file: ConfigFile = None, as_json: Json = False) -> None:
         table.add_column(column, overflow="fold")
     for row in rows:
         derived = SETTINGS[row["key"]].derived
-        value = f"({derived.replace('`', '')})" if row["value"] is None else _written(row["value"])
+        value = f"({derived.replace('`', '')})" if row["value"] is None else _as_toml(row["value"])
         table.add_row(row["key"], escape(value), escape(row["where"] or row["source"]))
     out = console()
     file_label = escape(str(loaded.file)) if loaded.file else "none (--config, VELTRIX_CONFIG)"
@@ -78,7 +78,7 @@ def show(file: ConfigFile = None, as_json: Json = False) -> None:
         warn(remark)
 
 
-def _written(value: Any) -> str:
+def _as_toml(value: Any) -> str:
     """The value as written in TOML."""
     import json
 
@@ -98,7 +98,7 @@ def check(
     """
     from dataclasses import asdict
 
-    from veltrix.cli.common.failures import listed
+    from veltrix.cli.common.failures import format_config_error
     from veltrix.cli.common.output import console, escape, print_json, print_text, warn
     from veltrix.config import ConfigError
 
@@ -108,10 +108,12 @@ def check(
         if as_json:
             print_json({"ok": False, "problems": [asdict(problem) for problem in error.problems]})
         else:
-            console(stderr=True).print(f"[bold red]Error:[/] {escape(listed(error))}", soft_wrap=True)
+            console(stderr=True).print(
+                f"[bold red]Error:[/] {escape(format_config_error(error))}", soft_wrap=True
+            )
         raise typer.Exit(ExitCode.NEGATIVE) from None
     if production:
-        _examine(loaded, processes, as_json=as_json)
+        _run_preflight(loaded, processes, as_json=as_json)
         return
     if as_json:
         print_json({"ok": True, "file": str(loaded.file) if loaded.file else None, "remarks": loaded.remarks})
@@ -121,7 +123,7 @@ def check(
         warn(remark)
 
 
-def _examine(loaded: Loaded, processes: int | None, *, as_json: bool) -> None:
+def _run_preflight(loaded: Loaded, processes: int | None, *, as_json: bool) -> None:
     """Run and print the preflight checks."""
     import asyncio
     from dataclasses import asdict

@@ -62,7 +62,7 @@ def doctor(
     if as_json:
         print_json({"ok": good, "looks": [asdict(result) for result in results]})
     else:
-        _verdict(results, good=good)
+        _print_verdict(results, good=good)
     if not good:
         raise typer.Exit(ExitCode.NEGATIVE)
 
@@ -83,7 +83,7 @@ def _print(result: CheckResult) -> None:
         out.print(Text(f"    {result.remedy}", style="dim"), soft_wrap=True)
 
 
-def _verdict(results: list[CheckResult], *, good: bool) -> None:
+def _print_verdict(results: list[CheckResult], *, good: bool) -> None:
     from rich.text import Text
 
     from veltrix.cli.common.output import console

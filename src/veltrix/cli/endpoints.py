@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, of_platform
-from veltrix.cli.common.stores import BY, request_body, store_exists, with_notification_ports
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, platform_config
+from veltrix.cli.common.stores import CLI_AUTHOR, request_body, store_exists, with_notification_ports
 from veltrix.cli.keys import check_organizer
 from veltrix.ports.notification.admin_actions import AdminActionKind
 from veltrix.ports.notification.settings import OnUnknown, Scheme
@@ -56,7 +56,7 @@ def create(
 ) -> None:
     """Create an endpoint and print its secret, which is shown only once."""
     check_organizer(organizer)
-    config = of_platform(file, data)
+    config = platform_config(file, data)
     fields: dict[str, Any] = {
         "url": url, "kinds": kind or [], "ordered": ordered, "scheme": scheme, "description": description,
     }  # fmt: skip
@@ -69,7 +69,9 @@ def create(
 
         body = request_body(EndpointIn, fields)
         request_id = SystemEntropy().token(16).hex()
-        return await _made(_service(ports), await _service(ports).create(organizer, request_id, "", body))
+        return await _secret_json(
+            _service(ports), await _service(ports).create(organizer, request_id, "", body)
+        )
 
     _print_secret(with_notification_ports(config, create_endpoint), as_json)
 
@@ -90,7 +92,7 @@ def list_(
         endpoints = await ports.notification_settings.endpoints(organizer)
         responses = await _service(ports).responses(endpoints)
         return [
-            {"organizer": endpoint.organizer, **_plain(response)}
+            {"organizer": endpoint.organizer, **_to_dict(response)}
             for endpoint, response in zip(endpoints, responses, strict=True)
         ]
 
@@ -118,7 +120,7 @@ def list_(
 @app.command("show")
 def show(endpoint: Name, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
     """Show an endpoint with its state and ids of secrets, as JSON."""
-    _print(_on_endpoint(endpoint, file, data, _shown))
+    _print(_with_endpoint(endpoint, file, data, _endpoint_json))
 
 
 @app.command("change")
@@ -155,9 +157,9 @@ def change(
         body = request_body(
             EndpointChange, {name: value for name, value in options.items() if value is not None}
         )
-        return await _shown(service, await service.change(stored, body))
+        return await _endpoint_json(service, await service.change(stored, body))
 
-    _print(_on_endpoint(endpoint, file, data, apply_change))
+    _print(_with_endpoint(endpoint, file, data, apply_change))
 
 
 @app.command("delete")
@@ -173,7 +175,7 @@ def delete(
         }
 
     _print(
-        _on_endpoint(endpoint, file, data, delete_endpoint), as_json, f"Deleted {endpoint} and its secrets."
+        _with_endpoint(endpoint, file, data, delete_endpoint), as_json, f"Deleted {endpoint} and its secrets."
     )
 
 
@@ -187,13 +189,13 @@ def rotate(
     as_json: Json = False,
 ) -> None:
     """Create a new secret and print it once. Old secrets end after the overlap."""
-    from veltrix.config.units import WrongAmount, parse_duration_s
+    from veltrix.config.units import InvalidAmount, parse_duration_s
 
     try:
         overlap_s = round(parse_duration_s(overlap))
-    except WrongAmount as error:
+    except InvalidAmount as error:
         raise typer.BadParameter(f"{error}; write it like '1 d' or '2 h'", param_hint="--overlap") from None
-    config = of_platform(file, data)
+    config = platform_config(file, data)
 
     async def rotate_secret(ports: NotificationPorts) -> dict[str, Any]:
         from veltrix.adapters.system import SystemEntropy
@@ -201,8 +203,10 @@ def rotate(
 
         body = request_body(RotateBody, {"overlap_s": overlap_s} | ({"scheme": scheme} if scheme else {}))
         service = _service(ports)
-        stored = await _found(ports, endpoint)
-        return await _made(service, await service.rotate(stored, SystemEntropy().token(16).hex(), body))
+        stored = await _get_endpoint(ports, endpoint)
+        return await _secret_json(
+            service, await service.rotate(stored, SystemEntropy().token(16).hex(), body)
+        )
 
     _print_secret(with_notification_ports(config, rotate_secret), as_json)
 
@@ -210,8 +214,8 @@ def rotate(
 @app.command("ping")
 def ping(endpoint: Name, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
     """Send a test webhook."""
-    result = _on_endpoint(
-        endpoint, file, data, lambda service, stored: _request(service, stored, AdminActionKind.PING)
+    result = _with_endpoint(
+        endpoint, file, data, lambda service, stored: _queue_action(service, stored, AdminActionKind.PING)
     )
     _print(
         result, as_json, f"A test will be sent. See its result:\n\n  veltrix notice show {result['notice']}"
@@ -223,28 +227,30 @@ def enable(
     endpoint: Name, file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False
 ) -> None:
     """Re-enable a disabled or paused endpoint."""
-    result = _on_endpoint(
-        endpoint, file, data, lambda service, stored: _request(service, stored, AdminActionKind.ENABLE)
+    result = _with_endpoint(
+        endpoint, file, data, lambda service, stored: _queue_action(service, stored, AdminActionKind.ENABLE)
     )
     replay_command = f"veltrix notice replay --status dead --endpoint {endpoint}"
     _print(result, as_json, f"The endpoint is enabled. Send failed webhooks again:\n\n  {replay_command}")
 
 
-async def _request(service: EndpointService, endpoint: Endpoint, kind: AdminActionKind) -> dict[str, Any]:
-    return _plain(await service.queue_action(endpoint, kind, BY))
+async def _queue_action(
+    service: EndpointService, endpoint: Endpoint, kind: AdminActionKind
+) -> dict[str, Any]:
+    return _to_dict(await service.queue_action(endpoint, kind, CLI_AUTHOR))
 
 
-def _on_endpoint(
+def _with_endpoint(
     name: str,
     file: Any,
     data: str | None,
     use: Callable[[EndpointService, Endpoint], Awaitable[dict[str, Any]]],
 ) -> dict[str, Any]:
     """Look up the endpoint with the id `name`, and return the result of calling `use` on it."""
-    config = of_platform(file, data)
+    config = platform_config(file, data)
 
     async def main(ports: NotificationPorts) -> dict[str, Any]:
-        return await use(_service(ports), await _found(ports, name))
+        return await use(_service(ports), await _get_endpoint(ports, name))
 
     return with_notification_ports(config, main)
 
@@ -259,7 +265,7 @@ def _print(result: dict[str, Any], as_json: bool = True, text: str = "") -> None
         print_text(text)
 
 
-async def _found(ports: NotificationPorts, name: str) -> Endpoint:
+async def _get_endpoint(ports: NotificationPorts, name: str) -> Endpoint:
     from veltrix.web.problems import Problem
 
     endpoint = await ports.notification_settings.endpoint(name)
@@ -275,12 +281,12 @@ def _service(ports: NotificationPorts) -> EndpointService:
     return EndpointService(ports, SystemClock(), SystemEntropy())
 
 
-async def _shown(service: EndpointService, endpoint: Endpoint) -> dict[str, Any]:
-    return _plain((await service.responses([endpoint]))[0])
+async def _endpoint_json(service: EndpointService, endpoint: Endpoint) -> dict[str, Any]:
+    return _to_dict((await service.responses([endpoint]))[0])
 
 
-async def _made(service: EndpointService, result: EndpointWithSecret) -> dict[str, Any]:
-    return {"endpoint": await _shown(service, result.endpoint), "secret": result.secret}
+async def _secret_json(service: EndpointService, result: EndpointWithSecret) -> dict[str, Any]:
+    return {"endpoint": await _endpoint_json(service, result.endpoint), "secret": result.secret}
 
 
 def _state(endpoint: dict[str, Any]) -> str:
@@ -297,7 +303,7 @@ def _state(endpoint: dict[str, Any]) -> str:
     return f"{state}: {breaker['why']}" if breaker["why"] else state
 
 
-def _plain(value: Any) -> dict[str, Any]:
+def _to_dict(value: Any) -> dict[str, Any]:
     import msgspec
 
     plain: dict[str, Any] = msgspec.to_builtins(value)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, of_platform
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, platform_config
 from veltrix.ports.paging import all_events
 
 if TYPE_CHECKING:
@@ -26,10 +26,10 @@ def list_(
     as_json: Json = False,
 ) -> None:
     """List events by organizer and start, with their tickets."""
-    config = of_platform(file, data)
+    config = platform_config(file, data)
     from veltrix.cli.common.output import console, print_json, print_table
 
-    rows = [_shown(view) for view in _events(config, organizer)]
+    rows = [_event_json(view) for view in _events(config, organizer)]
     if as_json:
         print_json(rows)
         return
@@ -49,7 +49,7 @@ def list_(
     print_table(table)
 
 
-def _shown(view: EventView) -> dict[str, Any]:
+def _event_json(view: EventView) -> dict[str, Any]:
     from veltrix.formatting.formats import format_iso_local
 
     event = view.event
@@ -68,11 +68,11 @@ def _shown(view: EventView) -> dict[str, Any]:
 def _events(config: Config, organizer: str | None) -> list[EventView]:
     import asyncio
 
-    from veltrix.ops.stores import opened_paths
+    from veltrix.ops.stores import opened_trace_stores
 
     async def read() -> list[EventView]:
         views: list[EventView] = []
-        async with opened_paths(config) as (_, queries, _, _):
+        async with opened_trace_stores(config) as (_, queries, _, _):
             for name in [organizer] if organizer else await queries.organizers(_PAGE):
                 views += [view async for view in all_events(queries, name)]
         return views

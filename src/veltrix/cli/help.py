@@ -87,12 +87,12 @@ class Commands(TyperGroup):
         """Return the command, with an example appended to its help."""
         command = super().get_command(ctx, cmd_name)
         if command is not None:
-            _exemplify(command, cmd_name)
+            _add_examples(command, cmd_name)
         return command
 
 
-def _exemplify(command: Any, path: str) -> None:
+def _add_examples(command: Any, path: str) -> None:
     if example := EXAMPLES.get(path):
         command.epilog = f"\b\nExample:\n  {example}"
     for name, subcommand in getattr(command, "commands", {}).items():
-        _exemplify(subcommand, f"{path} {name}")
+        _add_examples(subcommand, f"{path} {name}")

@@ -10,7 +10,14 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, of_platform, running_at
+from veltrix.cli.common.options import (
+    ConfigFile,
+    DataDirectory,
+    Json,
+    configured,
+    platform_config,
+    platform_urls,
+)
 from veltrix.ports.access import Scope
 
 if TYPE_CHECKING:
@@ -53,7 +60,7 @@ def create(
         raise typer.BadParameter(
             f"a label must be one line of at most {LABEL_MAX_CHARS} characters", param_hint="--label"
         )
-    config = of_platform(file, data)
+    config = platform_config(file, data)
     from veltrix.adapters.system import SystemClock, SystemEntropy
     from veltrix.web.authentication import new_api_key
 
@@ -66,10 +73,10 @@ def create(
     if as_json:
         from veltrix.cli.common.output import print_json
 
-        print_json({**_shown(stored), "key": key})
+        print_json({**_key_json(stored), "key": key})
     else:
         store_options = f" --config {file}" if file else ""
-        _print_key(stored, key, running_at(config)[1], store_options + (f" --data {data}" if data else ""))
+        _print_key(stored, key, platform_urls(config)[1], store_options + (f" --data {data}" if data else ""))
 
 
 def _print_key(stored: ApiKey, key: str, url: str, store_options: str) -> None:
@@ -100,13 +107,13 @@ def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
     async def read(access: Access) -> list[ApiKey]:
         return await access.keys()
 
-    keys = _with_access(config, read) if _is_there(config) else []
+    keys = _with_access(config, read) if _store_exists(config) else []
     if as_json:
-        print_json([_shown(key) for key in keys])
+        print_json([_key_json(key) for key in keys])
         return
     if not keys:
         hint = "Create one: veltrix key create --organizer acme"
-        console().print(f"No keys in {_place(config)}. {hint}", markup=False, soft_wrap=True)
+        console().print(f"No keys in {_store_location(config)}. {hint}", markup=False, soft_wrap=True)
         return
     from rich.table import Table
     from rich.text import Text
@@ -115,7 +122,7 @@ def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = F
     for column in ("Id", "Organizer", "Scopes", "Created", "Label"):
         table.add_column(column, overflow="fold", no_wrap=column == "Id")
     for key in keys:
-        row = _shown(key)
+        row = _key_json(key)
         table.add_row(
             row["id"], key.organizer, ", ".join(row["scopes"]), row["created"][:16], Text(key.label)
         )
@@ -130,26 +137,26 @@ def revoke(
     as_json: Json = False,
 ) -> None:
     """Revoke a key. A running platform rejects it within a few seconds."""
-    config = of_platform(file, data)
+    config = platform_config(file, data)
     from veltrix.cli.common.output import console, print_json
 
     async def remove(access: Access) -> bool:
         return await access.revoke(key)
 
-    revoked = _is_there(config) and _with_access(config, remove)
+    revoked = _store_exists(config) and _with_access(config, remove)
     if as_json:
         print_json({"id": key, "revoked": revoked})
     elif revoked:
         console().print(f"Revoked {key}.", markup=False, soft_wrap=True)
     else:
-        missing = f"there is no key {key} in {_place(config)}"
+        missing = f"there is no key {key} in {_store_location(config)}"
         reason = "this is a key, not its id" if key.startswith("vk_") else missing
         text = f"Nothing revoked: {reason}. veltrix key list shows the ids."
         console(stderr=True).print(text, markup=False, soft_wrap=True)
     raise typer.Exit(ExitCode.OK if revoked else ExitCode.NEGATIVE)
 
 
-def _shown(key: ApiKey) -> dict[str, Any]:
+def _key_json(key: ApiKey) -> dict[str, Any]:
     """The public data of a key."""
     return {
         "id": key.id,
@@ -160,12 +167,12 @@ def _shown(key: ApiKey) -> dict[str, Any]:
     }
 
 
-def _place(config: Config) -> str:
+def _store_location(config: Config) -> str:
     """Describe where the keys are stored, for messages."""
     return "the cluster" if config.clustered else str(config.data.directory)
 
 
-def _is_there(config: Config) -> bool:
+def _store_exists(config: Config) -> bool:
     """Whether the store exists, so that reading does not create it."""
     return config.clustered or (config.data.directory / "access.db").exists()
 

@@ -139,7 +139,7 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     if replica or at or master_key:
         _download(config, at, master_key, is_only_source=replica and not (backup or keys), quiet=as_json)
     if backup is not None:
-        _put_back(config, backup, keys, quiet=as_json)
+        _copy_backup(config, backup, keys, quiet=as_json)
     config = as_owner(configured(file, data=data).config, passwords)  # a trial is isolated from here on
     _require_stores(config)
     if held is not None:
@@ -207,10 +207,10 @@ def _require_stores(config: Config) -> None:
 
         require_extra()
     elif not any((config.data.directory / name).is_file() for name in ("log.db", "ledger.db", "restoring")):
-        from veltrix.cli.common.failures import NAME_THE_DATA, Failure
+        from veltrix.cli.common.failures import DATA_OPTION_REMEDY, Failure
 
         raise Failure(
-            f"there is neither log nor ledger in {config.data.directory}", NAME_THE_DATA, ExitCode.USAGE
+            f"there is neither log nor ledger in {config.data.directory}", DATA_OPTION_REMEDY, ExitCode.USAGE
         )
 
 
@@ -227,7 +227,7 @@ def _repair(
             run_on_fast_loop(restoring.adopt_keys(config))
         if new_log:
             report = run_on_fast_loop(restoring.adopt_log(config, progress.step, pause_sales=pause_sales))
-            if not restoring.unfinished(config):
+            if not restoring.is_restore_unfinished(config):
                 return report
         return run_on_fast_loop(restoring.restore(config, progress.step, pause_sales=pause_sales))
 
@@ -263,12 +263,12 @@ def _decide_held(config: Config, held: Held, *, as_json: bool) -> None:
         console().print(f"{count:,} notices {outcome}.")
 
 
-def _put_back(config: Config, backup: Path, keys: Path | None, *, quiet: bool) -> None:
+def _copy_backup(config: Config, backup: Path, keys: Path | None, *, quiet: bool) -> None:
     """Copy a backup of `veltrix backup` into the data directory."""
     from veltrix.app.data_directory import DataDirectory
     from veltrix.cli.common.failures import Failure
     from veltrix.cli.common.output import Progress
-    from veltrix.ops.restoring.put_back import put_back
+    from veltrix.ops.restoring.put_back import copy_backup
 
     if config.clustered:
         raise Failure(
@@ -277,7 +277,7 @@ def _put_back(config: Config, backup: Path, keys: Path | None, *, quiet: bool) -
             ExitCode.USAGE,
         )
     with Progress("Copying", quiet=quiet) as progress:
-        put_back(DataDirectory.of(config), backup, keys, progress.step)
+        copy_backup(DataDirectory.of(config), backup, keys, progress.step)
 
 
 def _download(

@@ -9,7 +9,14 @@ from typing import TYPE_CHECKING, Annotated, Any, TypeVar
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, of_platform, running_at
+from veltrix.cli.common.options import (
+    ConfigFile,
+    DataDirectory,
+    Json,
+    configured,
+    platform_config,
+    platform_urls,
+)
 from veltrix.cli.keys import check_organizer
 from veltrix.ports.members import Role
 
@@ -38,7 +45,7 @@ def invite(
     A member with this address gets another link, and this role.
     """
     check_organizer(organizer)
-    config = of_platform(file, data)
+    config = platform_config(file, data)
     from veltrix.console.common.sessions import Profile
     from veltrix.formatting.email_addresses import InvalidAddress, accepted_email
 
@@ -57,7 +64,7 @@ def invite(
         await sign_ins.members.save(member)
         return await sign_ins.link(member.id)
 
-    url = f"{running_at(config)[0]}/console/sign-in/{with_sign_ins(config, add)}"
+    url = f"{platform_urls(config)[0]}/console/sign-in/{with_sign_ins(config, add)}"
     from veltrix.cli.common.output import console, print_json
 
     if as_json:
@@ -101,7 +108,7 @@ def remove(
     data: DataDirectory = None,
 ) -> None:
     """Remove a member, and sign them out everywhere."""
-    config = of_platform(file, data)
+    config = platform_config(file, data)
     from veltrix.cli.common.output import console
 
     async def remove_member(sign_ins: SignIns) -> bool:

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, of_platform
-from veltrix.cli.common.stores import BY, request_body, store_exists, with_notification_ports
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, platform_config
+from veltrix.cli.common.stores import CLI_AUTHOR, request_body, store_exists, with_notification_ports
 from veltrix.ports.notification.channel import Sent
 from veltrix.ports.paging import all_deliveries
 
@@ -79,14 +79,16 @@ def list_(  # noqa: PLR0913 - one parameter per CLI option
             "endpoint": endpoint, "event": event, "registration": registration, "statuses": status,
             "since": since, "until": until,
         }  # fmt: skip
-        selection = replace(_wanted(organizer, filters, anything=True), kind=kind, held=held, outcome=outcome)
+        selection = replace(
+            _build_selection(organizer, filters, allow_empty=True), kind=kind, held=held, outcome=outcome
+        )
         return await ports.deliveries.search(selection, None, limit)
 
     deliveries = with_notification_ports(config, read) if store_exists(config, "notices.db") else []
     from veltrix.cli.common.output import console, print_json
 
     if as_json:
-        print_json([_plain(delivery) for delivery in deliveries])
+        print_json([_notice_json(delivery) for delivery in deliveries])
         return
     if not deliveries:
         console().print("No notices found.", markup=False)
@@ -104,7 +106,7 @@ def _print_notices(deliveries: list[Delivery]) -> None:
     for column in ("Id", "Time", "Status", "Kind", "To", "Attempts", "Next", "Detail"):
         table.add_column(column, overflow="fold", no_wrap=column == "Id")
     for delivery in deliveries:
-        row = _plain(delivery)
+        row = _notice_json(delivery)
         recipient = row["endpoint"] or row["channel"]
         state = "held" if row["held"] else row["status"]
         created, next_attempt = (_minute(row[name]) for name in ("created_at", "next_attempt_at"))
@@ -123,7 +125,7 @@ def show(
     as_json: Json = False,
 ) -> None:
     """Show a notice with its delivery attempts, as JSON."""
-    config = of_platform(file, data)
+    config = platform_config(file, data)
 
     async def read(ports: NotificationPorts) -> dict[str, Any] | None:
         import msgspec
@@ -135,7 +137,7 @@ def show(
         if not deliveries:
             return None
         attempts = [attempt_out(attempt) for attempt in await ports.deliveries.attempts(notice)]
-        return {"notice": _plain(deliveries[0]), "attempts": msgspec.to_builtins(attempts)}
+        return {"notice": _notice_json(deliveries[0]), "attempts": msgspec.to_builtins(attempts)}
 
     document = with_notification_ports(config, read) if store_exists(config, "notices.db") else None
     from veltrix.cli.common.output import console, print_json
@@ -173,7 +175,7 @@ def replay(  # noqa: PLR0913 - one parameter per CLI option
         "ids": notices, "endpoint": endpoint, "event": event, "registration": registration,
         "statuses": status, "since": since, "until": until,
     }  # fmt: skip
-    _request(AdminActionKind.REPLAY, organizer, filters, file, data, as_json)
+    _request_action(AdminActionKind.REPLAY, organizer, filters, file, data, as_json)
 
 
 @app.command("release")
@@ -191,12 +193,12 @@ def release(
     from veltrix.ports.notification.admin_actions import AdminActionKind
 
     filters = {"ids": notices, "endpoint": endpoint, "event": event}
-    _request(
+    _request_action(
         AdminActionKind.DROP if drop else AdminActionKind.RELEASE, organizer, filters, file, data, as_json
     )
 
 
-def _request(
+def _request_action(
     kind: AdminActionKind,
     organizer: str | None,
     filters: dict[str, Any],
@@ -207,19 +209,19 @@ def _request(
     """Request an admin action for the selected notices, one for each organizer."""
     from veltrix.cli.common.output import print_json, print_text
 
-    config = of_platform(file, data)
+    config = platform_config(file, data)
 
     async def request(ports: NotificationPorts) -> list[dict[str, Any]]:
         from veltrix.adapters.system import SystemClock
         from veltrix.messaging.notices import build_notice_action, with_replay_defaults
         from veltrix.ports.notification.admin_actions import AdminActionKind
 
-        selection = _wanted(organizer, filters, anything=organizer is not None)
+        selection = _build_selection(organizer, filters, allow_empty=organizer is not None)
         if kind is AdminActionKind.REPLAY:
             selection = with_replay_defaults(selection)
         actions = []
         for name in [organizer] if organizer is not None else await _organizers(ports, selection):
-            action = build_notice_action(kind, name, selection, SystemClock().now_ms(), by=BY)
+            action = build_notice_action(kind, name, selection, SystemClock().now_ms(), by=CLI_AUTHOR)
             number = await ports.notification_settings.add_action(action)
             actions.append({"order": number, "organizer": name})
         return actions
@@ -247,7 +249,7 @@ async def _organizers(ports: NotificationPorts, selection: Wanted) -> list[str]:
     return sorted(names)
 
 
-def _wanted(organizer: str | None, filters: dict[str, Any], *, anything: bool = False) -> Wanted:
+def _build_selection(organizer: str | None, filters: dict[str, Any], *, allow_empty: bool = False) -> Wanted:
     """Build a notice filter, validated as in the API. With `allow_empty`, no filters select everything."""
     from veltrix.messaging.notices import NoticesChosen, notice_filter_from_body
     from veltrix.ports.notification.notices import NoticeStatus, Wanted
@@ -256,9 +258,9 @@ def _wanted(organizer: str | None, filters: dict[str, Any], *, anything: bool = 
     for status in set(set_filters.get("statuses", ())) - set(NoticeStatus):
         known = ", ".join(NoticeStatus)
         raise typer.BadParameter(f"{status!r} is not a status; use one of {known}", param_hint="--status")
-    if anything and not set_filters:
+    if allow_empty and not set_filters:
         return Wanted(organizer=organizer)
-    if not anything and not set_filters.keys() - {"since", "until"}:
+    if not allow_empty and not set_filters.keys() - {"since", "until"}:
         raise typer.BadParameter("select notices by id, --organizer, --endpoint or --event")
     return notice_filter_from_body(organizer, request_body(NoticesChosen, set_filters))
 
@@ -268,7 +270,7 @@ def _minute(time: str | None) -> str:
     return "" if time is None else time[:16]
 
 
-def _plain(delivery: Delivery) -> dict[str, Any]:
+def _notice_json(delivery: Delivery) -> dict[str, Any]:
     import msgspec
 
     from veltrix.messaging.notices import notice_out

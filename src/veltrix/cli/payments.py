@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 
 import typer
 
-from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, ask, ask_lines
+from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, request_json, stream_json_lines
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
 
@@ -60,11 +60,11 @@ def check(
     def report(difference: dict[str, Any]) -> None:
         differences.append(difference)
         if not as_json:
-            print_text(_told(difference))
+            print_text(_format_difference(difference))
 
     compared, items = 0, list["OpenItem"]()
     if key and file is None and data is None:
-        for line in ask_lines(f"/v1/payment-comparison?{urlencode(query)}", url, key):
+        for line in stream_json_lines(f"/v1/payment-comparison?{urlencode(query)}", url, key):
             compared = line["compared"]
             for difference in line["differences"]:
                 report(difference)
@@ -96,7 +96,7 @@ def check_account(
     """
     from veltrix.cli.common.output import print_json, print_text
 
-    report = ask("POST", "/v1/payment-account/check" + ("/continue" if resume else ""), url, key)
+    report = request_json("POST", "/v1/payment-account/check" + ("/continue" if resume else ""), url, key)
     if as_json:
         print_json(report)
     else:
@@ -140,7 +140,7 @@ def _midnight(day: str | None) -> str:
     return f"{day}T00:00:00Z" if day else ""
 
 
-def _told(difference: dict[str, Any]) -> str:
+def _format_difference(difference: dict[str, Any]) -> str:
     """Format a difference between our records and the provider's, with its remedy."""
     from veltrix.formatting.formats import amount
 

@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 import typer
 
-from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, ask
+from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, request_json
 from veltrix.cli.common.options import Json
 
 app = typer.Typer(help="Export or erase the data of a person.", no_args_is_help=True)
@@ -26,7 +26,7 @@ def export(
     """Print all data about a person as JSON."""
     from veltrix.cli.common.output import print_json
 
-    print_json(_exported(email, event, url, key))
+    print_json(_fetch_export(email, event, url, key))
 
 
 @app.command("erase")
@@ -45,10 +45,10 @@ def erase(
     """
     from veltrix.cli.common.output import print_json, print_text
 
-    events = _exported(email, event, url, key)["events"]
+    events = _fetch_export(email, event, url, key)["events"]
     if events and not yes:
         titles = ", ".join(item["title"] for item in events)
-        owed = _sums(_owed_to(email, events, url, key))
+        owed = _format_totals(_owed_to(email, events, url, key))
         refund_warning = f"Refund the {owed} first: afterwards you won't know whom to pay. "
         question = f"{refund_warning if owed else ''}Erase {email} in {titles}? This cannot be undone."
         typer.confirm(question, abort=True, err=True)
@@ -56,7 +56,7 @@ def erase(
     erasures, covered = [], set[str]()
     for entry in events:
         if entry["event"] not in covered:
-            erasures.append(ask("POST", f"/v1/events/{entry['event']}/erasures", url, key, body))
+            erasures.append(request_json("POST", f"/v1/events/{entry['event']}/erasures", url, key, body))
             covered.update([entry["event"], *erasures[-1].get("other_events", ())])
     if as_json:
         print_json(erasures)
@@ -73,7 +73,7 @@ def erase(
             print_text(f"The reference “{entry['reference']}” of {entry['registration']} stays in the log.")
         for item in (money for erasure in erasures for money in erasure.get("not_returned", ())):
             print_text(
-                f"You still owe {email} {_sums([item])} for {item['registration']}. "
+                f"You still owe {email} {_format_totals([item])} for {item['registration']}. "
                 "Ask them now where to send it: nobody else knows their address any more."
             )
 
@@ -85,12 +85,12 @@ def _owed_to(email: str, events: list[dict[str, Any]], url: str, key: str) -> It
         if event["event"] in covered:
             continue
         path = f"/v1/events/{event['event']}/refunds-due?email={quote(email, safe='')}"
-        due = ask("GET", path, url, key)
+        due = request_json("GET", path, url, key)
         covered.update(due.get("other_events", ()))
         yield from due["items"]
 
 
-def _sums(amounts: Iterable[dict[str, Any]]) -> str:
+def _format_totals(amounts: Iterable[dict[str, Any]]) -> str:
     """The sum in each currency as text; empty if there is none."""
     from veltrix.formatting.formats import amount
 
@@ -100,6 +100,6 @@ def _sums(amounts: Iterable[dict[str, Any]]) -> str:
     return ", ".join(amount(minor, currency, "en") for currency, minor in sums.items())
 
 
-def _exported(email: str, event: str | None, url: str, key: str) -> Any:
+def _fetch_export(email: str, event: str | None, url: str, key: str) -> Any:
     event_filter = f"&event={quote(event, safe='')}" if event else ""
-    return ask("GET", f"/v1/people/export?email={quote(email, safe='')}{event_filter}", url, key)
+    return request_json("GET", f"/v1/people/export?email={quote(email, safe='')}{event_filter}", url, key)

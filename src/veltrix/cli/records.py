@@ -18,12 +18,12 @@ app = typer.Typer(help="List records that were set aside, or skip one.", no_args
 @app.command("list")
 def list_(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
     """List records that were set aside, with the reason."""
-    config = _with_data(configured(file, data=data).config)
+    config = _require_data(configured(file, data=data).config)
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.output import console, print_json, print_table
-    from veltrix.ops.records import set_aside
+    from veltrix.ops.records import list_quarantined
 
-    records = run_on_fast_loop(set_aside(config))
+    records = run_on_fast_loop(list_quarantined(config))
     if as_json:
         print_json([asdict(record) for record in records])
         return
@@ -54,7 +54,7 @@ def skip(
 
     Its sender gets the answer `quarantined`. On one machine, stop Veltrix first; a cluster may keep running.
     """
-    config = _with_data(configured(file, data=data).config)
+    config = _require_data(configured(file, data=data).config)
     from veltrix.app.process import run_on_fast_loop
     from veltrix.cli.common.output import print_json, print_text
     from veltrix.ops.records import skip as run
@@ -70,7 +70,7 @@ def skip(
         )
 
 
-def _with_data(config: Config) -> Config:
+def _require_data(config: Config) -> Config:
     """Return `config` unchanged, or raise `Failure` if its data directory has no log."""
     from veltrix.cli.common.failures import no_data
 

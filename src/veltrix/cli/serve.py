@@ -35,7 +35,7 @@ Port = Annotated[
 ]
 
 # Warn below this number of connections.
-_CROWD: Final = 10_000
+_RECOMMENDED_CONNECTIONS: Final = 10_000
 
 
 def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: DataDirectory = None) -> None:
@@ -46,7 +46,7 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
     """
     started_s = time.monotonic()
     loaded = configured(file, data=data, host=host, port=port)
-    from veltrix.app.process import raise_file_limit, tell_service_manager
+    from veltrix.app.process import notify_systemd, raise_file_limit
     from veltrix.cli.common.failures import Failure
     from veltrix.cli.common.output import console
     from veltrix.observability.logging import configure, wants_json
@@ -73,7 +73,7 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
                 _log.warning("configuration_remark", remark=remark)
         else:
             print_page(console(), loaded, started, time.monotonic() - started_s, remarks)
-        tell_service_manager("READY=1")
+        notify_systemd("READY=1")
 
     def stopping(is_second_signal: bool) -> None:
         if not quiet:
@@ -138,15 +138,15 @@ def run_until_signal(platform: Coroutine[None, None, None], stopping: Callable[[
 
 def _file_limit_remark(loaded: Loaded, limit: int | None) -> list[str]:
     """A warning if the open-file limit allows fewer connections than configured."""
-    from veltrix.app.connections import connections_of
+    from veltrix.app.connections import max_connections
     from veltrix.app.process import http_processes_of
     from veltrix.config import Source
 
     http, origins = loaded.config.http, loaded.origins
     maximums = {"http.held_requests_max": http.held_requests_max, "http.streams_max": http.streams_max}
     explicit = {key: value for key, value in maximums.items() if origins[key].source is not Source.DEFAULT}
-    allowed = max(1, http_processes_of(http)) * connections_of(limit)
-    if limit is None or allowed >= (sum(explicit.values()) or _CROWD):
+    allowed = max(1, http_processes_of(http)) * max_connections(limit)
+    if limit is None or allowed >= (sum(explicit.values()) or _RECOMMENDED_CONNECTIONS):
         return []
     wanted = explicit or maximums
     return [
@@ -215,7 +215,7 @@ def run(kind: Which, file: ConfigFile = None) -> None:
     started_s = time.monotonic()
     loaded = configured(file)
     from veltrix.app.cluster_extra import require_extra
-    from veltrix.app.process import raise_file_limit, tell_service_manager
+    from veltrix.app.process import notify_systemd, raise_file_limit
     from veltrix.cli.common.output import console
     from veltrix.observability.logging import configure, wants_json
 
@@ -232,7 +232,7 @@ def run(kind: Which, file: ConfigFile = None) -> None:
     raise_file_limit()
 
     def ready(running: Running) -> None:
-        tell_service_manager("READY=1")
+        notify_systemd("READY=1")
         if quiet:
             _log.info("running", kind=running.kind.value, member=running.member, watch=running.watch,
                       url=running.url, **running.engines)  # fmt: skip

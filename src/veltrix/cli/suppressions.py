@@ -8,8 +8,14 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, of_platform
-from veltrix.cli.common.stores import BY, failure_of, request_body, store_exists, with_notification_ports
+from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured, platform_config
+from veltrix.cli.common.stores import (
+    CLI_AUTHOR,
+    failure_of,
+    request_body,
+    store_exists,
+    with_notification_ports,
+)
 from veltrix.ports.paging import read_pages, rows_of
 
 if TYPE_CHECKING:
@@ -37,22 +43,22 @@ def add(
     as_json: Json = False,
 ) -> None:
     """Stop sending mail to an address. Only its keyed hash is stored."""
-    config = of_platform(file, data)
+    config = platform_config(file, data)
 
     async def suppress(ports: NotificationPorts) -> tuple[dict[str, Any], bool]:
         from veltrix.messaging.suppressions import SuppressBody, suppression_out
-        from veltrix.ops.returned_mail import suppression_book
+        from veltrix.ops.returned_mail import create_suppression_service
 
         body = request_body(SuppressBody, {"email": email, "category": category, "detail": detail})
-        suppression, is_new = await suppression_book(config, ports).add(organizer, body)
-        return _plain(suppression_out(suppression)), is_new
+        suppression, is_new = await create_suppression_service(config, ports).add(organizer, body)
+        return _to_builtins(suppression_out(suppression)), is_new
 
     row, is_new = with_notification_ports(config, suppress)
     if as_json:
-        _print({**row, "new": is_new})
+        _print_json({**row, "new": is_new})
         return
     effect = "nothing is sent" if category == "*" else f"no mail of {category} is sent"
-    _say(f"{'From now on' if is_new else 'As before,'} {effect} to {email} ({organizer}).")
+    _print_line(f"{'From now on' if is_new else 'As before,'} {effect} to {email} ({organizer}).")
 
 
 @app.command("list")
@@ -68,20 +74,20 @@ def list_(
 
     async def read(ports: NotificationPorts) -> list[dict[str, Any]]:
         from veltrix.messaging.suppressions import suppression_out
-        from veltrix.ops.returned_mail import suppression_book
+        from veltrix.ops.returned_mail import create_suppression_service
 
-        service = suppression_book(config, ports)
+        service = create_suppression_service(config, ports)
         pages = read_pages(
             partial(service.page, organizer, email), None, lambda row: (row.address, row.category)
         )
-        return [_plain(suppression_out(row)) async for row in rows_of(pages)]
+        return [_to_builtins(suppression_out(row)) async for row in rows_of(pages)]
 
     rows = with_notification_ports(config, read) if store_exists(config) else []
     if as_json:
-        _print(rows)
+        _print_json(rows)
         return
     if not rows:
-        _say(f"{organizer} has no suppressed addresses.")
+        _print_line(f"{organizer} has no suppressed addresses.")
         return
     from rich.table import Table
 
@@ -107,18 +113,18 @@ def remove(
     as_json: Json = False,
 ) -> None:
     """Send mail to an address again, and delete its record of bounces."""
-    config = of_platform(file, data)
+    config = platform_config(file, data)
 
     async def unsuppress(ports: NotificationPorts) -> None:
-        from veltrix.ops.returned_mail import suppression_book
+        from veltrix.ops.returned_mail import create_suppression_service
 
-        await suppression_book(config, ports).remove(organizer, email, category, BY)
+        await create_suppression_service(config, ports).remove(organizer, email, category, CLI_AUTHOR)
 
     with_notification_ports(config, unsuppress)
     if as_json:
-        _print({"removed": True})
+        _print_json({"removed": True})
     else:
-        _say(f"{email} gets mail again ({organizer}).")
+        _print_line(f"{email} gets mail again ({organizer}).")
 
 
 def bounce(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = False) -> None:
@@ -132,9 +138,9 @@ def bounce(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = 
 
     config = configured(file, data=data).config
     raw = sys.stdin.buffer.read(limits.REPORT_MAX_BYTES + 1)
-    result = _taken(config, raw)
+    result = _process_report(config, raw)
     if as_json:
-        _print(_plain(result))
+        _print_json(_to_builtins(result))
         return
     meaning = {
         "hard": "the mailbox does not exist",
@@ -143,22 +149,22 @@ def bounce(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = 
         "delivered": "delivered or delayed",
     }[result.said.value]
     effect = "the address is suppressed now" if result.suppressed else "the address is not suppressed"
-    _say(f"{result.notice}: {meaning}{f' ({result.status})' if result.status else ''}; {effect}.")
+    _print_line(f"{result.notice}: {meaning}{f' ({result.status})' if result.status else ''}; {effect}.")
 
 
-def _taken(config: Config, raw: bytes) -> Taken:
+def _process_report(config: Config, raw: bytes) -> Taken:
     import asyncio
 
     from veltrix.cli.common.failures import Failure
     from veltrix.messaging.bounce_parser import UnusableReport
     from veltrix.messaging.bounces import REPORT_FAULT_CODES
-    from veltrix.ops.returned_mail import opened_returns
+    from veltrix.ops.returned_mail import opened_bounce_handler
     from veltrix.ports.errors import PortError
     from veltrix.web.problem_codes import fault_text
     from veltrix.web.problems import Problem
 
     async def main() -> Taken:
-        async with opened_returns(config) as returns:
+        async with opened_bounce_handler(config) as returns:
             return await returns.process(raw)
 
     if not store_exists(config, "notices.db"):
@@ -175,19 +181,19 @@ def _taken(config: Config, raw: bytes) -> Taken:
         raise Failure(str(error), "the mail server should try again", ExitCode.TRY_LATER) from None
 
 
-def _plain(value: Any) -> Any:
+def _to_builtins(value: Any) -> Any:
     import msgspec
 
     return msgspec.to_builtins(value)
 
 
-def _print(value: Any) -> None:
+def _print_json(value: Any) -> None:
     from veltrix.cli.common.output import print_json
 
     print_json(value)
 
 
-def _say(text: str) -> None:
+def _print_line(text: str) -> None:
     from veltrix.cli.common.output import console
 
     console().print(text, markup=False, soft_wrap=True)

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
-from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, ask
+from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, request_json
 from veltrix.cli.common.options import Json
 
 app = typer.Typer(help="Manage mail templates.", no_args_is_help=True)
@@ -37,7 +37,7 @@ OfEvent = Annotated[
 @app.command("list")
 def list_(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """List your templates. Other kinds use the built-in texts."""
-    response = ask("GET", "/v1/templates", url, key)
+    response = request_json("GET", "/v1/templates", url, key)
     from veltrix.cli.common.output import console, print_json, print_table
 
     if as_json:
@@ -68,7 +68,7 @@ def list_(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
 @app.command("variables")
 def variables(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """List the variables of templates."""
-    definitions = ask("GET", "/v1/templates", url, key)["variables"]
+    definitions = request_json("GET", "/v1/templates", url, key)["variables"]
     from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
@@ -82,7 +82,7 @@ def variables(url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> N
 @app.command("show")
 def show(kind: Kind, locale: Locale, url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """Print a template."""
-    response = ask("GET", _path(kind, locale), url, key)
+    response = request_json("GET", _path(kind, locale), url, key)
     from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
@@ -110,7 +110,7 @@ def save(
     as_json: Json = False,
 ) -> None:
     """Check and save a template. It is used for all further mails in this locale."""
-    saved = ask("PUT", _path(kind, locale), url, key, _body(subject, text, html, None))
+    saved = request_json("PUT", _path(kind, locale), url, key, _body(subject, text, html, None))
     from veltrix.cli.common.output import print_json, print_text, warn
 
     for warning in saved["warnings"]:
@@ -124,7 +124,7 @@ def save(
 @app.command("remove")
 def remove(kind: Kind, locale: Locale, url: Url = URL_DEFAULT, key: Key = "", as_json: Json = False) -> None:
     """Remove a template, so that the built-in text is used again."""
-    ask("DELETE", _path(kind, locale), url, key)
+    request_json("DELETE", _path(kind, locale), url, key)
     from veltrix.cli.common.output import print_json, print_text
 
     if as_json:
@@ -147,7 +147,9 @@ def preview(
     as_json: Json = False,
 ) -> None:
     """Print an example mail with these files or the current text."""
-    response = ask("POST", f"{_path(kind, locale)}/preview", url, key, _body(subject, text, html, event))
+    response = request_json(
+        "POST", f"{_path(kind, locale)}/preview", url, key, _body(subject, text, html, event)
+    )
     from veltrix.cli.common.output import print_json, print_text, warn
 
     for warning in response["warnings"]:
@@ -175,7 +177,7 @@ def test(
 ) -> None:
     """Send an example mail to yourself."""
     body = {**_body(subject, text, html, event), "to": to}
-    response = ask("POST", f"{_path(kind, locale)}/test", url, key, body)
+    response = request_json("POST", f"{_path(kind, locale)}/test", url, key, body)
     from veltrix.cli.common.output import print_json, print_text
 
     if as_json:

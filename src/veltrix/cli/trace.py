@@ -55,9 +55,9 @@ async def _find(config: Config, text: str) -> Path | None:
 
     from veltrix.cli.common.failures import Failure
     from veltrix.cli.trace_path import Sources, path_of
-    from veltrix.ops.stores import opened_paths
+    from veltrix.ops.stores import opened_trace_stores
 
-    async with opened_paths(config) as (log, queries, deliveries, signer):
+    async with opened_trace_stores(config) as (log, queries, deliveries, signer):
         sources = Sources(log, queries, deliveries)
         if re.fullmatch(r"reg_[0-9a-f]{32}", text):
             return await path_of(sources, text)
@@ -66,7 +66,7 @@ async def _find(config: Config, text: str) -> Path | None:
             return await path_of(sources, link.registration)
         receipt = signer.read_receipt(text.partition(".")[0])
         if receipt is not None:
-            return await _of_receipt(sources, receipt.command, receipt.partition, receipt.offset)
+            return await _path_from_receipt(sources, receipt.command, receipt.partition, receipt.offset)
     raise Failure(
         f"{text!r} is not a registration, link or token of this deployment",
         "use an id such as reg_0191…, a link such as r1…, or the token after /v1/decisions/",
@@ -74,7 +74,7 @@ async def _find(config: Config, text: str) -> Path | None:
     )
 
 
-async def _of_receipt(sources: Sources, command: str, partition: int, offset: int) -> Path:
+async def _path_from_receipt(sources: Sources, command: str, partition: int, offset: int) -> Path:
     from veltrix.cli.common.failures import Failure
     from veltrix.cli.trace_path import path_of_command
     from veltrix.web.links import OFFSET_UNKNOWN
@@ -96,20 +96,20 @@ def _print(path: Path) -> None:
     from rich.text import Text
 
     from veltrix.cli.common.output import console
-    from veltrix.cli.trace_path import CURRENT_STATE, timed
+    from veltrix.cli.trace_path import CURRENT_STATE, with_elapsed_times
 
     out = console()
     title = path.registration or "A command"
     out.print(Text.assemble((title, "bold"), f"  {path.status}  {path.event}"), soft_wrap=True)
     untimed = False
-    for command in path.walks:
+    for command in path.commands:
         out.print()
         head = f"{command.kind or 'unreadable'}, partition {path.partition}, offset {command.offset}"
         trace_id = f"  trace {command.trace_id}" if command.trace_id else ""
         out.print(Text.assemble((head, "bold"), (f"  {command.command}{trace_id}", "dim")), soft_wrap=True)
-        steps = timed(command.steps())
+        steps = with_elapsed_times(command.steps())
         for step, after_ms in steps:
-            when = "now" if step.name in CURRENT_STATE else _clock(step.at_ms)
+            when = "now" if step.name in CURRENT_STATE else _format_time(step.at_ms)
             untimed |= step.at_ms is None and step.name not in CURRENT_STATE
             took = "" if after_ms is None else f"{after_ms / 1000:+.3f} s"
             label, detail = step.displayed()
@@ -122,7 +122,7 @@ def _print(path: Path) -> None:
         out.print(Text("Steps without a time happened between the steps around them.", style="dim"))
 
 
-def _clock(at_ms: int | None) -> str:
+def _format_time(at_ms: int | None) -> str:
     from datetime import UTC, datetime
 
     if at_ms is None:

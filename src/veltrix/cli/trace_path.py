@@ -40,7 +40,7 @@ class Step:
 
 
 @dataclass(slots=True)
-class Told:
+class NoticeTrace:
     """A notice with its delivery attempts."""
 
     notice: str
@@ -53,7 +53,7 @@ class Told:
 
 
 @dataclass(slots=True)
-class Walk:
+class CommandTrace:
     """The history of one command.
 
     `undecided_before` counts the commands queued ahead, until it is decided.
@@ -67,7 +67,7 @@ class Walk:
     append_ms: int | None
     decision: Decision | None
     published: bool
-    told: list[Told] = field(default_factory=list)
+    notices: list[NoticeTrace] = field(default_factory=list)
     undecided_before: int | None = None
     committed_ms: int | None = None
     published_ms: int | None = None
@@ -88,7 +88,7 @@ class Walk:
         if self.decision.facts:
             name = "published" if self.published else "unpublished"
             steps.append(Step(name, self.published_ms, _facts(self.decision)))
-        for notice in self.told:
+        for notice in self.notices:
             steps.append(
                 Step("planned", notice.planned_ms, f"{notice.kind} by {notice.channel}: {notice.notice}")
             )
@@ -126,7 +126,7 @@ class Path:
     status: str
     event: str
     partition: int
-    walks: list[Walk]
+    commands: list[CommandTrace]
 
     def to_json(self) -> dict[str, Any]:
         """Return all steps for `--json`, with the milliseconds since the previous timed step."""
@@ -143,15 +143,15 @@ class Path:
                     "trace_id": trace.trace_id,
                     "steps": [
                         {"step": step.name, "at_ms": step.at_ms, "after_ms": after_ms, "detail": step.detail}
-                        for step, after_ms in timed(trace.steps())
+                        for step, after_ms in with_elapsed_times(trace.steps())
                     ],
                 }
-                for trace in self.walks
+                for trace in self.commands
             ],
         }
 
 
-def timed(steps: Sequence[Step]) -> list[tuple[Step, int | None]]:
+def with_elapsed_times(steps: Sequence[Step]) -> list[tuple[Step, int | None]]:
     """Pair each step with the milliseconds since the previous timed step.
 
     Notices run in parallel, so each is measured from the last timed step before the first notice.
@@ -195,7 +195,8 @@ async def path_of(sources: Sources, registration: str) -> Path | None:
             by_offset.setdefault(facts[0].offset, []).append(delivery)
     head = await sources.queries.head(partition)
     traces = [
-        await _walk(sources, partition, offset, head, by_offset.get(offset, ())) for offset in sorted(offsets)
+        await _trace_command(sources, partition, offset, head, by_offset.get(offset, ()))
+        for offset in sorted(offsets)
     ]
     return Path(registration, stored.status.value, stored.event, partition, traces)
 
@@ -209,14 +210,14 @@ async def path_of_command(sources: Sources, command: str, partition: int, offset
             return path
     head = await sources.queries.head(partition)
     command_offset = offset if decided is None else decided[0].offset
-    trace = await _walk(sources, partition, command_offset, head, ())
+    trace = await _trace_command(sources, partition, command_offset, head, ())
     event = "" if decided is None else decided[0].event
     return Path("", "undecided" if trace.decision is None else "no registration", event, partition, [trace])
 
 
-async def _walk(
+async def _trace_command(
     sources: Sources, partition: int, offset: int, head: Head | None, notices: Sequence[Delivery]
-) -> Walk:
+) -> CommandTrace:
     record = await _record(sources.log, partition, offset)
     envelope: Envelope | None = None
     if record is not None:
@@ -227,7 +228,7 @@ async def _walk(
     decided = await sources.queries.decision(envelope.id) if envelope is not None else None
     decision = decided[0] if decided is not None else None
     relayed = head.relayed_seq if head is not None else 0
-    trace = Walk(
+    trace = CommandTrace(
         offset,
         envelope.kind if envelope is not None else "",
         envelope.id if envelope is not None else "",
@@ -248,7 +249,7 @@ async def _walk(
         notice = delivery.notice
         attempts = await sources.deliveries.attempts(notice.id)
         state = (delivery.status.value, delivery.detail, delivery.planned_ms)
-        trace.told.append(Told(notice.id, notice.kind, notice.channel, *state, attempts))
+        trace.notices.append(NoticeTrace(notice.id, notice.kind, notice.channel, *state, attempts))
     return trace
 
 

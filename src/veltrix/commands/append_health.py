@@ -19,12 +19,12 @@ class AppendHealth:
     partitions: int = 1
     error: str = ""
     """Why the latest append or check failed."""
-    _failing_s: float | None = None
-    _failed_s: float = 0.0
-    _succeeded_s: float = float("-inf")
-    _unusable_s: float | None = None
+    _failing_since_s: float | None = None
+    _last_failure_s: float = 0.0
+    _last_success_s: float = float("-inf")
+    _unusable_since_s: float | None = None
     _stopped: bool = False
-    _doubtful: bool = False
+    _recovery_unconfirmed: bool = False
     _failed_at_s: dict[int, float] = field(default_factory=dict)
     """The latest failure of each partition that has not succeeded since."""
 
@@ -34,26 +34,26 @@ class AppendHealth:
         if self._stopped:
             return False
         now_s = self.clock.monotonic_s()
-        since_s = self._unusable_s
+        since_s = self._unusable_since_s
         return (
             since_s is None
             or now_s - since_s < limits.APPENDS_FAIL_S
-            or now_s - self._succeeded_s < limits.APPENDS_FAIL_S
+            or now_s - self._last_success_s < limits.APPENDS_FAIL_S
         )
 
     def record_success(self, partition: int) -> bool:
         """Record an acknowledged append. Returns whether the partition was failing before."""
-        self._succeeded_s = self.clock.monotonic_s()
-        self._failing_s, self._stopped, self._doubtful = None, False, False
+        self._last_success_s = self.clock.monotonic_s()
+        self._failing_since_s, self._stopped, self._recovery_unconfirmed = None, False, False
         return self._failed_at_s.pop(partition, None) is not None
 
     def record_failure(self, partition: int, error: str) -> bool:
         """Record a failed append. Returns whether it is the partition's first failure since its last
         success."""
         now_s = self.clock.monotonic_s()
-        if self._failing_s is None or now_s - self._failed_s > limits.APPENDS_RETRY_S:
-            self._failing_s = now_s
-        self._failed_s, self.error = now_s, error
+        if self._failing_since_s is None or now_s - self._last_failure_s > limits.APPENDS_RETRY_S:
+            self._failing_since_s = now_s
+        self._last_failure_s, self.error = now_s, error
         is_first = partition not in self._failed_at_s
         self._failed_at_s[partition] = now_s
         # One partition may fail alone. Its events get 503, and all others must stay reachable.
@@ -61,7 +61,7 @@ class AppendHealth:
             now_s - at_s <= limits.APPENDS_RETRY_S for at_s in self._failed_at_s.values()
         )
         if failing_partitions >= min(2, self.partitions) and (
-            self._doubtful or now_s - self._failing_s >= limits.APPENDS_FAIL_S
+            self._recovery_unconfirmed or now_s - self._failing_since_s >= limits.APPENDS_FAIL_S
         ):
             self._stopped = True
         return is_first
@@ -76,8 +76,8 @@ class AppendHealth:
         now_s = self.clock.monotonic_s()
         if error:
             self.error = error
-            self._unusable_s = now_s if self._unusable_s is None else self._unusable_s
+            self._unusable_since_s = now_s if self._unusable_since_s is None else self._unusable_since_s
             return
-        self._unusable_s = None
-        if self._stopped and now_s - self._failed_s >= limits.APPENDS_RETRY_S:
-            self._stopped, self._doubtful = False, True
+        self._unusable_since_s = None
+        if self._stopped and now_s - self._last_failure_s >= limits.APPENDS_RETRY_S:
+            self._stopped, self._recovery_unconfirmed = False, True

@@ -175,7 +175,7 @@ class BookingLookup:
     async def order_occurrences(self, registration: Registration, order: str = "") -> OrderOccurrences:
         """Return the occurrences of `order`, which defaults to the order of the current holder."""
         order = order or order_of(registration)
-        related = await self._handed_over(registration)
+        related = await self._with_transfers(registration)
         holding = next((other for other in (registration, *related) if order_of(other) == order), None)
         held = [] if holding is None else await self.occurrences_of(holding)
         if all(open_invoice(other, order) is None for other in related):
@@ -196,7 +196,7 @@ class BookingLookup:
             order, held, sorted(transferred, key=lambda other: other.event.spec.starts_ms())
         )
 
-    async def _handed_over(self, registration: Registration) -> list[Registration]:
+    async def _with_transfers(self, registration: Registration) -> list[Registration]:
         """Return a booking's registrations, and all that received its tickets by transfer or rebooking."""
         if registration.booking is UNSET or registration.payment is UNSET:
             return []
@@ -402,7 +402,7 @@ def refund_and_fee_if_cancelled(
         if not has_refund_terms(BookedOccurrence(registration, event), now_ms):
             continue
         cancelled = if_cancelled(
-            event, registration, {ticket.number for ticket in registration.active_seats()}, now_ms
+            event, registration, {ticket.number for ticket in registration.active_tickets()}, now_ms
         )
         before, after = holder_statement([(event, registration)]), holder_statement([(event, cancelled)])
         own_fee_minor = after.fee_minor - before.fee_minor

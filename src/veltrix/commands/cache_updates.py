@@ -22,7 +22,7 @@ class CacheUpdates:
         event = fact.fact.event
         if fact.fact.event_after is not None:
             self._event_cache.apply(fact)
-        elif event in self._waitlists.lines:
+        elif event in self._waitlists.by_event:
             self._waitlists.apply(fact)
         if event in self._watchers:
             self._watchers[event]()

@@ -44,7 +44,7 @@ from veltrix.schemas.registration_responses import (
     check_ins_out,
     decision_ref,
     format_timestamp,
-    hide_former_seats,
+    hide_former_tickets,
     opening_balance_out,
     registration_out,
     row_out,
@@ -206,7 +206,7 @@ class DecisionResponses:
                 (entry.payment for entry in entries if entry.kind is EntryKind.PAYMENT), UNSET
             )
         else:
-            hide_former_seats(registration_body, registration)
+            hide_former_tickets(registration_body, registration)
         if generated_key is not None:
             body.idempotency_key = generated_key
         return json_response(body, 200, [(b"etag", etag(registration.version))])

@@ -52,12 +52,16 @@ class EventCache:
     """The most recently used events, by id."""
 
     def __init__(
-        self, queries: Queries, vault: Vault, fresh: ConsistentReads, most: int = limits.EVENTS_CACHED
+        self,
+        queries: Queries,
+        vault: Vault,
+        consistent_reads: ConsistentReads,
+        max_entries: int = limits.EVENTS_CACHED,
     ) -> None:
         self._queries = queries
-        self._consistent_reads = fresh
+        self._consistent_reads = consistent_reads
         self._vault = vault
-        self._max_entries = most
+        self._max_entries = max_entries
         self._entries: OrderedDict[str, CachedEvent] = OrderedDict()
         self._loading: dict[str, asyncio.Future[CachedEvent | None]] = {}
         self._updated_while_loading: dict[str, Event] = {}

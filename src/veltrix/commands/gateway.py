@@ -144,7 +144,7 @@ class CommandGateway:
         partition: int,
         wait_s: float,
         trace: str,
-        standing: QueueEntry | None = None,
+        queue_entry: QueueEntry | None = None,
     ) -> DecidedCommand | QueuedCommand:
         """Append a command and wait up to `wait_s` for its decision. Sets `queue_entry.offset`.
 
@@ -178,8 +178,8 @@ class CommandGateway:
             else:
                 offset = appended.offset
                 self._record_append(envelope, progress, offset, trace, began_s)
-                if standing is not None:
-                    standing.offset = offset
+                if queue_entry is not None:
+                    queue_entry.offset = offset
             if reply_future is None:
                 return QueuedCommand(partition, offset, progress.queue_position(offset))
             deadline_group[reply_future] = partition, offset
@@ -231,7 +231,7 @@ class CommandGateway:
         return replace(envelope, body=for_old_rules(envelope.body))
 
     def _trace_wait(self, trace: str, began_s: float, ended_s: float, *, decided: bool) -> None:
-        if (span_parent := self._tracer.place(trace)) is not None:
+        if (span_parent := self._tracer.sampled_context(trace)) is not None:
             attributes = {"veltrix.decided": decided}
             self._tracer.span(
                 "wait for the decision", SpanKind.INTERNAL, span_parent, began_s, ended_s, attributes
@@ -356,7 +356,7 @@ class CommandGateway:
         progress.appended(offset, envelope.event if type(envelope.body) is Register else "")
         ended_s = self._clock.monotonic_s()
         self._meters.appended(envelope.kind, ended_s - began_s, envelope.event)
-        if self._tracer.enabled and (span_parent := self._tracer.place(trace)) is not None:
+        if self._tracer.enabled and (span_parent := self._tracer.sampled_context(trace)) is not None:
             attributes: dict[str, str | int] = {
                 "veltrix.command": envelope.id,
                 "veltrix.kind": envelope.kind,

@@ -12,7 +12,9 @@ from veltrix.web.links import Links, TicketClaim
 
 async def verify_ticket(links: Links, queries: Queries, event: str, text: str) -> TicketClaim | None:
     """Verify a ticket code of the event, returning None if it is invalid. Most codes need no ledger read."""
-    return links.verify_ticket(event, text) or links.verify_ticket(event, text, await _floors(queries, event))
+    return links.verify_ticket(event, text) or links.verify_ticket(
+        event, text, await _holder_floors(queries, event)
+    )
 
 
 async def following_holder(
@@ -30,9 +32,9 @@ async def following_holder(
         )
         if current.holder > holder:
             return version_after(holder, current.holder_skips)
-    return max([holder + 1, *await _floors(queries, event)])
+    return max([holder + 1, *await _holder_floors(queries, event)])
 
 
-async def _floors(queries: Queries, event: str) -> list[int]:
+async def _holder_floors(queries: Queries, event: str) -> list[int]:
     view = await queries.event(event)
     return [] if view is None else view.counters.holder_floors

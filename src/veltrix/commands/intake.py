@@ -14,7 +14,7 @@ _STARTS_PER_STEP: Final = 50  # their work takes about 15 ms
 _STARTS_BESIDE_OTHERS: Final = 5
 _READS_PER_START: Final = 2
 _OTHERS_PER_STEP: Final = 8  # a buyer's own page takes about 1 ms
-_PASSES_PER_STEP: Final = 10
+_BYPASSES_PER_STEP: Final = 10
 _STEPS_YIELDED_MAX: Final = 12  # enough for the pages that one step's registrations lead to, twice over
 _SAMPLE_MAX: Final = 10_000
 
@@ -59,16 +59,16 @@ class _Queue:
         self._passed_in_step = 0
         self._turns: deque[asyncio.Future[None]] = deque()
 
-    async def wait(self, subject: str, standing: QueueEntry | None = None) -> None:
+    async def wait(self, subject: str, queue_entry: QueueEntry | None = None) -> None:
         waiting_for = self.waiting_for
         if not self._stepping:
             self._stepping = True
             asyncio.get_running_loop().call_soon(self._next_step)
-        if waiting_for and subject not in waiting_for and self._passed_in_step < _PASSES_PER_STEP:
+        if waiting_for and subject not in waiting_for and self._passed_in_step < _BYPASSES_PER_STEP:
             self._passed_in_step += 1
             return
-        if standing is not None:
-            standing.number = self.arrived
+        if queue_entry is not None:
+            queue_entry.number = self.arrived
         self.arrived += 1
         if not waiting_for and self._in_step < self._per_step():
             self._in_step += 1
@@ -138,9 +138,9 @@ class Intake:
         """Wait until a request may be parsed. Other than orders, requests queue by route and event."""
         return self._queues[stage].wait(event if stage is Stage.ORDER else route + event)
 
-    def wait_for_turn(self, event: str, standing: QueueEntry | None = None) -> Awaitable[None]:
+    def wait_for_turn(self, event: str, queue_entry: QueueEntry | None = None) -> Awaitable[None]:
         """Wait until this registration may start, and set `queue_entry.number`."""
-        return self._unstarted.wait(event, standing)
+        return self._unstarted.wait(event, queue_entry)
 
     def _starts_per_step(self) -> int:
         return _STARTS_BESIDE_OTHERS if self.other_requests else _STARTS_PER_STEP
@@ -151,16 +151,16 @@ class DemandEstimator:
 
     def __init__(self) -> None:
         self._registrations = 0
-        self._seats: dict[str, Counter[str]] = {}
+        self._ticket_counts: dict[str, Counter[str]] = {}
 
     def add(self, event: str, ticket_types: Iterable[str]) -> None:
         """Count a registration that requests tickets of these types."""
         if self._registrations >= _SAMPLE_MAX:
-            self._registrations, self._seats = 0, {}
+            self._registrations, self._ticket_counts = 0, {}
         self._registrations += 1
-        ticket_counts = self._seats.get(event)
+        ticket_counts = self._ticket_counts.get(event)
         if ticket_counts is None:
-            ticket_counts = self._seats[event] = Counter()
+            ticket_counts = self._ticket_counts[event] = Counter()
         for ticket_type in ticket_types:
             ticket_counts[ticket_type] += 1
 
@@ -168,5 +168,6 @@ class DemandEstimator:
         """Estimate how many tickets of each type of the event this many registrations request."""
         scale = registrations / max(1, self._registrations)
         return {
-            ticket_type: round(count * scale) for ticket_type, count in self._seats.get(event, {}).items()
+            ticket_type: round(count * scale)
+            for ticket_type, count in self._ticket_counts.get(event, {}).items()
         }

@@ -87,7 +87,7 @@ class KeyReserve:
                 block = 3 if buggify("reserve.tiny_block") else self._block
                 self._keys.extend(await self._vault.reserve(block))
             except PortError as error:
-                await asyncio.sleep(trouble.again(error, left=len(self._keys)))
+                await asyncio.sleep(trouble.record_failure(error, left=len(self._keys)))
             else:
-                trouble.over()
+                trouble.record_success()
                 self._filled.set()

@@ -54,7 +54,7 @@ from veltrix.schemas.personal_data import decrypt_payloads
 from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
-_EVERYBODY: Final = "-"  # no organizer has this name
+_GLOBAL_OWNER: Final = "-"  # no organizer has this name
 _ATTEMPTS: Final = 10
 _WITH_RECEIPT: Final = (
     AddTicket,
@@ -157,7 +157,7 @@ class MailLimit:
             request = MailRequest(
                 Allowance.TICKETS, f"{registration.id} {to}", self._ports.clock.now_ms(), to
             )
-            boxes = [registration.box, *(ticket.box for ticket in registration.active_seats())]
+            boxes = [registration.box, *(ticket.box for ticket in registration.active_tickets())]
             emails = await self._emails(registration.event, boxes)
             if mailboxes := await self._beyond_limit(organizer, emails, request):
                 await self._withheld.add(organizer, request.id, mailboxes, request.at_ms)
@@ -300,7 +300,7 @@ class MailLimit:
 
     async def _count(self, mailbox: str, request: MailRequest) -> bool:
         for _ in range(_ATTEMPTS):
-            record, now_ms = await self._records.get(_EVERYBODY, mailbox), self._ports.clock.now_ms()
+            record, now_ms = await self._records.get(_GLOBAL_OWNER, mailbox), self._ports.clock.now_ms()
             since_ms = now_ms - limits.MAIL_LIMIT_WINDOW_MS
             counted = [other for other in (record.value if record else ()) if other.at_ms > since_ms]
             if request.is_repeated_in(counted):
@@ -311,7 +311,7 @@ class MailLimit:
                     return False
             expires_ms = now_ms + limits.MAIL_LIMIT_WINDOW_MS
             if await self._records.put(
-                _EVERYBODY, mailbox, record, [*counted, request], now_ms, expires_ms=expires_ms
+                _GLOBAL_OWNER, mailbox, record, [*counted, request], now_ms, expires_ms=expires_ms
             ):
                 return True
         return False
@@ -332,7 +332,7 @@ class MailLimit:
 
     async def _is_paid(self, registration_id: str) -> bool:
         registration = await self._ports.queries.registration(registration_id)
-        if registration is None or registration.is_practice:
+        if registration is None or registration.is_test_mode:
             return False
         view = await self._ports.queries.event(registration.event)
         return view is not None and bool(statement_of(view.event, registration).arrivals)

@@ -267,10 +267,10 @@ class OffsetPoller:
             try:
                 for partition in self._due(self._clock.monotonic_s()):
                     await self._poll(partition)
-                trouble.over()
+                trouble.record_success()
                 pause_s = _STEP_S
             except PortError as error:
-                pause_s = trouble.again(error)
+                pause_s = trouble.record_failure(error)
 
     def _due(self, now_s: float) -> list[int]:
         """The partitions to poll now, those polled longest ago first; at most 64."""

@@ -157,7 +157,7 @@ class CommandSubmitter:
         envelope: Envelope,
         partition: int,
         location: str = "",
-        standing: QueueEntry | None = None,
+        queue_entry: QueueEntry | None = None,
     ) -> JsonResponse[Any]:
         """Append a command, wait for the decision as long as `Prefer` says, and build the response.
 
@@ -168,7 +168,9 @@ class CommandSubmitter:
         wait_s = self.gateway.wait_default_s if preferred.wait_s is None else preferred.wait_s
         generated_key = identity.key if identity.generated_key else None
         try:
-            outcome = await self.gateway.append_and_wait(envelope, partition, wait_s, request.trace, standing)
+            outcome = await self.gateway.append_and_wait(
+                envelope, partition, wait_s, request.trace, queue_entry
+            )
         except Problem as problem:
             if problem.code == "outcome_unknown" and generated_key is not None:
                 problem.members["idempotency_key"] = generated_key

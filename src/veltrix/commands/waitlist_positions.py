@@ -81,14 +81,14 @@ class _CachedWaitlist:
 class WaitlistPositions:
     def __init__(self, queries: Queries) -> None:
         self._queries = queries
-        self.lines: OrderedDict[str, _CachedWaitlist] = OrderedDict()
+        self.by_event: OrderedDict[str, _CachedWaitlist] = OrderedDict()
 
     def apply(self, fact: NumberedFact) -> None:
         """Update the waitlist from a fact about a registration."""
         registration = fact.fact.registration
         if registration is None:
             return
-        waitlist = self.lines.get(registration.event)
+        waitlist = self.by_event.get(registration.event)
         if waitlist is not None and waitlist.changes is not None:
             waitlist.changes.append(registration)
         elif waitlist is not None:
@@ -96,8 +96,8 @@ class WaitlistPositions:
 
     def drop_partition(self, partition: int) -> None:
         """Drop the waitlists of a partition, because facts were lost."""
-        for event in [key for key, waitlist in self.lines.items() if waitlist.partition == partition]:
-            del self.lines[event]
+        for event in [key for key, waitlist in self.by_event.items() if waitlist.partition == partition]:
+            del self.by_event[event]
 
     async def ahead(self, registration: Registration, partition: int) -> int:
         """How many registrations are before this one on the waitlist, as far as this process knows."""
@@ -122,7 +122,7 @@ class WaitlistPositions:
 
     async def _waitlist(self, event: str, partition: int) -> _CachedWaitlist | None:
         """An event's waitlist, loaded if it is not cached; None if another task failed to load it."""
-        waitlist = self.lines.get(event)
+        waitlist = self.by_event.get(event)
         if waitlist is None:
             return await self._read(event, partition)
         if waitlist.changes is not None:
@@ -130,9 +130,9 @@ class WaitlistPositions:
         return waitlist if waitlist.changes is None else None
 
     async def _read(self, event: str, partition: int) -> _CachedWaitlist:
-        waitlist = self.lines[event] = _CachedWaitlist(partition)
-        if len(self.lines) > _WAITLISTS_MAX:
-            self.lines.popitem(last=False)
+        waitlist = self.by_event[event] = _CachedWaitlist(partition)
+        if len(self.by_event) > _WAITLISTS_MAX:
+            self.by_event.popitem(last=False)
         try:
             for selection in (
                 Filter(event, statuses=frozenset({RegistrationStatus.WAITLISTED})),
@@ -144,8 +144,8 @@ class WaitlistPositions:
             for registration in changes or ():
                 waitlist.put(registration)
         finally:
-            if waitlist.changes is not None and self.lines.get(event) is waitlist:
-                del self.lines[event]
+            if waitlist.changes is not None and self.by_event.get(event) is waitlist:
+                del self.by_event[event]
             waitlist.settled.set()
         return waitlist
 

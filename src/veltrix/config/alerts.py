@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from veltrix.config.kinds import Choice, Mailbox, Secret, SecretText, Url, Wrong, setting
+from veltrix.config.kinds import Choice, InvalidSetting, Mailbox, Secret, SecretText, Url, setting
 
 
 @dataclass(frozen=True)
@@ -20,8 +20,10 @@ class SecretUrl(SecretText):
         text = super().parse(value, base).reveal().strip()
         try:
             Url().parse(re.sub(r"//(?:[^/?]*@)?([^/?]*).*", r"//\1", text), base)
-        except Wrong:  # the original message may quote the secret
-            raise Wrong("is not a valid URL", 'write it like "https://chat.example.org/hooks/abc"') from None
+        except InvalidSetting:  # the original message may quote the secret
+            raise InvalidSetting(
+                "is not a valid URL", 'write it like "https://chat.example.org/hooks/abc"'
+            ) from None
         return Secret(text)
 
 

@@ -11,14 +11,14 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from veltrix.config.model import SETTINGS, is_loopback
-from veltrix.config.sources import Origin, Problem, Source, shown
+from veltrix.config.sources import Origin, Problem, Source, format_value
 
 Values = Mapping[str, Any]
-Found = Iterator[tuple[tuple[str, ...], str, str]]
-Check = Callable[[Values], Found]
+Conflicts = Iterator[tuple[tuple[str, ...], str, str]]
+Check = Callable[[Values], Conflicts]
 
 
-def _bounds(values: Values) -> Found:
+def _bounds(values: Values) -> Conflicts:
     if values["http.held_requests_max"] > values["log.undecided_max"]:
         yield (
             ("http.held_requests_max", "log.undecided_max"),
@@ -45,7 +45,7 @@ def _bounds(values: Values) -> Found:
         )
 
 
-def _replica(values: Values) -> Found:
+def _replica(values: Values) -> Conflicts:
     if values["vault_replica.url"] and not values["replica.url"]:
         yield ("vault_replica.url", "replica.url"), "only the vault has a destination", "set replica.url"
     if values["replica.url"] and values["postgres.hosts"]:
@@ -66,7 +66,7 @@ def _replica(values: Values) -> Found:
             yield (key, "data.directory"), "the replica would be lost with the data", "choose another disk"
 
 
-def _mail(values: Values) -> Found:
+def _mail(values: Values) -> Conflicts:
     smtp = values["notification.channel"] == "smtp"
     if smtp and values["smtp.host"] is None:
         yield ("notification.channel", "smtp.host"), "no mail server is configured", "set smtp.host"
@@ -106,7 +106,7 @@ def _mail(values: Values) -> Found:
         )
 
 
-def _openid(values: Values) -> Found:
+def _openid(values: Values) -> Conflicts:
     keys = ("openid.issuer", "openid.client_id", "openid.password")
     missing = [key for key in keys if values[key] is None]
     if 0 < len(missing) < len(keys):
@@ -116,7 +116,7 @@ def _openid(values: Values) -> Found:
         yield ("openid.issuer",), "accounts and the secret would be sent unencrypted", "use https"
 
 
-def _wallet(values: Values) -> Found:
+def _wallet(values: Values) -> Conflicts:
     for keys in (
         ("wallet.apple_certificate_file", "wallet.apple_key_file"),
         ("wallet.google_issuer", "wallet.google_account_file"),
@@ -128,7 +128,7 @@ def _wallet(values: Values) -> Found:
         yield ("wallet.updates",), "there are no passes to change", "set up a wallet, or turn it off"
 
 
-def _directories(values: Values) -> Found:
+def _directories(values: Values) -> Conflicts:
     data, spool = values["data.directory"], values["notification.spool_directory"]
     if data == spool or spool in data.parents:
         yield (
@@ -141,7 +141,7 @@ def _directories(values: Values) -> Found:
 ENGINES: Final = ("kafka.bootstrap_servers", "postgres.hosts", "etcd.endpoints")
 
 
-def _cluster(values: Values) -> Found:
+def _cluster(values: Values) -> Conflicts:
     configured = [key for key in ENGINES if values[key]]
     missing = [key for key in ENGINES if not values[key]]
     if configured and missing:
@@ -158,7 +158,7 @@ def _cluster(values: Values) -> Found:
         )
 
 
-def _kafka(values: Values) -> Found:
+def _kafka(values: Values) -> Conflicts:
     security = values["kafka.security"]
     if values["kafka.min_insync"] > values["kafka.replication"]:
         yield (
@@ -189,7 +189,7 @@ def _kafka(values: Values) -> Found:
     yield from _certificates(values, "kafka", "tls" in security, "kafka.security")
 
 
-def _postgres(values: Values) -> Found:
+def _postgres(values: Values) -> Conflicts:
     yield from _certificates(values, "postgres", values["postgres.tls"] != "disable", "postgres.tls")
     if values["postgres.lock_timeout"] >= values["postgres.statement_timeout"]:
         yield (
@@ -213,7 +213,7 @@ def _postgres(values: Values) -> Found:
         )
 
 
-def _etcd(values: Values) -> Found:
+def _etcd(values: Values) -> Conflicts:
     if values["etcd.call_timeout"] >= values["etcd.lease_ttl"]:
         yield (
             ("etcd.call_timeout", "etcd.lease_ttl"),
@@ -226,7 +226,7 @@ def _etcd(values: Values) -> Found:
             "only one of them is given",
             "give both, or neither if etcd needs no login",
         )
-    yield from _pair(values, "etcd")
+    yield from _certificate_and_key(values, "etcd")
     secured = values["etcd.ca_file"] or values["etcd.certificate_file"]
     if values["etcd.password"] and not secured and not all(map(_is_local, values["etcd.endpoints"])):
         yield (
@@ -236,8 +236,8 @@ def _etcd(values: Values) -> Found:
         )
 
 
-def _certificates(values: Values, section: str, tls: bool, tls_setting: str) -> Found:
-    yield from _pair(values, section)
+def _certificates(values: Values, section: str, tls: bool, tls_setting: str) -> Conflicts:
+    yield from _certificate_and_key(values, section)
     configured = [key for key in ("ca_file", "certificate_file") if values[f"{section}.{key}"] is not None]
     if configured and not tls:
         yield (
@@ -247,7 +247,7 @@ def _certificates(values: Values, section: str, tls: bool, tls_setting: str) -> 
         )
 
 
-def _pair(values: Values, section: str) -> Found:
+def _certificate_and_key(values: Values, section: str) -> Conflicts:
     certificate, key = f"{section}.certificate_file", f"{section}.key_file"
     if (values[certificate] is None) != (values[key] is None):
         yield (certificate, key), "only one of them is given", "give both, or neither"
@@ -293,7 +293,7 @@ def contradictions(values: Values, origins: Mapping[str, Origin]) -> list[Proble
 
 def _value(key: str, values: Values) -> str:
     value = values[key]
-    return "(not set)" if value is None else shown(SETTINGS[key].kind.show(value))
+    return "(not set)" if value is None else format_value(SETTINGS[key].kind.show(value))
 
 
 def remarks(values: Values) -> Iterator[str]:

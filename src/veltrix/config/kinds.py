@@ -17,7 +17,7 @@ from veltrix.formatting.email_addresses import InvalidAddress, ascii_domain, mai
 type_names = {bool: "a boolean", int: "a whole number", float: "a number", str: "text", list: "a list"}
 
 
-class Wrong(Exception):
+class InvalidSetting(Exception):
     """An invalid value. `what` completes the sentence "the value …", and `remedy` says what to do."""
 
     def __init__(self, what: str, remedy: str) -> None:
@@ -69,10 +69,10 @@ class Kind(Protocol):
         ...
 
 
-def refuse_type(value: Any, wanted: str, example: str) -> Wrong:
+def wrong_type_error(value: Any, wanted: str, example: str) -> InvalidSetting:
     """The error for a value of the wrong type."""
     actual = type_names.get(type(value), f"a TOML {type(value).__name__}")
-    return Wrong(f"is {actual}, not {wanted}", f"write {example}")
+    return InvalidSetting(f"is {actual}, not {wanted}", f"write {example}")
 
 
 class Plain:
@@ -95,13 +95,13 @@ class Text(Plain):
     def parse(self, value: Any, base: Path) -> str:
         """Validate text, rejecting empty and overlong values and control characters."""
         if not isinstance(value, str):
-            raise refuse_type(value, "text", 'it between quotation marks: "…"')
+            raise wrong_type_error(value, "text", 'it between quotation marks: "…"')
         if not value.strip():
-            raise Wrong("is empty", "give a value, or leave the setting out to get its default")
+            raise InvalidSetting("is empty", "give a value, or leave the setting out to get its default")
         if any(ord(character) < 32 or ord(character) == 127 for character in value):
-            raise Wrong("contains a line break or another control character", "write it on one line")
+            raise InvalidSetting("contains a line break or another control character", "write it on one line")
         if len(value) > self.max_chars:
-            raise Wrong(f"has {len(value):,} characters", f"use at most {self.max_chars:,}")
+            raise InvalidSetting(f"has {len(value):,} characters", f"use at most {self.max_chars:,}")
         return value
 
 
@@ -132,17 +132,17 @@ class Integer:
 
     def parse(self, value: Any, base: Path) -> int:
         if isinstance(value, bool) or not isinstance(value, int):
-            raise refuse_type(value, "a whole number", f"a number from {self.least:,} to {self.most:,}")
+            raise wrong_type_error(value, "a whole number", f"a number from {self.least:,} to {self.most:,}")
         if not self.least <= value <= self.most:
             side = "small" if value < self.least else "large"
-            raise Wrong(f"is too {side}", f"choose a number from {self.least:,} to {self.most:,}")
+            raise InvalidSetting(f"is too {side}", f"choose a number from {self.least:,} to {self.most:,}")
         return value
 
     def from_text(self, text: str) -> Any:
         """Parse digits with optional underscores, as in TOML."""
         if re.fullmatch(r"[+-]?\d{1,18}(_?\d{1,18})*", text.strip(), re.ASCII) and len(text) <= 30:
             return int(text)
-        raise Wrong("is not a whole number", f"choose a number from {self.least:,} to {self.most:,}")
+        raise InvalidSetting("is not a whole number", f"choose a number from {self.least:,} to {self.most:,}")
 
     def show(self, value: int) -> int:
         return value
@@ -162,16 +162,18 @@ class Duration(Plain):
     def parse(self, value: Any, base: Path) -> float:
         """Parse a duration into seconds. A number without a unit is rejected as ambiguous."""
         if isinstance(value, int | float) and not isinstance(value, bool):
-            raise Wrong("has no unit", f'write it with one, for example "{value} s" or "{value} ms"')
+            raise InvalidSetting("has no unit", f'write it with one, for example "{value} s" or "{value} ms"')
         if not isinstance(value, str):
-            raise refuse_type(value, "a duration", 'it like "250 ms", "5 s", "2 min" or "1 h"')
+            raise wrong_type_error(value, "a duration", 'it like "250 ms", "5 s", "2 min" or "1 h"')
         try:
             seconds = units.parse_duration_s(value)
-        except units.WrongAmount as error:
-            raise Wrong(str(error), 'write it like "250 ms", "5 s", "2 min" or "1 h"') from None
+        except units.InvalidAmount as error:
+            raise InvalidSetting(str(error), 'write it like "250 ms", "5 s", "2 min" or "1 h"') from None
         if not self.least_s <= seconds <= self.most_s:
             least, most = units.show_duration(self.least_s), units.show_duration(self.most_s)
-            raise Wrong(f"is too {'short' if seconds < self.least_s else 'long'}", f"use {least} to {most}")
+            raise InvalidSetting(
+                f"is too {'short' if seconds < self.least_s else 'long'}", f"use {least} to {most}"
+            )
         return seconds
 
     def show(self, value: float) -> str:
@@ -193,17 +195,19 @@ class Size(Plain):
     def parse(self, value: Any, base: Path) -> int:
         """Parse a size into bytes. A number without a unit is rejected as ambiguous."""
         if isinstance(value, int | float) and not isinstance(value, bool):
-            raise Wrong("has no unit", f'write it with one, for example "{value} KiB" or "{value} B"')
+            raise InvalidSetting(
+                "has no unit", f'write it with one, for example "{value} KiB" or "{value} B"'
+            )
         if not isinstance(value, str):
-            raise refuse_type(value, "a size", 'it like "64 KiB" or "1 MiB"')
+            raise wrong_type_error(value, "a size", 'it like "64 KiB" or "1 MiB"')
         try:
             size = units.parse_size_bytes(value)
-        except units.WrongAmount as error:
-            raise Wrong(str(error), 'write it like "64 KiB" or "1 MiB"') from None
+        except units.InvalidAmount as error:
+            raise InvalidSetting(str(error), 'write it like "64 KiB" or "1 MiB"') from None
         if not self.least_bytes <= size <= self.most_bytes:
             least, most = units.show_size(self.least_bytes), units.show_size(self.most_bytes)
             side = "small" if size < self.least_bytes else "large"
-            raise Wrong(f"is too {side}", f"use {least} to {most}")
+            raise InvalidSetting(f"is too {side}", f"use {least} to {most}")
         return size
 
     def show(self, value: int) -> str:
@@ -223,7 +227,7 @@ class Choice(Plain):
 
     def parse(self, value: Any, base: Path) -> str:
         if not isinstance(value, str) or value not in self.options:
-            raise Wrong("is not allowed", f"choose {self.description}")
+            raise InvalidSetting("is not allowed", f"choose {self.description}")
         return value
 
 
@@ -235,12 +239,12 @@ class Flag:
 
     def parse(self, value: Any, base: Path) -> bool:
         if not isinstance(value, bool):
-            raise refuse_type(value, "a boolean", "true or false, without quotation marks")
+            raise wrong_type_error(value, "a boolean", "true or false, without quotation marks")
         return value
 
     def from_text(self, text: str) -> Any:
         if text.strip() not in ("true", "false"):
-            raise Wrong("is neither true nor false", "write true or false")
+            raise InvalidSetting("is neither true nor false", "write true or false")
         return text.strip() == "true"
 
     def show(self, value: bool) -> bool:
@@ -259,7 +263,7 @@ class FilePath(Plain):
         try:
             return (base / Path(text).expanduser()).absolute()
         except RuntimeError:
-            raise Wrong("has an unknown home directory", "write the full path") from None
+            raise InvalidSetting("has an unknown home directory", "write the full path") from None
 
     def show(self, value: Path) -> str:
         return str(value)
@@ -279,22 +283,22 @@ class Url(Plain):
             parts = urlsplit(text)
             port = parts.port
         except ValueError as error:
-            raise Wrong(f"is not a valid URL ({error})", remedy) from None
+            raise InvalidSetting(f"is not a valid URL ({error})", remedy) from None
         if parts.scheme not in ("http", "https"):
-            raise Wrong("does not begin with http:// or https://", remedy)
+            raise InvalidSetting("does not begin with http:// or https://", remedy)
         if not parts.hostname or not re.fullmatch(r"[A-Za-z0-9.:\-]+", parts.hostname) or port == 0:
-            raise Wrong("has no host", remedy)
+            raise InvalidSetting("has no host", remedy)
         if parts.username is not None or parts.password is not None:
-            raise Wrong("contains a user name or a password", remedy)
+            raise InvalidSetting("contains a user name or a password", remedy)
         if parts.query or parts.fragment or text.endswith(("?", "#")):
-            raise Wrong("has a query or a fragment", remedy)
+            raise InvalidSetting("has a query or a fragment", remedy)
         # Normalize as browsers do (WHATWG URL), because the origin of a passkey is compared with this URL.
         default_port = {"http": ":80", "https": ":443"}[parts.scheme]
         return f"{parts.scheme}://{parts.netloc.lower().removesuffix(default_port)}{self._path(parts.path)}"
 
     def _path(self, path: str) -> str:
         if path not in ("", "/"):
-            raise Wrong("has a path", "remove it")
+            raise InvalidSetting("has a path", "remove it")
         return ""
 
 
@@ -307,7 +311,7 @@ class PublicUrl(Url):
     def _path(self, path: str) -> str:
         path = path.removesuffix("/")
         if not re.fullmatch(r"(/[A-Za-z0-9_~-][A-Za-z0-9._~-]*)*", path):
-            raise Wrong(
+            raise InvalidSetting(
                 "has a path with unusual characters",
                 'use letters, digits and hyphens, as in "https://example.org/tickets"',
             )
@@ -324,7 +328,7 @@ class Destination(Plain):
         """Accept an HTTP(S) URL, or an absolute path other than "/"."""
         text = Text().parse(value, base)
         if not re.fullmatch(r"(https?://[^/\s]+|/(?![/\\]))[!-~]*", text) or text == "/":
-            raise Wrong(
+            raise InvalidSetting(
                 "is no address of a page", 'write it like "/e/acme" or "https://www.example.org/events"'
             )
         return text
@@ -340,20 +344,22 @@ class Networks:
     def parse(self, value: Any, base: Path) -> tuple[str, ...]:
         """Parse a list of networks, rejecting host bits and networks that contain every address."""
         if not isinstance(value, list):
-            raise refuse_type(value, "a list", self.remedy.removeprefix("write "))
+            raise wrong_type_error(value, "a list", self.remedy.removeprefix("write "))
         return tuple(str(self._network(item)) for item in value)
 
     def _network(self, item: Any) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
         if not isinstance(item, str):
-            raise Wrong(f"contains {item!r}, which is not a network", self.remedy)
+            raise InvalidSetting(f"contains {item!r}, which is not a network", self.remedy)
         try:
             network = ipaddress.ip_network(item, strict=False)
         except ValueError:
-            raise Wrong(f"contains {item!r}, which is not a network", self.remedy) from None
+            raise InvalidSetting(f"contains {item!r}, which is not a network", self.remedy) from None
         if "/" in item and str(network.network_address) != item.partition("/")[0].lower():
-            raise Wrong(f"contains {item!r}, which is an address inside a network", f'write "{network}"')
+            raise InvalidSetting(
+                f"contains {item!r}, which is an address inside a network", f'write "{network}"'
+            )
         if network.prefixlen == 0:
-            raise Wrong(f"contains every address ({item})", "list specific networks")
+            raise InvalidSetting(f"contains every address ({item})", "list specific networks")
         return network
 
     def from_text(self, text: str) -> Any:
@@ -367,7 +373,7 @@ _HOST = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,252}[A-Za-z0-9])?|\[[0-9A-Fa
 _USUAL_PORTS: Final = {"http": ":80", "https": ":443"}
 
 
-class _Listed:
+class _ListKind:
     """Base of the list types."""
 
     def from_text(self, text: str) -> Any:
@@ -378,7 +384,7 @@ class _Listed:
 
 
 @dataclass(frozen=True)
-class Endpoints(_Listed):
+class Endpoints(_ListKind):
     """A list of servers, each with host and port."""
 
     example: str
@@ -388,32 +394,32 @@ class Endpoints(_Listed):
         """Parse a list of `host:port` addresses, rejecting duplicates."""
         remedy = f"write a list such as [{self.example}]"
         if not isinstance(value, list):
-            raise refuse_type(value, "a list", f"a list such as [{self.example}]")
+            raise wrong_type_error(value, "a list", f"a list such as [{self.example}]")
         for item in value:
             host, colon, port = item.rpartition(":") if isinstance(item, str) else ("", "", "")
             number = int(port) if port.isascii() and port.isdecimal() and len(port) <= 5 else 0
             if not colon or not _HOST.fullmatch(host) or not 1 <= number <= 65_535:
-                raise Wrong(f"contains {item!r}, which is not host:port", remedy)
+                raise InvalidSetting(f"contains {item!r}, which is not host:port", remedy)
         if len(set(value)) < len(value):
-            raise Wrong("contains an address twice", "list each once")
+            raise InvalidSetting("contains an address twice", "list each once")
         return tuple(value)
 
 
 @dataclass(frozen=True)
-class HostNames(_Listed):
+class HostNames(_ListKind):
     description: str = "list of hosts"
 
     def parse(self, value: Any, base: Path) -> tuple[str, ...]:
         if not isinstance(value, list):
-            raise refuse_type(value, "a list", 'a list such as ["example.org"]')
+            raise wrong_type_error(value, "a list", 'a list such as ["example.org"]')
         for item in value:
             if not (isinstance(item, str) and re.fullmatch(r"[\w-]+(\.[\w-]+)*", item, re.ASCII)):
-                raise Wrong(f"contains {item!r}, which is not a host", 'write it like "example.org"')
+                raise InvalidSetting(f"contains {item!r}, which is not a host", 'write it like "example.org"')
         return tuple(item.lower() for item in value)
 
 
 @dataclass(frozen=True)
-class PublicUrls(_Listed):
+class PublicUrls(_ListKind):
     """A short list of URLs, which may have paths."""
 
     max_items: int
@@ -421,9 +427,9 @@ class PublicUrls(_Listed):
 
     def parse(self, value: Any, base: Path) -> tuple[str, ...]:
         if not isinstance(value, list):
-            raise refuse_type(value, "a list", 'a list such as ["https://www.example.org"]')
+            raise wrong_type_error(value, "a list", 'a list such as ["https://www.example.org"]')
         if len(value) > self.max_items:
-            raise Wrong(f"has {len(value):,} items", f"list at most {self.max_items}")
+            raise InvalidSetting(f"has {len(value):,} items", f"list at most {self.max_items}")
         return tuple(PublicUrl().parse(item, base) for item in value)
 
 
@@ -437,12 +443,12 @@ class HexDigits(Plain):
     def parse(self, value: Any, base: Path) -> str:
         text = Text().parse(value, base).lower()
         if not re.fullmatch(f"[0-9a-f]{{{self.digits}}}", text):
-            raise Wrong(f"is not {self.digits} hex digits", "copy the whole value")
+            raise InvalidSetting(f"is not {self.digits} hex digits", "copy the whole value")
         return text
 
 
 @dataclass(frozen=True)
-class Origins(_Listed):
+class Origins(_ListKind):
     """A list of web origins (RFC 6454): scheme, host, and the port unless it is the default."""
 
     description: str = 'list of origins, such as ["https://www.example.org"], or ["*"]'
@@ -450,9 +456,9 @@ class Origins(_Listed):
     def parse(self, value: Any, base: Path) -> tuple[str, ...]:
         """Parse a list of origins. `*` means any origin, and must be the only item."""
         if not isinstance(value, list):
-            raise refuse_type(value, "a list", 'a list such as ["https://www.example.org"]')
+            raise wrong_type_error(value, "a list", 'a list such as ["https://www.example.org"]')
         if "*" in value and len(value) > 1:
-            raise Wrong(
+            raise InvalidSetting(
                 'contains "*" and other items', 'write ["*"] for any website, or list the allowed ones'
             )
         return tuple(item if item == "*" else self._origin(item, base) for item in value)
@@ -461,8 +467,8 @@ class Origins(_Listed):
     def _origin(item: Any, base: Path) -> str:
         try:
             scheme, _, host = Url().parse(item, base).lower().partition("://")
-        except Wrong as error:
-            raise Wrong(f"contains {item!r}, which {error.what}", error.remedy) from None
+        except InvalidSetting as error:
+            raise InvalidSetting(f"contains {item!r}, which {error.what}", error.remedy) from None
         return f"{scheme}://{host.removesuffix(_USUAL_PORTS[scheme])}"
 
 
@@ -477,7 +483,7 @@ class Name(Text):
     def parse(self, value: Any, base: Path) -> str:
         text = super().parse(value, base)
         if not re.fullmatch(self.pattern, text, re.ASCII):
-            raise Wrong("contains characters that are not allowed", self.remedy)
+            raise InvalidSetting("contains characters that are not allowed", self.remedy)
         return text
 
 
@@ -490,7 +496,9 @@ class Mailbox(Plain):
     def parse(self, value: Any, base: Path) -> str:
         text = Text().parse(value, base)
         if mailable_email(parseaddr(text)[1]) is None:
-            raise Wrong("is not a valid e-mail address", 'write it like "Tickets <tickets@example.org>"')
+            raise InvalidSetting(
+                "is not a valid e-mail address", 'write it like "Tickets <tickets@example.org>"'
+            )
         return text
 
 
@@ -508,9 +516,9 @@ class BounceAddress(Mailbox):
         """Validate a bare address whose local part is short enough for the token."""
         text = super().parse(value, base)
         if parseaddr(text)[1] != text:
-            raise Wrong("has a display name", 'write the address alone: "bounces@example.org"')
+            raise InvalidSetting("has a display name", 'write the address alone: "bounces@example.org"')
         if len(text.rpartition("@")[0]) > _BOUNCE_LOCAL_MAX_CHARS:
-            raise Wrong(
+            raise InvalidSetting(
                 "is too long before the @, where a token is added",
                 f"use at most {_BOUNCE_LOCAL_MAX_CHARS} characters there",
             )
@@ -526,7 +534,7 @@ class MailDomains:
     def parse(self, value: Any, base: Path) -> tuple[str, ...]:
         """Parse a list of domains, and return them in ASCII form."""
         if not isinstance(value, list):
-            raise refuse_type(value, "a list", '["example.internal"]')
+            raise wrong_type_error(value, "a list", '["example.internal"]')
         return tuple(self._domain(item) for item in value)
 
     def _domain(self, item: Any) -> str:
@@ -535,7 +543,9 @@ class MailDomains:
                 return ascii_domain(item.strip().removeprefix("."))
         except InvalidAddress:
             pass
-        raise Wrong(f"contains {item!r}, which is not a domain", 'write a list such as ["example.internal"]')
+        raise InvalidSetting(
+            f"contains {item!r}, which is not a domain", 'write a list such as ["example.internal"]'
+        )
 
     def from_text(self, text: str) -> Any:
         return [part.strip() for part in text.split(",")]
@@ -559,9 +569,9 @@ def password_file() -> Any:
     return setting(FilePath(), None, "File with the password.", derived="no file")
 
 
-def certificate_file(more: str = "") -> Any:
+def certificate_file(suffix: str = "") -> Any:
     """The setting `certificate_file` of a section. `suffix` is appended to its description."""
-    return setting(FilePath(), None, f"Client certificate (PEM){more}.", derived="none")
+    return setting(FilePath(), None, f"Client certificate (PEM){suffix}.", derived="none")
 
 
 def key_file() -> Any:

@@ -9,18 +9,18 @@ from pathlib import Path
 from typing import Any, Final
 
 from veltrix.config.checks import contradictions, remarks
-from veltrix.config.kinds import Secret, Wrong
+from veltrix.config.kinds import InvalidSetting, Secret
 from veltrix.config.model import FILE_VARIABLE, SECTIONS, SETTINGS, SMTP_PORTS, SYSTEM_FILE, Config
 from veltrix.config.sources import (
     ConfigError,
-    Given,
     Origin,
     Problem,
+    RawValue,
     Source,
+    format_value,
     read_environment,
     read_file,
     read_options,
-    shown,
 )
 
 PASSWORD_FILE_MAX_BYTES: Final = 4_096
@@ -49,17 +49,17 @@ def load(
     """
     environ = os.environ if environ is None else environ
     cwd = Path.cwd()
-    path = _file_of(file, environ, system)
+    path = _find_config_file(file, environ, system)
     layers = [
         read_file(path) if path else ({}, []),
         read_environment(environ, cwd),
         read_options(overrides or {}, cwd),
     ]
     problems = [problem for _, layer_problems in layers for problem in layer_problems]
-    raw_values: dict[str, Given] = {}
+    raw_values: dict[str, RawValue] = {}
     for values, _ in layers:
         raw_values |= values
-    values, invalid = _checked(raw_values)
+    values, invalid = _parse_values(raw_values)
     problems += invalid
     origins = {
         key: raw_values[key].origin if key in raw_values else Origin(Source.DEFAULT) for key in SETTINGS
@@ -68,7 +68,7 @@ def load(
     problems += contradictions(values, origins)
     if problems:
         raise ConfigError(problems)
-    return Loaded(_assembled(values), origins, path, tuple(remarks(values)))
+    return Loaded(_build_config(values), origins, path, tuple(remarks(values)))
 
 
 def read_sections(file: Path) -> dict[str, dict[str, Any]]:
@@ -77,7 +77,7 @@ def read_sections(file: Path) -> dict[str, dict[str, Any]]:
     Each value is validated on its own, and no other file is opened. Raises `ConfigError`.
     """
     raw_values, problems = read_file(file)
-    if problems := problems + _checked(raw_values)[1]:
+    if problems := problems + _parse_values(raw_values)[1]:
         raise ConfigError(problems)
     sections: dict[str, dict[str, Any]] = {}
     for key, entry in raw_values.items():
@@ -86,7 +86,7 @@ def read_sections(file: Path) -> dict[str, dict[str, Any]]:
     return sections
 
 
-def _file_of(file: Path | None, environ: Mapping[str, str], system: Path) -> Path | None:
+def _find_config_file(file: Path | None, environ: Mapping[str, str], system: Path) -> Path | None:
     """Return the explicitly named file, else the user's, else that of the system service."""
     if file is not None:
         return file
@@ -94,10 +94,10 @@ def _file_of(file: Path | None, environ: Mapping[str, str], system: Path) -> Pat
         return Path(named)
     config_home = _xdg(environ, "XDG_CONFIG_HOME", ".config")
     candidate = config_home / "veltrix" / "veltrix.toml" if config_home else None
-    return next((path for path in (candidate, system) if path and _is_there(path)), None)
+    return next((path for path in (candidate, system) if path and _file_exists(path)), None)
 
 
-def _is_there(file: Path) -> bool:
+def _file_exists(file: Path) -> bool:
     try:
         return file.is_file()
     except OSError:  # in a directory that is closed to this user
@@ -119,7 +119,7 @@ def state_directory(environ: Mapping[str, str] | None = None) -> Path | None:
     return state / "veltrix" if state else None
 
 
-def _checked(raw_values: Mapping[str, Given]) -> tuple[dict[str, Any], list[Problem]]:
+def _parse_values(raw_values: Mapping[str, RawValue]) -> tuple[dict[str, Any], list[Problem]]:
     """All values, with defaults. Invalid values are reported and replaced by the default."""
     values = {key: setting.default for key, setting in SETTINGS.items()}
     problems: list[Problem] = []
@@ -127,8 +127,8 @@ def _checked(raw_values: Mapping[str, Given]) -> tuple[dict[str, Any], list[Prob
         setting = SETTINGS[key]
         try:
             values[key] = setting.kind.parse(value, base)
-        except Wrong as error:
-            problems.append(Problem(key, shown(value, setting), str(origin), error.what, error.remedy))
+        except InvalidSetting as error:
+            problems.append(Problem(key, format_value(value, setting), str(origin), error.what, error.remedy))
     return values, problems
 
 
@@ -167,7 +167,7 @@ def _read_password(section: str, values: dict[str, Any], origins: dict[str, Orig
     origin = origins[file_key]
 
     def problem(message: str, remedy: str) -> list[Problem]:
-        return [Problem(file_key, shown(str(path)), str(origin), message, remedy)]
+        return [Problem(file_key, format_value(str(path)), str(origin), message, remedy)]
 
     if values[key] is not None:
         return problem(f"and {key} ({origins[key]}) are both given", "keep one of them")
@@ -186,7 +186,7 @@ def _read_password(section: str, values: dict[str, Any], origins: dict[str, Orig
     return []
 
 
-def _assembled(values: Mapping[str, Any]) -> Config:
+def _build_config(values: Mapping[str, Any]) -> Config:
     sections = {
         name: definition(**{s.attribute: values[s.key] for s in SETTINGS.values() if s.section == name})
         for name, definition in SECTIONS.items()

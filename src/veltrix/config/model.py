@@ -19,6 +19,7 @@ from veltrix.config.kinds import (
     Flag,
     HexDigits,
     Integer,
+    InvalidSetting,
     Kind,
     Mailbox,
     MailDomains,
@@ -32,7 +33,6 @@ from veltrix.config.kinds import (
     Size,
     Text,
     Url,
-    Wrong,
     certificate_file,
     key_file,
     password,
@@ -651,14 +651,14 @@ class Share:
     def parse(self, value: Any, base: Path) -> float:
         del base
         if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value <= 1:
-            raise Wrong("is not a number from 0 to 1", _REMEDY)
+            raise InvalidSetting("is not a number from 0 to 1", _REMEDY)
         return float(value)
 
     def from_text(self, text: str) -> Any:
         try:
             return float(text)
         except ValueError:
-            raise Wrong("is not a number from 0 to 1", _REMEDY) from None
+            raise InvalidSetting("is not a number from 0 to 1", _REMEDY) from None
 
     def show(self, value: float) -> float:
         return value

@@ -8,13 +8,15 @@ from pathlib import Path
 from typing import Any
 
 from veltrix.config.alerts import SecretUrl
-from veltrix.config.kinds import HostNames, Secret, Wrong, setting
+from veltrix.config.kinds import HostNames, InvalidSetting, Secret, setting
 
 
 class ProxyUrl(SecretUrl):
     def parse(self, value: Any, base: Path) -> Secret:
         if isinstance(value, str) and not re.fullmatch(r"http://[^/?#]+/?", value.strip()):
-            raise Wrong("is not the URL of an HTTP proxy", 'write it like "http://proxy.example.org:3128"')
+            raise InvalidSetting(
+                "is not the URL of an HTTP proxy", 'write it like "http://proxy.example.org:3128"'
+            )
         return super().parse(value, base)
 
 

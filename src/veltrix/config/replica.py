@@ -10,10 +10,10 @@ from typing import Any, Final
 from veltrix.config.kinds import (
     Duration,
     FilePath,
+    InvalidSetting,
     Plain,
     Secret,
     Text,
-    Wrong,
     password,
     password_file,
     setting,
@@ -33,7 +33,7 @@ class ReplicaUrl(Plain):
         if ":" not in text.partition("/")[0]:
             return str(FilePath().parse(text, base))
         if not _REMOTE.fullmatch(text):
-            raise Wrong(
+            raise InvalidSetting(
                 "is not a destination",
                 'write "s3://BUCKET/PATH", "sftp://USER@HOST/PATH" or a directory, without a password',
             )

@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from veltrix.config.checks import contradictions
-from veltrix.config.kinds import Wrong
+from veltrix.config.kinds import InvalidSetting
 from veltrix.config.model import SETTINGS, Config
-from veltrix.config.sources import ConfigError, Origin, Problem, Source, close_to, shown
+from veltrix.config.sources import ConfigError, Origin, Problem, Source, closest_name, format_value
 
 CHANGEABLE: Final = (
     "http.wait_default",
@@ -33,7 +33,9 @@ CHANGEABLE: Final = (
 _WHERE: Final = "cluster settings"
 
 
-def changed(config: Config, current: Mapping[str, Any], assignments: Sequence[str]) -> dict[str, Any]:
+def apply_assignments(
+    config: Config, current: Mapping[str, Any], assignments: Sequence[str]
+) -> dict[str, Any]:
     """Apply KEY=VALUE assignments to the values; KEY= removes a value. Raises `ConfigError`.
 
     `config` is the configuration without cluster settings; the result must not contradict it.
@@ -50,23 +52,23 @@ def changed(config: Config, current: Mapping[str, Any], assignments: Sequence[st
             try:
                 value = SETTINGS[key].kind.from_text(text)
                 values[key] = SETTINGS[key].kind.show(SETTINGS[key].kind.parse(value, Path()))
-            except Wrong as error:
-                problems.append(Problem(key, shown(text), "", error.what, error.remedy))
+            except InvalidSetting as error:
+                problems.append(Problem(key, format_value(text), "", error.what, error.remedy))
     if problems:
         raise ConfigError(problems)
-    checked(config, values)
+    apply_all(config, values)
     return values
 
 
-def checked(config: Config, values: Mapping[str, Any]) -> Config:
+def apply_all(config: Config, values: Mapping[str, Any]) -> Config:
     """The configuration with these values applied. Raises `ConfigError` if one is invalid."""
-    overlay, problems = overlaid(config, values)
+    overlay, problems = apply_valid(config, values)
     if problems:
         raise ConfigError(problems)
     return overlay
 
 
-def overlaid(config: Config, values: Mapping[str, Any]) -> tuple[Config, list[Problem]]:
+def apply_valid(config: Config, values: Mapping[str, Any]) -> tuple[Config, list[Problem]]:
     """The configuration with all valid values applied, and the problems of the others.
 
     Contradictions are reported, but their values are applied: they were checked when they were set.
@@ -79,8 +81,8 @@ def overlaid(config: Config, values: Mapping[str, Any]) -> tuple[Config, list[Pr
             setting = SETTINGS[key]
             try:
                 parsed = setting.kind.parse(value, Path())
-            except Wrong as error:
-                problem = Problem(key, shown(value), _WHERE, error.what, error.remedy)
+            except InvalidSetting as error:
+                problem = Problem(key, format_value(value), _WHERE, error.what, error.remedy)
             else:
                 sections.setdefault(setting.section, {})[setting.attribute] = parsed
         if problem is not None:
@@ -112,6 +114,6 @@ def _key_problem(key: str, assignment: str) -> Problem | None:
             "cannot change while processes run",
             f"change the configuration and restart; the settings that can are {', '.join(CHANGEABLE)}",
         )
-    near = close_to(key, CHANGEABLE)
+    near = closest_name(key, CHANGEABLE)
     remedy = f"did you mean {near}?" if near else f"the keys are {', '.join(CHANGEABLE)}"
     return Problem(key, "", "", "is not a cluster setting", remedy)

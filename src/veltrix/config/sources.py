@@ -68,7 +68,7 @@ class ConfigError(Exception):
         super().__init__("\n".join(map(str, self.problems)))
 
 
-class Given(NamedTuple):
+class RawValue(NamedTuple):
     """An unchecked value of a TOML type. Relative paths start at `base`."""
 
     value: Any
@@ -76,7 +76,7 @@ class Given(NamedTuple):
     base: Path
 
 
-def shown(value: Any, setting: Setting | None = None) -> str:
+def format_value(value: Any, setting: Setting | None = None) -> str:
     """A value for error messages: short, on one line, secrets as stars."""
     from veltrix.config.kinds import Secret, SecretText
 
@@ -101,7 +101,7 @@ def looks_secret(name: str) -> bool:
     return any(word in name.lower() for word in ("pass", "secret", "token", "key", "credential"))
 
 
-def close_to(name: str, names: Iterable[str]) -> str | None:
+def closest_name(name: str, names: Iterable[str]) -> str | None:
     """The most similar name, if any."""
     matches = difflib.get_close_matches(name.lower(), list(names), n=1, cutoff=0.6)
     return matches[0] if matches else None
@@ -131,7 +131,7 @@ def _plain(name: str) -> str:
     return re.sub(r"[\s\"']", "", name)
 
 
-def read_file(path: Path) -> tuple[dict[str, Given], list[Problem]]:
+def read_file(path: Path) -> tuple[dict[str, RawValue], list[Problem]]:
     """The values of a file, and its errors."""
     try:
         if path.is_file() and path.stat().st_size > FILE_MAX_BYTES:
@@ -172,8 +172,8 @@ def _syntax_problem(path: Path, text: str, error: Exception) -> Problem:
 
 def _values_of(
     path: Path, document: Mapping[str, Any], lines: Mapping[str, int]
-) -> tuple[dict[str, Given], list[Problem]]:
-    raw_values: dict[str, Given] = {}
+) -> tuple[dict[str, RawValue], list[Problem]]:
+    raw_values: dict[str, RawValue] = {}
     problems: list[Problem] = []
 
     def where(key: str) -> str:
@@ -185,12 +185,12 @@ def _values_of(
             problems.append(_unknown_section(section, table, where(section)))
         elif not isinstance(table, dict):
             remedy = f"write a line [{section}], followed by its keys"
-            problems.append(Problem(section, shown(table), where(section), "is a section", remedy))
+            problems.append(Problem(section, format_value(table), where(section), "is a section", remedy))
         else:
             for name, value in table.items():
                 key = f"{section}.{name}"
                 if key in SETTINGS:
-                    raw_values[key] = Given(value, Origin(Source.FILE, where(key)), path.absolute().parent)
+                    raw_values[key] = RawValue(value, Origin(Source.FILE, where(key)), path.absolute().parent)
                 else:
                     problems.append(_unknown_key(section, name, value, where(key)))
     return raw_values, problems
@@ -198,7 +198,7 @@ def _values_of(
 
 def _unknown_section(section: str, value: Any, where: str) -> Problem:
     matching_sections = [setting.section for setting in SETTINGS.values() if setting.name == section]
-    suggestion = close_to(section, SECTIONS)
+    suggestion = closest_name(section, SECTIONS)
     if matching_sections and not isinstance(value, dict):
         return Problem(section, "", where, "is outside a section", f"move it to [{matching_sections[0]}]")
     remedy = f"did you mean [{suggestion}]?" if suggestion else f"the sections are {', '.join(SECTIONS)}"
@@ -208,21 +208,21 @@ def _unknown_section(section: str, value: Any, where: str) -> Problem:
 def _unknown_key(section: str, name: str, value: Any, where: str) -> Problem:
     names = [setting.name for setting in SETTINGS.values() if setting.section == section]
     matching_sections = [setting.section for setting in SETTINGS.values() if setting.name == name]
-    if suggestion := close_to(name, names):
+    if suggestion := closest_name(name, names):
         remedy = f"did you mean {suggestion}?"
     elif matching_sections:
         remedy = f"did you mean the one in [{matching_sections[0]}]?"
     else:
         remedy = f"the keys of [{section}] are {', '.join(names)}"
-    text = "********" if looks_secret(name) else shown(value)
+    text = "********" if looks_secret(name) else format_value(value)
     return Problem(f"{section}.{name}", text, where, "is not a known setting", remedy)
 
 
 # -- the environment and the command line --------------------------------------------------------
-def read_environment(environ: Mapping[str, str], base: Path) -> tuple[dict[str, Given], list[Problem]]:
+def read_environment(environ: Mapping[str, str], base: Path) -> tuple[dict[str, RawValue], list[Problem]]:
     """The values of `VELTRIX_…` variables, and errors for unknown ones."""
     by_variable = {setting.variable: setting for setting in SETTINGS.values()}
-    raw_values: dict[str, Given] = {}
+    raw_values: dict[str, RawValue] = {}
     problems: list[Problem] = []
     for variable, text in sorted(environ.items()):
         if not variable.startswith(ENVIRONMENT_PREFIX) or variable in NO_SETTINGS:
@@ -231,7 +231,7 @@ def read_environment(environ: Mapping[str, str], base: Path) -> tuple[dict[str, 
         if setting is None:
             problems.append(_unknown_variable(variable, text, by_variable))
         else:
-            _take(setting, text, Origin(Source.ENVIRONMENT, variable), base, raw_values, problems)
+            _collect_value(setting, text, Origin(Source.ENVIRONMENT, variable), base, raw_values, problems)
     return raw_values, problems
 
 
@@ -239,7 +239,7 @@ def _unknown_variable(variable: str, text: str, known: Mapping[str, Setting]) ->
     # Compare without the common prefix, which makes all names similar.
     by_rest = {name.removeprefix(ENVIRONMENT_PREFIX).lower(): name for name in [*known, FILE_VARIABLE]}
     rest = variable.removeprefix(ENVIRONMENT_PREFIX).lower()
-    suggestion = next((name for name in by_rest if name.endswith(f"_{rest}")), None) or close_to(
+    suggestion = next((name for name in by_rest if name.endswith(f"_{rest}")), None) or closest_name(
         rest, by_rest
     )
     remedy = (
@@ -247,32 +247,34 @@ def _unknown_variable(variable: str, text: str, known: Mapping[str, Setting]) ->
         if suggestion
         else "unset it (veltrix config reference lists all)"
     )
-    value = "********" if looks_secret(variable) else shown(text)
+    value = "********" if looks_secret(variable) else format_value(text)
     return Problem(variable, value, "environment", "is not a known variable", remedy)
 
 
 def read_options(
     overrides: Mapping[str, tuple[str, str]], base: Path
-) -> tuple[dict[str, Given], list[Problem]]:
+) -> tuple[dict[str, RawValue], list[Problem]]:
     """The values of command-line options: {key: (option, text)}."""
-    raw_values: dict[str, Given] = {}
+    raw_values: dict[str, RawValue] = {}
     problems: list[Problem] = []
     for key, (option, text) in overrides.items():
-        _take(SETTINGS[key], text, Origin(Source.COMMAND_LINE, option), base, raw_values, problems)
+        _collect_value(SETTINGS[key], text, Origin(Source.COMMAND_LINE, option), base, raw_values, problems)
     return raw_values, problems
 
 
-def _take(
+def _collect_value(
     setting: Setting,
     text: str,
     origin: Origin,
     base: Path,
-    raw_values: dict[str, Given],
+    raw_values: dict[str, RawValue],
     problems: list[Problem],
 ) -> None:
-    from veltrix.config.kinds import Wrong
+    from veltrix.config.kinds import InvalidSetting
 
     try:
-        raw_values[setting.key] = Given(setting.kind.from_text(text), origin, base)
-    except Wrong as error:
-        problems.append(Problem(setting.key, shown(text, setting), str(origin), error.what, error.remedy))
+        raw_values[setting.key] = RawValue(setting.kind.from_text(text), origin, base)
+    except InvalidSetting as error:
+        problems.append(
+            Problem(setting.key, format_value(text, setting), str(origin), error.what, error.remedy)
+        )

@@ -27,19 +27,19 @@ SIZE_UNITS_BYTES: Final[dict[str, Decimal]] = {
 _AMOUNT = re.compile(r"(\d{1,12}(?:\.\d{1,9})?)\s*([A-Za-zµ]*)", re.ASCII)
 
 
-class WrongAmount(ValueError):
+class InvalidAmount(ValueError):
     """The text is not an amount with a known unit; the message says why."""
 
 
 def _parse(text: str, units: dict[str, Decimal], what: str) -> Decimal:
     match = _AMOUNT.fullmatch(text.strip())
     if match is None:
-        raise WrongAmount(f"is not {what}")
+        raise InvalidAmount(f"is not {what}")
     number, unit = match.groups()
     if not unit:
-        raise WrongAmount(f"has no unit ({', '.join(units)})")
+        raise InvalidAmount(f"has no unit ({', '.join(units)})")
     if unit not in units:
-        raise WrongAmount(f"has the unknown unit {unit!r} (known are {', '.join(units)})")
+        raise InvalidAmount(f"has the unknown unit {unit!r} (known are {', '.join(units)})")
     return Decimal(number) * units[unit]
 
 
@@ -52,11 +52,11 @@ def parse_size_bytes(text: str) -> int:
     """Bytes in a size such as "64 KiB"; the space may be left out."""
     size = _parse(text, SIZE_UNITS_BYTES, "a size")
     if size != size.to_integral_value():
-        raise WrongAmount("is not a whole number of bytes")
+        raise InvalidAmount("is not a whole number of bytes")
     return int(size)
 
 
-def _show(amount: Decimal, units: dict[str, Decimal]) -> str:
+def _format_amount(amount: Decimal, units: dict[str, Decimal]) -> str:
     """Format an amount in the largest unit that gives a whole number, else in the smallest."""
     smallest = min(units, key=units.__getitem__)
     for unit in sorted(units, key=units.__getitem__, reverse=True):
@@ -68,10 +68,10 @@ def _show(amount: Decimal, units: dict[str, Decimal]) -> str:
 
 def show_duration(seconds: float) -> str:
     """A duration as it would be written in the configuration."""
-    return "0 s" if seconds == 0 else _show(Decimal(str(seconds)), DURATION_UNITS_S)
+    return "0 s" if seconds == 0 else _format_amount(Decimal(str(seconds)), DURATION_UNITS_S)
 
 
 def show_size(size_bytes: int) -> str:
     """A size as it would be written in the configuration."""
     binary = {unit: factor for unit, factor in SIZE_UNITS_BYTES.items() if unit == "B" or "i" in unit}
-    return "0 B" if size_bytes == 0 else _show(Decimal(size_bytes), binary)
+    return "0 B" if size_bytes == 0 else _format_amount(Decimal(size_bytes), binary)

@@ -130,7 +130,7 @@ def enabled(target: Target, now_ms: int) -> Target:
     return Target(target.name, since_ms=now_ms, version=target.version)
 
 
-def room(paced_ms: float, now_ms: int, rate_per_s: float, burst: int) -> int:
+def send_allowance(paced_ms: float, now_ms: int, rate_per_s: float, burst: int) -> int:
     """How many notices may be sent now. `paced_ms` is the time up to which the rate is used (a token bucket
     as a single number: the generic cell rate algorithm). PostgreSQL computes the same in
     `notification.claim`."""

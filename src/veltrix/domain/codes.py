@@ -37,7 +37,7 @@ def find_code(spec: EventSpec, name: str) -> AccessCode | None:
     return None
 
 
-def locked_categories(spec: EventSpec) -> frozenset[str]:
+def locked_ticket_types(spec: EventSpec) -> frozenset[str]:
     """Return the keys of the ticket types that require a code; "" stands for the whole event."""
     if not spec.codes_by_category:
         return frozenset([""]) if spec.access_codes else frozenset()

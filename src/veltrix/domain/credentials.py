@@ -19,7 +19,7 @@ from veltrix.domain.identifiers import COMMAND, EVENT, NOTICE, REGISTRATION, raw
 _TAG_BYTES: Final = 10
 _ID_BYTES: Final = 16
 LINK_PREFIX: Final = "r1"
-SEAT_LINK_PREFIX: Final = "s1"
+TICKET_LINK_PREFIX: Final = "s1"
 ORDER_LINK_PREFIX: Final = "c1"
 OFFER_PREFIX: Final = "o1"
 PREVIEW_PREFIX: Final = "p1"
@@ -190,7 +190,7 @@ class Signer:
             return None
         return Link(REGISTRATION + raw[:_ID_BYTES].hex(), raw[_ID_BYTES:])
 
-    def link_holds(self, link: Link, holder: int) -> bool:
+    def verify_link(self, link: Link, holder: int) -> bool:
         """Whether the link belongs to the current holder."""
         return hmac.compare_digest(link.tag, self._links.of(raw_of(link.registration), holder))
 
@@ -198,20 +198,20 @@ class Signer:
         """Return a code that appears only in mails to this contact, and so proves that they receive them."""
         return _encode(self._mail_codes.of(raw_of(registration) + person.encode(), holder)).lower()
 
-    def seat_link(self, registration: str, seat: int, holder: int) -> str:
+    def ticket_link(self, registration: str, seat: int, holder: int) -> str:
         """Return the private link of ticket number `seat`, for that ticket's holder version."""
         raw = raw_of(registration) + seat.to_bytes(4, "big")
-        return SEAT_LINK_PREFIX + _encode(raw + self._seat_links.of(raw, holder)).lower()
+        return TICKET_LINK_PREFIX + _encode(raw + self._seat_links.of(raw, holder)).lower()
 
-    def read_seat_link(self, text: str) -> TicketLink | None:
+    def read_ticket_link(self, text: str) -> TicketLink | None:
         """Parse a ticket link; None if it is malformed."""
-        raw = _decode(text, SEAT_LINK_PREFIX, _ID_BYTES + 4 + _TAG_BYTES)
+        raw = _decode(text, TICKET_LINK_PREFIX, _ID_BYTES + 4 + _TAG_BYTES)
         if raw is None:
             return None
         number = int.from_bytes(raw[_ID_BYTES : _ID_BYTES + 4], "big")
         return TicketLink(REGISTRATION + raw[:_ID_BYTES].hex(), number, raw[_ID_BYTES + 4 :])
 
-    def seat_link_holds(self, link: TicketLink, holder: int) -> bool:
+    def verify_ticket_link(self, link: TicketLink, holder: int) -> bool:
         """Whether the link belongs to the ticket's current holder."""
         raw = raw_of(link.registration) + link.seat.to_bytes(4, "big")
         return hmac.compare_digest(link.tag, self._seat_links.of(raw, holder))
@@ -227,7 +227,7 @@ class Signer:
         raw = _decode(text, ORDER_LINK_PREFIX, _ID_BYTES + _TAG_BYTES)
         return None if raw is None else Link(REGISTRATION + raw[:_ID_BYTES].hex(), raw[_ID_BYTES:])
 
-    def order_link_holds(self, link: Link, holder: int) -> bool:
+    def verify_order_link(self, link: Link, holder: int) -> bool:
         return hmac.compare_digest(link.tag, self._order_links.of(raw_of(link.registration), holder))
 
     def offer(
@@ -258,7 +258,7 @@ class Signer:
             registration, number, hours % _BY_CONTACT, raw[-_TAG_BYTES:], by_contact=hours >= _BY_CONTACT
         )
 
-    def offer_holds(self, offer: Offer, holders: tuple[int, int]) -> bool:
+    def verify_offer(self, offer: Offer, holders: tuple[int, int]) -> bool:
         """Whether the offer was made by the ticket's present holder."""
         until = _until(offer.until_h, by_contact=offer.by_contact)
         raw = raw_of(offer.registration) + offer.seat.to_bytes(4, "big") + until
@@ -274,7 +274,7 @@ class Signer:
         raw = _decode(text, PAYER_PREFIX, _ID_BYTES + _TAG_BYTES)
         return None if raw is None else Link(REGISTRATION + raw[:_ID_BYTES].hex(), raw[_ID_BYTES:])
 
-    def payer_holds(self, link: Link, holder: int) -> bool:
+    def verify_payer(self, link: Link, holder: int) -> bool:
         """Whether the payer token was created for the registration's current holder."""
         return hmac.compare_digest(link.tag, self._payers.of(raw_of(link.registration), holder))
 
@@ -288,7 +288,7 @@ class Signer:
         raw = _decode(text, PREVIEW_PREFIX, _ID_BYTES + _TAG_BYTES)
         return None if raw is None else Preview(EVENT + raw[:_ID_BYTES].hex(), raw[_ID_BYTES:])
 
-    def preview_holds(self, preview: Preview, number: int) -> bool:
+    def verify_preview(self, preview: Preview, number: int) -> bool:
         """Whether the link has this number."""
         return hmac.compare_digest(preview.tag, self._previews.of(raw_of(preview.event), number))
 
@@ -306,7 +306,7 @@ class Signer:
         number = int.from_bytes(raw[_ID_BYTES:-_TAG_BYTES], "big")
         return InvitationLink(EVENT + raw[:_ID_BYTES].hex(), number, raw[-_TAG_BYTES:])
 
-    def invitation_holds(self, link: InvitationLink, person: str) -> bool:
+    def verify_invitation(self, link: InvitationLink, person: str) -> bool:
         raw = raw_of(link.event) + link.number.to_bytes(4, "big")
         return hmac.compare_digest(link.tag, self._invitations.of(raw + person.encode()))
 
@@ -323,7 +323,7 @@ class Signer:
         return TicketCode(int.from_bytes(raw[:4], "big"), raw[4:])
 
     @staticmethod
-    def seat_of(text: str) -> int | None:
+    def ticket_number_of(text: str) -> int | None:
         """Return the ticket number in a ticket code or its first half; None if the text is neither."""
         code = "".join(text.split()).upper()
         payload = code[len(TICKET_PREFIX) :]
@@ -334,7 +334,7 @@ class Signer:
         except ValueError:
             return None
 
-    def ticket_holds(self, ticket: TicketCode, event: str, holder: int) -> bool:
+    def verify_ticket(self, ticket: TicketCode, event: str, holder: int) -> bool:
         """Whether the code belongs to the current holder of a ticket for this event."""
         payload = raw_of(event) + ticket.seat.to_bytes(4, "big")
         return hmac.compare_digest(ticket.tag, self._tickets.of(payload, holder))

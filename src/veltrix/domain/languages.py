@@ -16,7 +16,7 @@ TAG_MAX_CHARS: Final = 35
 _TAG: Final = re.compile(r"(?:[A-Za-z]{2,8}|[XIxi](?=-))(?:-[A-Za-z0-9]{1,8}){0,15}")
 _ENCODING: Final = re.compile(r"[.@].*", re.DOTALL)  # POSIX: de_DE.UTF-8, ca_ES@valencia
 # Codes that browsers and systems still send, and their modern replacements.
-_TODAY: Final = {"cmn": "zh", "in": "id", "iw": "he", "ji": "yi", "mo": "ro", "nb": "no", "nn": "no"}
+_MODERN_CODES: Final = {"cmn": "zh", "in": "id", "iw": "he", "ji": "yi", "mo": "ro", "nb": "no", "nn": "no"}
 _SCRIPTS: Final = {
     ("zh", ""): "hans",
     **dict.fromkeys((("zh", "tw"), ("zh", "hk"), ("zh", "mo")), "hant"),
@@ -79,7 +79,7 @@ def _parts(tag: str) -> list[str]:
     language, *rest = tag.strip().replace("_", "-").lower().split("-")
     if len(language) == 1 and rest:  # private tags (x-…) and old registrations (i-…) have no language code
         return [f"{language}-{rest[0]}", *rest[1:]]
-    return [_TODAY.get(language, language), *rest]
+    return [_MODERN_CODES.get(language, language), *rest]
 
 
 def _script(parts: list[str]) -> str:

@@ -31,7 +31,7 @@ class Lapses:
             self._until_ms[key] = offered_until_ms(self._spec, kind, channel, all_day=all_day)
         return self._until_ms[key]
 
-    def seat_until_ms(self, order: Registration, item: Ticket, channel: SalesChannel) -> int:
+    def ticket_until_ms(self, order: Registration, item: Ticket, channel: SalesChannel) -> int:
         """Return when a ticket or add-on lapses.
 
         An add-on without a slot lapses with its ticket's days, and a ticket for appointments with the last
@@ -46,15 +46,15 @@ class Lapses:
             return until_ms
         appointments_ms = (
             self.offered_until_ms(other.kind, channel)
-            for other in order.active_seats()
+            for other in order.active_tickets()
             if other.slot and other.addon and other.addon.ticket == item.number
         )
         return max(appointments_ms, default=until_ms)
 
-    def waiting_seats(self, order: Registration) -> dict[int, int]:
+    def waiting_tickets(self, order: Registration) -> dict[int, int]:
         """Return when each waitlisted ticket lapses, by ticket number."""
         return {
-            ticket.number: self.seat_until_ms(order, ticket, SalesChannel.WAITLIST)
+            ticket.number: self.ticket_until_ms(order, ticket, SalesChannel.WAITLIST)
             for ticket in order.seats
             if ticket.active and not (order.status in SEATED and ticket.has_place)
         }
@@ -80,5 +80,5 @@ class Lapses:
     def _queue_entry(self, order: Registration | None) -> _QueueEntry | None:
         if order is None or not order.waits():
             return None
-        until_ms = min(self.waiting_seats(order).values())
+        until_ms = min(self.waiting_tickets(order).values())
         return (until_ms, order.arrival, order.id) if until_ms < UNLIMITED_MS else None

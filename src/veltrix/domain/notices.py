@@ -24,7 +24,7 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Account, Buyer, MoneySource, Pot
 from veltrix.domain.accounts.journal import Entry, EntryKind
-from veltrix.domain.events.event import Day, EventSpec, EventStatus, Told
+from veltrix.domain.events.event import Day, EventSpec, EventStatus, SeriesAnnouncement
 from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.facts import (
     ACCOUNT_SETTLED,
@@ -113,7 +113,7 @@ class BuyerNotice(NamedTuple):
 
 
 # For the contact. The kind for a promotion depends on its result; a transfer concerns two people, see below.
-_CONTACT: Final = {kind.spec.fact: kind for kind in NoticeKind if kind.spec.fact}
+_CONTACT_NOTICES: Final = {kind.spec.fact: kind for kind in NoticeKind if kind.spec.fact}
 
 # For an entry with a place in the drawn order. Late entries get the usual notices.
 _DRAW_RESULTS: Final = {
@@ -123,7 +123,7 @@ _DRAW_RESULTS: Final = {
 }
 
 # For attendees with their own data: what happens to their ticket. Payments concern only the contact.
-_ATTENDEE: Final = {
+_ATTENDEE_NOTICES: Final = {
     FactKind.REGISTRATION_CONFIRMED: NoticeKind.TICKET,
     FactKind.REGISTRATION_HELD: NoticeKind.TICKET,
     FactKind.REGISTRATION_WAITLISTED: NoticeKind.TICKET,
@@ -136,8 +136,8 @@ _ATTENDEE: Final = {
 }
 
 # Reasons for which the contact gets the notice of the registration's status again.
-_AS_NEW: Final = frozenset({ADDRESS_CORRECTED, TICKET_ADDED})
-_STANDING: Final = {
+_RESEND_REASONS: Final = frozenset({ADDRESS_CORRECTED, TICKET_ADDED})
+_STATUS_NOTICES: Final = {
     RegistrationStatus.CONFIRMED: NoticeKind.CONFIRMED,
     RegistrationStatus.HELD: NoticeKind.HELD,
     RegistrationStatus.WAITLISTED: NoticeKind.WAITLISTED,
@@ -145,7 +145,7 @@ _STANDING: Final = {
     RegistrationStatus.ENTERED: NoticeKind.ENTERED,
 }
 
-_SILENT: Final = frozenset(
+_SILENT_REASONS: Final = frozenset(
     {
         APPLICATION_REPLACED,
         ENTRY_REFUSED,
@@ -176,7 +176,7 @@ _OWED_POTS: Final = (Pot.OWED, Pot.SENDING)
 _HOLD_ENDED: Final = frozenset({FactKind.REGISTRATION_EXPIRED, FactKind.REGISTRATION_RELEASED})
 
 # For the same attendees: what happens to an add-on of their ticket.
-_ADDON: Final = {
+_ADDON_NOTICES: Final = {
     FactKind.REGISTRATION_SEAT_CANCELLED: NoticeKind.SEAT_CANCELLED,
     FactKind.REGISTRATION_MOVED: NoticeKind.MOVED,
     FactKind.ADDON_CHOSEN: NoticeKind.ADDON_CHOSEN,
@@ -186,7 +186,7 @@ _ADDON: Final = {
 # Notices that a visitor can trigger without the organizer. Receipts have a separate limit.
 _COMBINABLE: Final = frozenset(
     {
-        *_STANDING.values(),
+        *_STATUS_NOTICES.values(),
         NoticeKind.UNVERIFIED,
         NoticeKind.RECEIVED,
         NoticeKind.HANDED_OVER,
@@ -202,7 +202,7 @@ _COMBINABLE: Final = frozenset(
 )
 
 # Changes of these fields matter to attendees.
-TOLD_CHANGES: Final = frozenset({"starts_local", "ends_local", "time_zone", "venue", "join_url", "days"})
+ANNOUNCED_CHANGES: Final = frozenset({"starts_local", "ends_local", "time_zone", "venue", "join_url", "days"})
 _ABOUT_DAY: Final = {
     FactKind.EVENT_REMINDED: NoticeKind.REMINDER,
     FactKind.EVENT_DAY_MOVED: NoticeKind.DAY_MOVED,
@@ -217,11 +217,13 @@ def addressees(fact: Fact) -> list[Addressee]:
         return []
     if registration.status is RegistrationStatus.UNVERIFIED:  # the address may be a stranger's
         return list(_unverified(fact, registration))
-    recipients = _concerned(fact, registration)
+    recipients = _affected_holders(fact, registration)
     if _wrote_invoice(registration) and all(
         addressee.key_id != registration.box.key_id for addressee in recipients
     ):
-        return _once([*recipients, _contact(NoticeKind.INVOICE, registration)])  # even if the fact is silent
+        return _deduplicate(
+            [*recipients, _contact(NoticeKind.INVOICE, registration)]
+        )  # even if the fact is silent
     return recipients
 
 
@@ -250,7 +252,7 @@ def paying_previous_holders(registration: Registration) -> list[Buyer]:
     account = registration.account
     if account is UNSET or not account.buyers:
         return []
-    numbers = {ticket.number for ticket in registration.active_seats()}
+    numbers = {ticket.number for ticket in registration.active_tickets()}
     payments = {funds.payment for funds in account.funds if funds.seat in numbers}
     payers = {payment.payer for payment in account.payments if payment.id in payments}
     return [buyer for buyer in account.buyers if buyer.order in payers]
@@ -314,7 +316,7 @@ def _is_others_payment(fact: Fact, account: Account) -> bool:
     )
 
 
-def _concerned(fact: Fact, registration: Registration) -> list[Addressee]:
+def _affected_holders(fact: Fact, registration: Registration) -> list[Addressee]:
     """Return the holders to notify, omitting the current holder if only other payers' money is affected."""
     if fact.reason == DAY_REFUND:
         return everyone(registration, NoticeKind.DAY_CANCELLED)
@@ -330,9 +332,9 @@ def _concerned(fact: Fact, registration: Registration) -> list[Addressee]:
 
 def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
-        return _once(_transferred(fact, registration))
-    kind = _CONTACT.get(fact.kind)
-    if kind is None or fact.reason in _SILENT:
+        return _deduplicate(_transferred(fact, registration))
+    kind = _CONTACT_NOTICES.get(fact.kind)
+    if kind is None or fact.reason in _SILENT_REASONS:
         return []
     if registration.booking is not UNSET and fact.kind in _WHILE_BOOKING:
         return []
@@ -344,9 +346,9 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.reason in _BY_REASON:
         return [_contact(_BY_REASON[fact.reason], registration)]
     if fact.reason == DATE_CHANGED:
-        return _once(_attendees(fact, registration))
-    if fact.reason in _AS_NEW:
-        return _as_new(fact, registration)
+        return _deduplicate(_attendees(fact, registration))
+    if fact.reason in _RESEND_REASONS:
+        return _resend_addressees(fact, registration)
     if fact.kind is FactKind.REGISTRATION_CHANGED and fact.seat is not None:  # by the link of that ticket
         kind = NoticeKind.TICKET if fact.reason == TICKET_CLAIMED else kind
         return [
@@ -365,15 +367,15 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     recipients = [_contact(kind, registration)]
     if any(ticket.box is not None for ticket in registration.seats) and registration.status not in UNDECIDED:
         recipients.extend(_attendees(fact, registration))
-        return _once(recipients)
+        return _deduplicate(recipients)
     return recipients
 
 
-def _as_new(fact: Fact, registration: Registration) -> list[Addressee]:
+def _resend_addressees(fact: Fact, registration: Registration) -> list[Addressee]:
     if registration.status not in ACTIVE:
         return []  # it has no tickets; the job of the correction mails the link
     attendees = [_attendee(NoticeKind.TICKET, registration, ticket) for ticket in with_new_codes(fact)]
-    return _once([_contact(_STANDING[registration.status], registration), *attendees])
+    return _deduplicate([_contact(_STATUS_NOTICES[registration.status], registration), *attendees])
 
 
 def with_new_codes(fact: Fact) -> list[Ticket]:
@@ -400,7 +402,10 @@ def fan_out(fact: Fact) -> NoticeKind | None:
         return NoticeKind.APPLICATION_LAPSED
     series = None if fact.event_after is None else fact.event_after.spec.series
     if fact.kind is FactKind.EVENT_CANCELLED:
-        is_announced_by_series = series is not None and series.told in (Told.CANCELLATION, Told.REFUNDS)
+        is_announced_by_series = series is not None and series.told in (
+            SeriesAnnouncement.CANCELLATION,
+            SeriesAnnouncement.REFUNDS,
+        )
         return None if is_announced_by_series else NoticeKind.EVENT_CANCELLED
     if fact.kind is not FactKind.EVENT_CHANGED or fact.event_after is None:
         return None
@@ -409,14 +414,14 @@ def fan_out(fact: Fact) -> NoticeKind | None:
     if fact.event_after.status is EventStatus.DRAFT:
         return None
     changed = set((fact.reason or "").split(","))
-    if changed & TOLD_CHANGES and SILENT_CHANGE not in changed:
+    if changed & ANNOUNCED_CHANGES and SILENT_CHANGE not in changed:
         return NoticeKind.EVENT_CHANGED  # to entrants, it says the time of the draw too
     return NoticeKind.DRAW_MOVED if DRAW_TIME in changed else None
 
 
 def changes_only_join_url(fact: Fact) -> bool:
     """Whether a change of an event is news only to holders of a valid ticket."""
-    return (TOLD_CHANGES | {DRAW_TIME}).intersection((fact.reason or "").split(",")) == {"join_url"}
+    return (ANNOUNCED_CHANGES | {DRAW_TIME}).intersection((fact.reason or "").split(",")) == {"join_url"}
 
 
 def day_of(fact: Fact, spec: EventSpec) -> Day | None:
@@ -430,7 +435,7 @@ def day_of(fact: Fact, spec: EventSpec) -> Day | None:
 def only_moved_rows(fact: Fact) -> set[str]:
     """The keys of the rows of slots that a change moved, unless it is silent or news to everybody."""
     changed = set((fact.reason or "").split(","))
-    if fact.kind is not FactKind.EVENT_CHANGED or changed & TOLD_CHANGES or SILENT_CHANGE in changed:
+    if fact.kind is not FactKind.EVENT_CHANGED or changed & ANNOUNCED_CHANGES or SILENT_CHANGE in changed:
         return set()
     return {name.removeprefix(MOVED_ROW) for name in changed if name.startswith(MOVED_ROW)}
 
@@ -444,7 +449,7 @@ def is_in_fan_out(fact: Fact, registration: Registration) -> bool:
     spec = None if fact.event_after is None else fact.event_after.spec
     day = None if spec is None else day_of(fact, spec)
     if rows := only_moved_rows(fact):
-        return any(row_key_of(ticket.slot) in rows for ticket in registration.active_seats() if ticket.slot)
+        return any(row_key_of(ticket.slot) in rows for ticket in registration.active_tickets() if ticket.slot)
     if spec is not None and day is None and fact.kind is FactKind.EVENT_REMINDED:
         return bool(party_schedule(spec, registration))
     if spec is None or day is None:
@@ -452,7 +457,7 @@ def is_in_fan_out(fact: Fact, registration: Registration) -> bool:
     return attends_day(spec, day, registration) and not has_reduction_notice(spec, day, registration)
 
 
-def had_part(registration: Registration, changed: NumberedFact) -> bool:
+def existed_at_change(registration: Registration, changed: NumberedFact) -> bool:
     """Whether a registration existed when this fact changed the event. People who registered later already
     saw the changed event and need no notice. An approval or a draw may have changed its arrival."""
     arrival = registration.entry.arrival if registration.entry else registration.arrival
@@ -547,7 +552,7 @@ def thread_of(order: str) -> str:
 def was_paid(registration: Registration) -> bool:
     """Whether real money has arrived for the registration, even if that was refunded since."""
     account, payment = registration.account, registration.payment
-    return not registration.is_practice and bool(
+    return not registration.is_test_mode and bool(
         (account and account.payments) or (payment and payment.paid_minor)
     )
 
@@ -574,7 +579,7 @@ def is_receipt(kind: str, fact: Fact) -> bool:
     if fact.entries and fact.registration and was_paid(fact.registration):
         return False
     if fact.reason == TICKET_ADDED:
-        return kind in _STANDING.values()
+        return kind in _STATUS_NOTICES.values()
     return spec_of(kind).is_receipt or (
         kind == NoticeKind.TICKET and fact.kind is FactKind.REGISTRATION_MOVED
     )
@@ -587,7 +592,7 @@ def everyone(registration: Registration, kind: NoticeKind) -> list[Addressee]:
     if registration.status in UNDECIDED:
         return recipients
     recipients.extend(_attendee(kind, registration, ticket) for ticket in registration.seats if ticket.active)
-    return _once(addressee for addressee in recipients if addressee.key_id)
+    return _deduplicate(addressee for addressee in recipients if addressee.key_id)
 
 
 def erased(fact: Fact) -> tuple[str, str] | None:
@@ -642,9 +647,9 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     concerned = next((ticket for ticket in registration.seats if ticket.number == fact.seat), None)
     ticket = fact.seat
     if concerned is not None and concerned.addon is not UNSET:
-        kind, ticket = _ADDON.get(fact.kind), concerned.addon.ticket
+        kind, ticket = _ADDON_NOTICES.get(fact.kind), concerned.addon.ticket
     else:
-        kind = _ATTENDEE.get(fact.kind)
+        kind = _ATTENDEE_NOTICES.get(fact.kind)
     # A hold lasts minutes while the contact decides or pays online. Guests hear of what is confirmed.
     payment = registration.payment
     is_brief_hold = (payment is UNSET or payment.method is PaymentMethod.ONLINE) and (
@@ -686,7 +691,7 @@ def _attendee(kind: NoticeKind, registration: Registration, ticket: Ticket) -> A
     return Addressee(kind, registration, ticket.box.key_id if ticket.box is not None else "", person)
 
 
-def _once(recipients: Iterator[Addressee] | list[Addressee]) -> list[Addressee]:
+def _deduplicate(recipients: Iterator[Addressee] | list[Addressee]) -> list[Addressee]:
     """Drops entries whose key or recipient occurred before."""
     seen: set[str] = set()
     unique: list[Addressee] = []

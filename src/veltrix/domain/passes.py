@@ -29,9 +29,9 @@ def _terms_of(spec: EventSpec, ticket: Ticket) -> PassTerms | None:
     return None if ticket_type is None or ticket.addon is not UNSET else ticket_type.card
 
 
-def cards_of(spec: EventSpec, registration: Registration) -> list[PassTerms]:
+def pass_terms_of(spec: EventSpec, registration: Registration) -> list[PassTerms]:
     """The terms of each pass that a registration has, or had before it transferred them all."""
-    tickets = registration.active_seats() or registration.seats
+    tickets = registration.active_tickets() or registration.seats
     return [terms for ticket in tickets if (terms := _terms_of(spec, ticket)) is not None]
 
 
@@ -42,7 +42,9 @@ def state_of(registration: Registration) -> Pass:
 
 def visits_of(spec: EventSpec, registration: Registration) -> int:
     """The total number of visits of a registration's passes."""
-    return max(0, sum(terms.visits for terms in cards_of(spec, registration)) + state_of(registration).more)
+    return max(
+        0, sum(terms.visits for terms in pass_terms_of(spec, registration)) + state_of(registration).more
+    )
 
 
 def visits_left(spec: EventSpec, registration: Registration) -> int:
@@ -63,10 +65,10 @@ def split_passes(spec: EventSpec, remaining: Registration, received: Registratio
 
     The passes that stay bear the used visits and the corrections as far as they can.
     """
-    if not cards_of(spec, received):
+    if not pass_terms_of(spec, received):
         return
     state = state_of(remaining)
-    bought = sum(terms.visits for ticket in remaining.active_seats() if (terms := _terms_of(spec, ticket)))
+    bought = sum(terms.visits for ticket in remaining.active_tickets() if (terms := _terms_of(spec, ticket)))
     staying_more = max(state.more, -bought) if bought else 0
     staying_uses, moving_uses = state.uses[: bought + staying_more], state.uses[bought + staying_more :]
     received.card = Pass(
@@ -85,7 +87,7 @@ def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
     state = state_of(registration)
     if state.until_ms is not UNSET:
         return state.until_ms
-    months = max((terms.months for terms in cards_of(spec, registration)), default=0)
+    months = max((terms.months for terms in pass_terms_of(spec, registration)), default=0)
     bought = _day(_bought_ms(registration), spec.time_zone)
     year, month = divmod(bought.year * _MONTHS + bought.month - 1 + months, _MONTHS)
     day = min(bought.day, monthrange(year, month + 1)[1])
@@ -95,7 +97,7 @@ def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
 def service_time(spec: EventSpec, registration: Registration) -> tuple[str, str]:
     """The period of service for an invoice, in local time: the event, a late joiner's days, or the validity
     of a pass."""
-    if not cards_of(spec, registration):
+    if not pass_terms_of(spec, registration):
         coming = spec.coming_days(bought_ms(registration)) if spec.prorated else ()
         return (coming[0] if coming else spec).starts_local, spec.ends_local
     days = (_bought_ms(registration), valid_until_ms(spec, registration) - 1)
@@ -112,7 +114,7 @@ def withdrawal_ends_ms(spec: EventSpec, registration: Registration) -> int:
 
 
 def may_withdraw(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
-    bought = registration.status in ACTIVE and bool(cards_of(spec, registration))
+    bought = registration.status in ACTIVE and bool(pass_terms_of(spec, registration))
     return bought and now_ms < withdrawal_ends_ms(spec, registration)
 
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from veltrix.domain.events.event import EventSpec, TicketType
 from veltrix.domain.events.programme import split_seat_kind
-from veltrix.domain.slots.schedule import category_days
+from veltrix.domain.slots.schedule import ticket_type_days
 from veltrix.domain.slots.timetable import Slot, find_slot
 
 CANCELLED_MS: Final = 0
@@ -110,7 +110,7 @@ def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel, *, all_d
     if slot and (slot.is_closed or not all_day):
         return slot_offered_until_ms(slot, channel)
     slot_day = spec.day(slot.row.day) if slot else None
-    days = [slot_day] if slot_day else category_days(spec, spec.category(key))
+    days = [slot_day] if slot_day else ticket_type_days(spec, spec.category(key))
     if days is None or (not days and channel is not SalesChannel.CHECKOUT):
         return UNLIMITED_MS  # staff also issue tickets that only a list without a day admits
     ends_ms = [day.ends_ms(spec.time_zone) for day in days if not day.cancelled]

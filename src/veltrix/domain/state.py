@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.codes import codes_of_rebooked, count_invitation, count_use, locked_categories
+from veltrix.domain.codes import codes_of_rebooked, count_invitation, count_use, locked_ticket_types
 from veltrix.domain.commands import (
     AddTicket,
     Approve,
@@ -137,7 +137,7 @@ class EventState:
     def locked(self) -> frozenset[str]:
         """The ticket types that require an access code; "" stands for the whole event."""
         if self._locked is None:
-            self._locked = locked_categories(self.event.spec)
+            self._locked = locked_ticket_types(self.event.spec)
         return self._locked
 
     @property
@@ -145,7 +145,7 @@ class EventState:
         return Counters(self.code_uses)
 
     @property
-    def taken_spots(self) -> Collection[str]:
+    def taken_seats(self) -> Collection[str]:
         return () if self.occupancy is None else self.occupancy.taken
 
     def occupy(self, seats: Iterable[str]) -> None:
@@ -200,7 +200,7 @@ class EventState:
             offered = self._always_offered[categories] = offered and not spec.has_day_tickets
         return offered
 
-    def line_up(self, registrations: list[Registration]) -> None:
+    def load_waitlisted(self, registrations: list[Registration]) -> None:
         """Add the ledger's waitlisted registrations, of which there may be very many."""
         by_kinds: dict[tuple[str, ...], list[tuple[int, str]]] = {}
         for registration in registrations:
@@ -210,7 +210,7 @@ class EventState:
         for kinds, places in by_kinds.items():
             self.waiting.add_alike(self.need_of(kinds), places)
 
-    def line_up_addons(self, registrations: list[Registration]) -> None:
+    def load_waiting_addons(self, registrations: list[Registration]) -> None:
         """Add the ledger's registrations that have a seat and wait for add-ons."""
         for registration in registrations:
             self.registrations[registration.id] = registration
@@ -380,7 +380,7 @@ def _put_event(state: PartitionState, event: Event) -> EventState:
     before = event_state.event
     event_state.change(event)
     if event.spec.hall != before.spec.hall:
-        event_state.occupy(event_state.taken_spots)
+        event_state.occupy(event_state.taken_seats)
     if event.spec.slug != before.spec.slug:
         state.slugs[event.organizer, before.spec.slug] = None
     for key, capacity in capacities.items():

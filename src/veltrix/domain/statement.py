@@ -37,8 +37,8 @@ from veltrix.domain.orders.registration import SEATED, PaymentState, Registratio
 from veltrix.domain.passes import set_withdrawn
 from veltrix.domain.rules.admission import ticket_code_at
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, unrecorded_promises
-from veltrix.domain.rules.lookup import seats_with
-from veltrix.domain.rules.rebooking import hand_over_seats
+from veltrix.domain.rules.lookup import tickets_with
+from veltrix.domain.rules.rebooking import hand_over_tickets
 from veltrix.domain.rules.refunds import apply_decision
 
 _NOTHING: Final = dict.fromkeys(Pot, 0)
@@ -266,7 +266,7 @@ def payable_minor(registration: Registration) -> int:
     if registration.status in SEATED:
         price_minor = registration.total_minor()
     elif registration.status in (RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED):
-        price_minor = sum(ticket.price_minor for ticket in registration.active_seats())
+        price_minor = sum(ticket.price_minor for ticket in registration.active_tickets())
     else:
         return 0
     return max(0, price_minor - registration.spendable_minor())
@@ -470,7 +470,7 @@ def if_moved(
     ticket = registration.group_of(tickets[seat.addon.ticket])[0] if seat.addon else seat
     moved = repriced(event, registration, seat, target, ticket_code_at(event.spec, ticket, now_ms))
     after = _draft(event, registration)
-    after.seats = seats_with(after, moved)
+    after.seats = tickets_with(after, moved)
     if as_checkout:
         share_quantity_discount(event, after)
     settle(event, after)
@@ -490,8 +490,8 @@ def if_withdrawn(
 
 def if_rebooked(event: Event, registration: Registration) -> Handover:
     """The prices and the money that would go along to another occurrence."""
-    numbers = [ticket.number for ticket in registration.active_seats()]
-    return hand_over_seats(event, _draft(event, registration), "", numbers)
+    numbers = [ticket.number for ticket in registration.active_tickets()]
+    return hand_over_tickets(event, _draft(event, registration), "", numbers)
 
 
 def _with_day_refunds(event: Event, registration: Registration) -> Registration:

@@ -26,7 +26,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
+from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.state import EventState
 from veltrix.domain.waitlist import Need, split_key
@@ -242,7 +242,7 @@ def promotions(
         registration_id, addon = split_key(chosen)
         waiting = latest.get(registration_id) or event.registrations[registration_id]
         assert waiting is not None, "every waiting registration is loaded"
-        if seats_on_cancelled_days(event.event.spec, waiting):
+        if tickets_on_cancelled_days(event.event.spec, waiting):
             fitting.remove(need)  # its line moves on when the day's job has cancelled these tickets
             continue
         skipped = _skipped(_parties_ahead(heads, need, arrival, free), free)
@@ -327,7 +327,7 @@ def _with_promoted_addon(
     event: EventState, registration: Registration, number: int, now_ms: int
 ) -> Registration:
     after = registration.following(now_ms)
-    after.set_seats(
+    after.set_tickets(
         tuple(
             seated_addon(event, registration, ticket, ticket.price_minor, now_ms, promoted=True)
             if ticket.number == number

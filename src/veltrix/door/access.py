@@ -225,7 +225,9 @@ class DoorAccess:
     )
     async def list_doors(self, cached_event: CachedEvent) -> DoorsOut:
         organizer, event = cached_event.event.organizer, cached_event.event.id
-        links = await self._valid(await self.links.page(organizer, limits.PAGE_MAX_ROWS, event=event))
+        links = await self._unexpired_links(
+            await self.links.page(organizer, limits.PAGE_MAX_ROWS, event=event)
+        )
         devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
         for device in devices:
             await self._follow_link(device)
@@ -251,7 +253,7 @@ class DoorAccess:
     )
     async def list_all_links(self, key: ApiKey) -> DoorLinkList:
         links = await self.links.page(key.organizer, limits.PAGE_MAX_ROWS)
-        valid = await self._valid(link for link in links if key.sees(link.document.event))
+        valid = await self._unexpired_links(link for link in links if key.sees(link.document.event))
         return DoorLinkList([self._link_out(link) for link in valid])
 
     @Operation(
@@ -280,7 +282,7 @@ class DoorAccess:
         until_ms = _validated_expiry_ms(
             body, cached_event, now_ms, spanning(event.spec).ends_ms() + max(later_ms, 0)
         )
-        existing = await self._valid(
+        existing = await self._unexpired_links(
             await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
         )
         secret = base64.urlsafe_b64encode(request.derive("door link", _SECRET_BYTES)).decode()
@@ -348,15 +350,15 @@ class DoorAccess:
         dates = await self.dates_of(link.document.organizer, link.value.series)
         if cached_event.event.id not in (link.document.event, *(date.event for date in dates)):
             return None
-        return link if await self._valid([link]) else None
+        return link if await self._unexpired_links([link]) else None
 
-    async def _valid(self, links: Iterable[Record[DoorLink]]) -> list[Record[DoorLink]]:
+    async def _unexpired_links(self, links: Iterable[Record[DoorLink]]) -> list[Record[DoorLink]]:
         """Return the unexpired links, after updating the expiry of those that follow their event's time."""
         valid = []
         for link in links:
             with suppress(Problem):  # the event was deleted
                 event = (await self._event_cache.find(link.document.event)).event
-                if _follows(link.value, event):
+                if _follows_event(link.value, event):
                     link.value.until_ms = await self._following_expiry_ms(link, event)
                     if link.document.expires_ms < link.value.until_ms:
                         await self.keep_links(event, link.value.until_ms)
@@ -377,7 +379,7 @@ class DoorAccess:
     async def _follow_link(self, device: Record[DoorDevice]) -> None:
         """Give a device that was just read the present expiry of its link."""
         if device.value.link and (link := await self.links.get(device.document.organizer, device.value.link)):
-            await self._valid([link])
+            await self._unexpired_links([link])
             device.value.until_ms = link.value.until_ms
 
     async def following_links(self, event: Event) -> list[Record[DoorLink]]:
@@ -388,7 +390,7 @@ class DoorAccess:
             link
             for link in links
             if (link.document.event == event.id or link.value.series == series)
-            and _follows(link.value, event)
+            and _follows_event(link.value, event)
         ]
 
     async def keep_links(self, event: Event, ends_ms: int) -> None:
@@ -566,7 +568,7 @@ class DoorAccess:
         return base64.urlsafe_b64encode(self._ports.entropy.token(_SECRET_BYTES)).decode()
 
 
-def _follows(link: DoorLink, event: Event) -> bool:
+def _follows_event(link: DoorLink, event: Event) -> bool:
     """Whether the link's expiry moves with its event. Older links do so if they have the default expiry."""
     if link.follows_event is None:
         return link.until_ms - _AFTER_EVENT_MS in (event.spec.ends_ms(), event.moves.extended_from_ms)

@@ -81,7 +81,7 @@ class DoorRefundOperations:
         rights = await self._access.rights(request.organizer_key)
         if not rights.may_refund:
             raise Problem("forbidden", params={"scope": "may_refund"})
-        registration, ticket = await self._find(event, body.ticket)
+        registration, ticket = await self._find_ticket(event, body.ticket)
         if not rights.admits_sold(event.spec, registration, [ticket]):
             raise Problem(Refusal.NOT_ON_LIST.value)
         group = registration.group_of(ticket)
@@ -92,16 +92,17 @@ class DoorRefundOperations:
         if is_valid and any(member.checked_in_ms is not None for member in group):
             raise Problem(Refusal.ALREADY_CHECKED_IN.value)
         commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}", body.scan_id, ticket.number)
-        recorded = await self._recorded(commands)
+        recorded = await self._already_refunded(commands)
         is_paid_here = _refundable(
-            _without(event, registration, numbers) if is_valid else registration, numbers
+            _preview_cancellation(event, registration, numbers) if is_valid else registration, numbers
         )
         if not (is_paid_here or recorded or await self._kept_whole_price(commands, numbers)):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         has_terms = await self._submitter.gateway.has_rules(entry.partition, Fix.DOOR_KEEPS_FEES.since)
         returned_ms = self._clock.now_ms() if has_terms else None
         amounts = _refundable(
-            _without(event, registration, numbers, returned_ms) if is_valid else registration, numbers
+            _preview_cancellation(event, registration, numbers, returned_ms) if is_valid else registration,
+            numbers,
         )
         if not body.dry_run:
             if is_valid and not recorded:
@@ -110,13 +111,13 @@ class DoorRefundOperations:
             amounts = recorded | _refundable(registration, numbers)
             if not (amounts or await self._kept_whole_price(commands, numbers)):
                 raise Problem(Refusal.PAYMENT_REFUSED.value)  # another device has undone or refunded the sale
-            await _record(commands, registration, numbers, amounts)
+            await _record_refunds(commands, registration, numbers, amounts)
         cash_minor, terminal_minor = amounts[MoneySource.AT_DOOR], amounts[MoneySource.TERMINAL]
         return commands.respond(
             DoorRefundOut(registration.id, ticket.category, ticket.currency, cash_minor, terminal_minor)
         )
 
-    async def _find(self, event: Event, text: str) -> tuple[Registration, Ticket]:
+    async def _find_ticket(self, event: Event, text: str) -> tuple[Registration, Ticket]:
         claim = await verify_ticket(self._links, self._queries, event.id, parse_scan(text).ticket)
         if claim is None:
             raise Problem("invalid_ticket")
@@ -137,7 +138,7 @@ class DoorRefundOperations:
             return False
         return statement_of(commands.entry.event, after).paid_minor > 0 and not _refundable(after, numbers)
 
-    async def _recorded(self, commands: DoorCommands) -> Counter[MoneySource]:
+    async def _already_refunded(self, commands: DoorCommands) -> Counter[MoneySource]:
         """What earlier attempts of this request have refunded."""
         amounts = Counter[MoneySource]()
         for source in DOOR_SOURCES:
@@ -148,7 +149,7 @@ class DoorRefundOperations:
         return amounts
 
 
-async def _record(
+async def _record_refunds(
     commands: DoorCommands,
     registration: Registration,
     numbers: tuple[int, ...],
@@ -168,7 +169,7 @@ async def _record(
         await commands.submit(source, refund)
 
 
-def _without(
+def _preview_cancellation(
     event: Event, registration: Registration, numbers: tuple[int, ...], returned_ms: int | None = None
 ) -> Registration:
     """The registration as it would be after these tickets were cancelled: by the organizer, or by their buyer
@@ -178,7 +179,7 @@ def _without(
     )
     after = replace(registration, seats=tuple(rest))
     if returned_ms is not None:
-        active = {ticket.number for ticket in registration.active_seats() if ticket.number in numbers}
+        active = {ticket.number for ticket in registration.active_tickets() if ticket.number in numbers}
         charged = waive_called_off(event, registration, after, active)
         charge_cancellation_fees(event, registration, after, charged, returned_ms)
     settle(event, after)

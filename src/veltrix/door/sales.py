@@ -17,7 +17,7 @@ from veltrix.domain.commands import KIND_OF, JoinOccurrence, Register
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
-from veltrix.domain.money.pricing import seats_across_steps
+from veltrix.domain.money.pricing import ticket_types_across_steps
 from veltrix.domain.orders.registration import SEATED, Arrangement, Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
@@ -91,7 +91,7 @@ class DoorSaleOperations:
         if faults := [
             *buyer_faults(body.scan_id, body.name, body.email, self._settings),
             *list_faults("/check_in_list", spec, body.check_in_list),
-            *_category_faults(spec, body),
+            *_ticket_type_faults(spec, body),
         ]:
             raise invalid_body(*faults)
         source = None if body.paid_by is None else MoneySource(body.paid_by)
@@ -165,7 +165,7 @@ class DoorSaleOperations:
         view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
         wanted = with_whole_groups(event.spec, body.seats)
-        steps = seats_across_steps(
+        steps = ticket_types_across_steps(
             event.spec, [ticket.category for ticket in wanted], self._clock.now_ms(), free
         )
         tickets = [replace(ticket, category=step) for ticket, step in zip(wanted, steps, strict=True)]
@@ -250,7 +250,7 @@ def offered_sources(spec: EventSpec) -> tuple[MoneySource, ...]:
     return DOOR_SOURCES if spec.payment.cash_at_door else (MoneySource.TERMINAL,)
 
 
-def _category_faults(spec: EventSpec, body: DoorSaleIn) -> Iterator[FieldFault]:
+def _ticket_type_faults(spec: EventSpec, body: DoorSaleIn) -> Iterator[FieldFault]:
     """Yield a fault for each unknown or hidden ticket type. Hidden types are not sold at the door."""
     offered = [ticket_type.key for ticket_type in spec.categories if not ticket_type.hidden]
     for index, ticket in enumerate(body.seats):

@@ -23,7 +23,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus, Ticket
-from veltrix.domain.rules.lookup import addon_seats
+from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import PersonalData
 from veltrix.ports.access import Scope
@@ -343,8 +343,8 @@ def _registration_tickets(
                 for type_key in registration.admitted_to(ticket.number)
                 if type_key != ticket.category
             ]
-            addons = addon_seats(registration, ticket.number)
-            door_ticket.slot, door_ticket.spot = ticket.slot or "", registration.spot_of(ticket) or ""
+            addons = active_addons(registration, ticket.number)
+            door_ticket.slot, door_ticket.spot = ticket.slot or "", registration.seat_of(ticket) or ""
             door_ticket.addon_slots = [addon.slot for addon in addons if addon.slot and addon.has_place]
             door_ticket.due_minor, door_ticket.cash_minor, door_ticket.currency = (
                 due_minor,
@@ -361,7 +361,7 @@ def _registration_tickets(
 def _ticket_status(registration: Registration, ticket: Ticket) -> str:
     if ticket.passed_on is not UNSET:
         return "transferred"
-    if registration.is_practice:
+    if registration.is_test_mode:
         return "practice"
     if not ticket.active or registration.status not in ACTIVE:
         return "cancelled"

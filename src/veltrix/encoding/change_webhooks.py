@@ -178,7 +178,7 @@ def changes_of(numbered: NumberedFact) -> list[FactChange]:
     if registration is None:
         spec = None if fact.event_after is None else fact.event_after.spec
         is_silent = fact.kind in (FactKind.EVENT_REMINDED, FactKind.EVENT_RESTORED)
-        if spec is None or spec.series is None or spec.sells_cards or is_silent:
+        if spec is None or spec.series is None or spec.sells_passes or is_silent:
             return []
         return [FactChange(ChangeKind.OCCURRENCE_CHANGED, spec.series.id)]
     changes = [] if registration.account is UNSET else [*_refunds(numbered, registration.account)]

@@ -38,7 +38,7 @@ class DecryptionError(ValueError):
 
 
 class Attendee(msgspec.Struct, omit_defaults=True):
-    """The attendee of a ticket, if different from the contact."""
+    """The attendee of a seat, if different from the contact."""
 
     name: str
     email: str | None = None
@@ -74,7 +74,7 @@ class DateBefore(msgspec.Struct):
 
 
 class Person(msgspec.Struct, omit_defaults=True):
-    """The personal data of a command. `attendees` and `seat_answers` have an entry for each ticket.
+    """The personal data of a command. `attendees` and `seat_answers` have an entry for each seat.
 
     `quiet`: send no confirmation mail. `listed`: one mail for the whole booking is sent instead.
     `of_contact`: the ticket was transferred to this person by the contact of its registration, not by its

@@ -252,7 +252,7 @@ def public_registration(registration: Registration, base_url: str) -> PublicRegi
         registration.status.value,
         f"{generation}.{offset}",
         registration.version,
-        [_public_seat(ticket, registration.spot_of(ticket)) for ticket in registration.seats],
+        [_public_ticket(ticket, registration.seat_of(ticket)) for ticket in registration.seats],
         None if deadline_ms is None else rfc3339(deadline_ms),
         registration.source.value,
         registration.external_ref,
@@ -263,12 +263,12 @@ def public_registration(registration: Registration, base_url: str) -> PublicRegi
         if registration.payment is UNSET
         else PublicPayment(registration.payment.method, *recorded_amounts(registration)),
         UNSET if registration.visit is UNSET else registration.visit.card,
-        registration.is_practice or UNSET,
+        registration.is_test_mode or UNSET,
         UNSET if entry is UNSET else PublicEntry(entry_id(registration.id), entry.listed, entry.place),
     )
 
 
-def _public_seat(ticket: Ticket, seat: str | None) -> PublicSeat:
+def _public_ticket(ticket: Ticket, seat: str | None) -> PublicSeat:
     status = "active" if ticket.active else "cancelled"
     if ticket.active and ticket.addon is not UNSET:
         status = {AddOnStatus.HELD: "held", AddOnStatus.WAITING: "waiting"}.get(ticket.addon.status, status)

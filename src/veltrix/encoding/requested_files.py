@@ -89,7 +89,7 @@ def _asked_questions(
     """The questions of an active ticket, or with None those of the whole registration."""
     if number is None:
         questions = [question for question in form.questions if question.scope is QuestionScope.REGISTRATION]
-    elif type_keys := registration.categories_of(number):
+    elif type_keys := registration.ticket_types_of(number):
         questions = [
             question
             for question in form.questions

@@ -14,7 +14,7 @@ from msgspec import Meta
 from veltrix.commands.code_lookup import AccessCodeLookup
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.single_use_codes import derive_batch_codes
-from veltrix.domain.codes import locked_categories, times_used
+from veltrix.domain.codes import locked_ticket_types, times_used
 from veltrix.domain.events.event import AccessCode, EventStatus
 from veltrix.domain.money.pricing import price_with
 from veltrix.domain.outcomes import Refusal
@@ -132,7 +132,7 @@ class AccessCodeOperations:
         )
         if uses_left is not None and uses_left <= 0:
             raise Problem(Refusal.ACCESS_CODE_USED_UP.value)
-        prices, locked = [], locked_categories(cached_event.event.spec)
+        prices, locked = [], locked_ticket_types(cached_event.event.spec)
         for ticket_type in cached_event.event.spec.categories:
             reserved = ticket_type.hidden or ticket_type.key in locked
             if code.unlocks((ticket_type.key,)) if reserved else code.opens((ticket_type.key,)):

@@ -36,7 +36,7 @@ from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rescheduling import with_following_slots
 from veltrix.domain.rules_versions import Fix
-from veltrix.domain.seats.validation import check_taken_spots
+from veltrix.domain.seats.validation import check_taken_seats
 from veltrix.domain.slots.spanning import spanning, with_kept_slots
 from veltrix.domain.validation.event import (
     check_booked_slots,
@@ -441,10 +441,10 @@ class EventOperations:
         faults = faults or faults_in_body(check_booked_slots(event.spec, spec, view.slots_taken), merged_body)
         if not faults and spec.hall != event.spec.hall:
             seats, taken = (
-                await self._queries.taken_spots(event.id),
+                await self._queries.taken_seats(event.id),
                 {pool.key: pool.taken for pool in view.pools},
             )
-            faults = faults_in_body(check_taken_spots(event.spec, spec, seats, taken), merged_body)
+            faults = faults_in_body(check_taken_seats(event.spec, spec, seats, taken), merged_body)
         faults = faults or check_plausible(spec, self._clock.now_ms(), event.spec)
         if not faults and request.organizer_key.is_member:
             faults = [pair for pair in unsupported_pairs(spec) if pair not in unsupported_pairs(event.spec)]

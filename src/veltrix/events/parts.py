@@ -93,7 +93,7 @@ class _Part:
         return {"form": {self.field: entries, "version": event["form"]["version"] + 1}}
 
 
-_CATEGORIES: Final = _Part(
+_TICKET_TYPES: Final = _Part(
     "categories", "key", "category", "ticket type", CategoryIn, CategoryOut,
     {"key": "reduced", "price": {"amount_minor": 1500}},
 )  # fmt: skip
@@ -104,7 +104,7 @@ _CODES: Final = _Part(
 _QUESTIONS: Final = _Part(
     "questions", "key", "question", "question", QuestionIn, QuestionOut, {"key": "diet", "label": "Diet"}
 )
-_BY_FIELD: Final = {part.field: part for part in (_CATEGORIES, _CODES, _QUESTIONS)}
+_BY_FIELD: Final = {part.field: part for part in (_TICKET_TYPES, _CODES, _QUESTIONS)}
 
 
 class EventPartOperations:
@@ -112,7 +112,7 @@ class EventPartOperations:
         self._events = events
         self._locks = locks
 
-    @_CATEGORIES.operation("POST")
+    @_TICKET_TYPES.operation("POST")
     @_CODES.operation("POST")
     @_QUESTIONS.operation("POST")
     async def add(self, request: HttpRequest, body: Json, cached_event: CachedEvent) -> HttpResponse:
@@ -124,13 +124,13 @@ class EventPartOperations:
         location = f"{request.scope['path']}/{key}".encode()
         return json_response(entry, 201, [*response.headers, (b"location", location)])
 
-    @_CATEGORIES.operation("GET")
+    @_TICKET_TYPES.operation("GET")
     @_CODES.operation("GET")
     @_QUESTIONS.operation("GET")
     async def read(self, request: HttpRequest, _cached_event: CachedEvent) -> HttpResponse:
         return _entry_response(await self._events.read(request), *_target(request))
 
-    @_CATEGORIES.operation("PATCH")
+    @_TICKET_TYPES.operation("PATCH")
     @_CODES.operation("PATCH")
     @_QUESTIONS.operation("PATCH")
     async def change(self, request: HttpRequest, body: Json, cached_event: CachedEvent) -> HttpResponse:
@@ -140,7 +140,7 @@ class EventPartOperations:
             return _entry_response(response, part, cached_event.hashes.access_code(text)[:CODE_ID_CHARS])
         return _entry_response(response, part, body.get("key", key))
 
-    @_CATEGORIES.operation("DELETE")
+    @_TICKET_TYPES.operation("DELETE")
     @_CODES.operation("DELETE")
     @_QUESTIONS.operation("DELETE")
     async def remove(self, request: HttpRequest, cached_event: CachedEvent) -> HttpResponse:

@@ -117,6 +117,6 @@ class SeatAvailability:
             return entry.snapshot
         async with entry.lock:
             if entry.snapshot is None or entry.snapshot.until_s <= now_s:
-                taken = frozenset(await self._queries.taken_spots(event.id))
+                taken = frozenset(await self._queries.taken_seats(event.id))
                 entry.snapshot = _Snapshot(hall, taken, self._clock.monotonic_s() + limits.SPOTS_FRESH_S)
             return entry.snapshot

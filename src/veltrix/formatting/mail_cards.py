@@ -52,7 +52,7 @@ def event_card(spec: EventSpec, locale: str, fmt: Formatter, *, is_cancelled: bo
     address = _WEB_ADDRESS.fullmatch(venue)
     place = address[1] if address else place_or_online(venue, spec, fmt.language)
     card = EventCard(spec.title.best(locale), "", place, venue if address else "")
-    if spec.sells_cards:
+    if spec.sells_passes:
         return card
     schedule = describe_days(spec.days, spec.time_zone, fmt, is_cancelled=is_cancelled)
     when, starts_ms = event_time(spec, fmt), spec.starts_ms()

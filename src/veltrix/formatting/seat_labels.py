@@ -8,15 +8,15 @@ from itertools import groupby
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.seats.hall import TABLE_MARK, WHEELCHAIR_POOL, Hall, hall_of, split_spot
+from veltrix.domain.seats.hall import TABLE_MARK, WHEELCHAIR_POOL, Hall, hall_of, split_seat_key
 from veltrix.formatting.formats import list_separator
 from veltrix.texts import texts
 
 
-def spots_label(keys: Iterable[str], language: str) -> str:
+def reserved_seats_label(keys: Iterable[str], language: str) -> str:
     """Label seats as `Stalls · Row E, seats 9, 10`. Three or more consecutive numbers become a range."""
     rows: dict[tuple[str, str], list[str]] = {}
-    for section, row, number in map(split_spot, keys):
+    for section, row, number in map(split_seat_key, keys):
         rows.setdefault((section, row), []).append(number)
     return "; ".join(
         row_label(section, row, len(numbers), _listed(numbers, language), language)
@@ -31,11 +31,11 @@ def row_label(section: str, row: str, count: int, seats: str, language: str) -> 
     return f"{section} · {label}" if section else label
 
 
-def ticket_spots_label(spec: EventSpec, keys: Iterable[str], language: str) -> str:
+def ticket_seats_label(spec: EventSpec, keys: Iterable[str], language: str) -> str:
     """Label the seats of tickets, including the companion seats that come with wheelchair spaces."""
     hall, named = hall_of(spec), list(keys)
     companions = [hall.companion_of(hall.spots[key]) for key in named if hall and key in hall.spots]
-    return spots_label(named + [seat.key for seat in companions if seat], language)
+    return reserved_seats_label(named + [seat.key for seat in companions if seat], language)
 
 
 @lru_cache(maxsize=limits.SEAT_LISTS_CACHED)

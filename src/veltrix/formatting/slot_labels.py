@@ -33,7 +33,7 @@ def slots_label(spec: EventSpec, keys: Iterable[str], fmt: Formatter) -> str:
     return fmt.comma.join(slot_label(spec, slot, fmt) for slot in slots if slot)
 
 
-def seat_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = "") -> str:
+def ticket_kind_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = "") -> str:
     """Label a `Ticket.kind`.
 
     An add-on in a slot is named after its programme item. A ticket shows both its type and the item if there

@@ -37,7 +37,7 @@ def join_url_for(event: Event, registration: Registration, seat: int | None = No
     spec = event.spec
     if seat is not None and all(ticket.number != seat for ticket in registration.tickets()):
         return ""
-    if spec.join_url is None or spec.sells_cards or event.status is EventStatus.CANCELLED:
+    if spec.join_url is None or spec.sells_passes or event.status is EventStatus.CANCELLED:
         return ""
     return spec.join_url if may_join(event, registration) else ""
 
@@ -50,7 +50,7 @@ def may_join(event: Event, registration: Registration) -> bool:
     """
     if (
         registration.status is not RegistrationStatus.CONFIRMED
-        or registration.is_practice
+        or registration.is_test_mode
         or registration.is_donation
     ):
         return False

@@ -28,7 +28,7 @@ from veltrix.imports.seat_planner import SeatPlanner
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
-from veltrix.registrations.register import add_seat_choices
+from veltrix.registrations.register import add_ticket_choices
 from veltrix.schemas.group_tickets import with_whole_groups
 from veltrix.schemas.registration_requests import RegisterBody
 from veltrix.web.problems import Problem
@@ -63,11 +63,11 @@ class DryRun:
         for slot in event_slots(view.event.spec):
             pools[slot.key] = Pool(slot.capacity, view.slots_taken.get(slot.key, 0))
         event = EventState(view.event, pools, code_uses=dict(view.code_uses))
-        event.occupy(await queries.taken_spots(view.event.id))
+        event.occupy(await queries.taken_seats(view.event.id))
         waitlisted = Filter(view.event.id, frozenset({RegistrationStatus.WAITLISTED}))
         for row_filter, enqueue in (
-            (waitlisted, event.line_up),
-            (Filter(view.event.id, waiting_addons=True), event.line_up_addons),
+            (waitlisted, event.load_waitlisted),
+            (Filter(view.event.id, waiting_addons=True), event.load_waiting_addons),
         ):
             async for page in registration_pages(queries, row_filter):
                 enqueue(page)
@@ -96,7 +96,7 @@ class DryRun:
         type_keys = tuple(ticket.category for ticket in request.seats)
         body = Register(row.person, _EMPTY_PAYLOAD, type_keys, form_version, None, Source.IMPORT)
         body.arrangement = arrangement
-        add_seat_choices(request, body)
+        add_ticket_choices(request, body)
         if seat_planner:
             seat_planner.add_wishes(body)
         envelope = Envelope(

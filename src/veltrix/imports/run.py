@@ -29,7 +29,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import hall_of
 from veltrix.formatting.name_matching import name_key
-from veltrix.formatting.seat_labels import spots_label
+from veltrix.formatting.seat_labels import reserved_seats_label
 from veltrix.imports.dry_run import DryRun
 from veltrix.imports.duplicates import DuplicateFinder, RowIdentity
 from veltrix.imports.file_reader import ImportList, ImportRow
@@ -93,7 +93,7 @@ class _ValidatedRow:
     row: ImportRow
     problem: Problem | None = None
     body: RegisterBody | None = None
-    wanted: RowIdentity | None = None
+    identity: RowIdentity | None = None
     version: int = 0
     warnings: list[FieldFault] = field(default_factory=list)
     arrangement: Arrangement | UnsetType = UNSET
@@ -220,7 +220,7 @@ class ImportRun:
         self.mail_count = 0
         """The number of recipients of the accepted rows."""
         self._dry_run: DryRun | None = None
-        self._spot_planner: SeatPlanner | None = None
+        self._seat_planner: SeatPlanner | None = None
         self._may_arrange = False
         self._may_deduct = False
         self._public_path = PublicPath(settings.current.base_url).path
@@ -238,7 +238,7 @@ class ImportRun:
                 self._ports,
                 self._submitter.gateway,
                 self._entry,
-                [row.wanted for row in rows if row.wanted is not None],
+                [row.identity for row in rows if row.identity is not None],
             )
             try:
                 async for report in self._process_rows(rows, duplicates, lock):
@@ -276,7 +276,7 @@ class ImportRun:
                     private_domains,
                     incomplete=self._options.incomplete,
                 )
-                checked.wanted = RowIdentity(
+                checked.identity = RowIdentity(
                     self._entry.hashes.person(email),
                     name_key(body.contact.name),
                     tuple(sorted(seat.category for seat in with_whole_groups(spec, checked.body.seats))),
@@ -287,7 +287,7 @@ class ImportRun:
                 checked.warnings += self._missing_slots(body)
                 checked.arrangement = self._arrangement(row, body)
                 person_key, row_number = (
-                    (checked.wanted.person, checked.wanted.name),
+                    (checked.identity.person, checked.identity.name),
                     row.sheet_row or row.number,
                 )
                 if first_rows.setdefault(person_key, row_number) != row_number:
@@ -330,12 +330,14 @@ class ImportRun:
                 return [FieldFault(f"/seats/{index}/timed_addons", "slot_unassigned")]
         return []
 
-    def _replaced_spots(self, registration: Registration) -> list[FieldFault]:
+    def _replaced_seat_warnings(self, registration: Registration) -> list[FieldFault]:
         """A warning if tickets got other seats than their row names."""
         seats = [ticket.spot for ticket in registration.seats if ticket.wished_spot and ticket.spot]
         if not seats:
             return []
-        return [FieldFault("/spot", "spot_replaced", {"given": spots_label(seats, self._call.language)})]
+        return [
+            FieldFault("/spot", "spot_replaced", {"given": reserved_seats_label(seats, self._call.language)})
+        ]
 
     def _request_of(self, row: ImportRow) -> RequestIdentity:
         return replace(self._request, key=f"{self._request.key}/{row.number}")
@@ -345,7 +347,7 @@ class ImportRun:
     ) -> AsyncGenerator[RowReport, None]:
         """Yield the result of each row. Rows are submitted in order, with a limit on undecided ones."""
         blocking_problem = (
-            await self._prepare(rows, duplicates) if any(row.wanted is not None for row in rows) else None
+            await self._prepare(rows, duplicates) if any(row.identity is not None for row in rows) else None
         )
         concurrency = 1 if self._options.dry_run else self._settings.current.import_in_flight
         in_flight = asyncio.Semaphore(concurrency)
@@ -354,18 +356,18 @@ class ImportRun:
             for index, row in enumerate(rows):
                 if index % _PREFETCH_ROWS == 0 and blocking_problem is None:
                     duplicates.prefetch(
-                        upcoming.wanted
+                        upcoming.identity
                         for upcoming in rows[index : index + 2 * _PREFETCH_ROWS]
-                        if upcoming.wanted
+                        if upcoming.identity
                     )
                 await in_flight.acquire()
                 existing = None
-                if row.wanted is not None:
+                if row.identity is not None:
                     blocking_problem = blocking_problem or (Problem("unavailable") if lock.lost else None)
                     row.problem, existing = (
                         (blocking_problem, None)
                         if blocking_problem
-                        else await self._find_duplicate(duplicates, row.wanted, row.row)
+                        else await self._find_duplicate(duplicates, row.identity, row.row)
                     )
                 task = asyncio.create_task(self._process_row(row, existing))
                 task.add_done_callback(lambda _: in_flight.release())
@@ -390,8 +392,8 @@ class ImportRun:
             event = self._entry.event
             named = [ticket.spot for row in rows if row.body for ticket in row.body.seats if ticket.spot]
             if named and (hall := hall_of(event.spec)):
-                taken = await self._ports.queries.taken_spots(event.id)
-                self._spot_planner = SeatPlanner(event.spec, hall, [*taken, *named])
+                taken = await self._ports.queries.taken_seats(event.id)
+                self._seat_planner = SeatPlanner(event.spec, hall, [*taken, *named])
             if self._options.dry_run:
                 self._dry_run = await DryRun.load(self._ports.queries, self._ports.clock, self._entry)
         except PortError as error:
@@ -421,7 +423,7 @@ class ImportRun:
             if row.left_out is not None:
                 report = self._refusal_report(row, None, [row.left_out])
             elif row.unknown_categories:
-                report = self._unknown_category_report(row)
+                report = self._unknown_ticket_type_report(row)
             elif row.ended and existing is None and not self._options.again:
                 report = self._refusal_report(row, None, [FieldFault("/status", "had_ended")])
             elif checked_row.problem is not None:
@@ -473,8 +475,8 @@ class ImportRun:
         )  # fmt: skip
         assert isinstance(envelope.body, Register)
         envelope.body.arrangement = row.arrangement
-        if self._spot_planner:
-            self._spot_planner.add_wishes(envelope.body)
+        if self._seat_planner:
+            self._seat_planner.add_wishes(envelope.body)
         if row.row.amount_paid and self._may_deduct:
             digits = MINOR_DIGITS.get(cached_event.event.spec.categories[0].currency, 2)
             envelope.body.covered_minor = min(int(row.row.amount_paid.scaleb(digits)), limits.PRICE_MAX_MINOR)
@@ -495,7 +497,7 @@ class ImportRun:
                 decision=decision_ref(outcome.decision),
                 replayed=outcome.replayed,
             )
-        row.warnings += self._replaced_spots(registration)
+        row.warnings += self._replaced_seat_warnings(registration)
         return RowReport(
             row=row.row.number,
             result="accepted",
@@ -524,16 +526,16 @@ class ImportRun:
             delay_s *= 2
 
     async def _simulate_row(self, dry_run: DryRun, row: _ValidatedRow) -> RowReport:
-        assert row.wanted and row.body, "a row without a problem is complete"
+        assert row.identity and row.body, "a row without a problem is complete"
         decision, registration = await dry_run.decide(
-            row.wanted, row.body, row.version, row.arrangement, self._spot_planner
+            row.identity, row.body, row.version, row.arrangement, self._seat_planner
         )
         if decision.refusal is not None or registration is None:
             refusal = decision.refusal or Refusal.QUARANTINED
             return RowReport(
                 row=row.row.number, result="refused", refusal=refusal.value, explanation=decision.detail
             )
-        row.warnings += self._replaced_spots(registration)
+        row.warnings += self._replaced_seat_warnings(registration)
         return RowReport(row=row.row.number, result="accepted", status=registration.status.value)
 
     def _duplicate_report(self, row: ImportRow, existing: Registration) -> RowReport:
@@ -543,7 +545,7 @@ class ImportRun:
         report.registration, report.status = existing.id, existing.status.value
         return report
 
-    def _unknown_category_report(self, row: ImportRow) -> RowReport:
+    def _unknown_ticket_type_report(self, row: ImportRow) -> RowReport:
         ticket_types = [
             ticket_type for ticket_type in self._entry.event.spec.categories if ticket_type.addon_to is None
         ]

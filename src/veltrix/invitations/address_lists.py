@@ -14,7 +14,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.formatting.email_addresses import same_email
 from veltrix.invitations.display_names import display_name, is_name, occurs_in
-from veltrix.invitations.recipient_lines import PastedPerson, named, read_line
+from veltrix.invitations.recipient_lines import PastedPerson, read_line, with_adjacent_name
 from veltrix.invitations.schemas import LeftOutReason
 from veltrix.spreadsheets.column_mapping import HeadingMatcher, guess_fields
 from veltrix.spreadsheets.csv_reader import read_delimited
@@ -80,7 +80,7 @@ def _read_lines(lines: Sequence[str]) -> Iterator[PastedPerson]:
         for person in read_line(line):
             is_bare = is_single and "@" in person.address and not person.name
             if name and is_bare and (occurs_in(name, person.address) or (" " in name and name.istitle())):
-                yield named(person, [name])
+                yield with_adjacent_name(person, [name])
                 name = ""
                 continue
             if name:

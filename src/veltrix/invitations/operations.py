@@ -33,7 +33,7 @@ from veltrix.web.requests import Created, HttpRequest
 from veltrix.web.signatures import NoBody, UnreadBody
 
 _EXAMPLE: Final = {"addresses": "Ada Lovelace <ada@example.org>, grace@example.org", "companions": 1}
-_NOT_INVITING: Final = (
+_INVITE_PROBLEMS: Final = (
     "unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, Refusal.NOT_OPEN, Refusal.WINDOW_OVER,
     "only_together", "upgrade_in_progress",
 )  # fmt: skip
@@ -82,7 +82,7 @@ class InvitationOperations:
         upload_max_bytes=limits.INVITATION_LIST_MAX_BYTES,
         example=_EXAMPLE,
         returns="The numbers, and the first people",
-        problems=_NOT_INVITING,
+        problems=_INVITE_PROBLEMS,
     )
     async def preview(
         self, request: HttpRequest, key: ApiKey, body: UnreadBody[InvitationsIn]
@@ -108,7 +108,7 @@ class InvitationOperations:
         upload_max_bytes=limits.INVITATION_LIST_MAX_BYTES,
         example=_EXAMPLE,
         returns="The job that sends the mails. Its `total` is their number",
-        problems=(*_NOT_INVITING, "too_many_invitations"),
+        problems=(*_INVITE_PROBLEMS, "too_many_invitations"),
     )
     async def invite(
         self, request: HttpRequest, key: ApiKey, body: UnreadBody[InvitationsIn]
@@ -153,7 +153,7 @@ class InvitationOperations:
         " that a stopped job has left unsent are sent.",
         scope=Scope.WRITE,
         returns="The job that sends the mails. Its `total` is their number",
-        problems=_NOT_INVITING,
+        problems=_INVITE_PROBLEMS,
     )
     async def remind(self, request: HttpRequest, key: ApiKey, _body: NoBody) -> Created[JobOut]:
         event = (await self._inviting_event(request)).event

@@ -49,7 +49,9 @@ def read_line(line: str) -> Iterator[PastedPerson]:
         yield PastedPerson("", line)
 
 
-def named(person: PastedPerson, before: Sequence[str], after: Sequence[str] = ()) -> PastedPerson:
+def with_adjacent_name(
+    person: PastedPerson, before: Sequence[str], after: Sequence[str] = ()
+) -> PastedPerson:
     """Return the person with the name found in the cells before or after the address."""
     if person.name or person.is_doubtful or not (before or after):
         return person
@@ -78,7 +80,7 @@ def _recipients(text: str, separators: str) -> Iterator[PastedPerson]:
             entry, before = separator.join([*before, cell]), []
         for position, person in enumerate(_recipients(entry, others)):
             if position == 0 and not person.name and (is_row or (is_alternating and before)):
-                yield named(person, before, cells[index + 1 :] if is_row else ())
+                yield with_adjacent_name(person, before, cells[index + 1 :] if is_row else ())
                 before = []
             elif separator == "\t" and is_alternating and not person.name:
                 yield person._replace(left_out=LeftOutReason.FURTHER)
@@ -133,7 +135,7 @@ def _mailboxes(entry: str) -> Iterator[PastedPerson]:
             yield PastedPerson("", typed, left_out=LeftOutReason.INVALID)
         else:
             after = takewhile(lambda word: "@" not in word, tokens[index + 1 : index + _NAME_WORDS])
-            yield _typed(list(after) if names_follow else words, address)
+            yield _from_bare_address(list(after) if names_follow else words, address)
         words = []
     yield from (PastedPerson("", word) for word in words if _BROKEN_ADDRESS.search(word))
 
@@ -156,9 +158,9 @@ def _is_cut(before: Sequence[str], address: str, following: str) -> bool:
     return word.islower() or (word.istitle() and word[0].lower() != address[0])
 
 
-def _typed(words: Sequence[str], address: str) -> PastedPerson:
+def _from_bare_address(words: Sequence[str], address: str) -> PastedPerson:
     """Build a person from an address without angle brackets, whose adjacent words may not be a name."""
     text = " ".join(word for word in words if not (word.endswith(":") and _CONNECTIVE.fullmatch(word)))
-    person = named(PastedPerson("", address), [text] if text else [])
+    person = with_adjacent_name(PastedPerson("", address), [text] if text else [])
     is_plain = is_name(text) and text.istitle()
     return person._replace(name="") if person.is_doubtful and not is_plain else person

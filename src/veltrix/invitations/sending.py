@@ -14,7 +14,7 @@ import msgspec
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.codes import locked_categories
+from veltrix.domain.codes import locked_ticket_types
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, Window
 from veltrix.domain.mail.announcements import changes_since
 from veltrix.domain.mail.kinds import NoticeKind
@@ -167,7 +167,9 @@ class InvitationSender:
             if params.is_cancellation:
                 is_wanted = bool(invitation.sent_ms)
             elif params.is_change:
-                is_wanted = bool(invitation.sent_ms and (await self._news(event, invitation)).headline)
+                is_wanted = bool(
+                    invitation.sent_ms and (await self._unseen_change(event, invitation)).headline
+                )
             else:
                 is_wanted = invitation.sent_ms <= params.remind_before_ms and may_remind(
                     invitation, deliveries[invitation.number], now_ms
@@ -187,7 +189,7 @@ class InvitationSender:
             return await self._answers.has_active_registration(context.event, invitation)
         return context.params.is_cancellation and await self._answers.has_ordered(context.event, invitation)
 
-    async def _news(self, event: Event, invitation: Invitation) -> ChangeText:
+    async def _unseen_change(self, event: Event, invitation: Invitation) -> ChangeText:
         changes = changes_since(event, invitation.event_version + 1)
         return change_text(changes, event.spec, invitation.locale, await self._formatter(event, invitation))
 
@@ -202,7 +204,7 @@ class InvitationSender:
         for invitation in batch:
             await context.give_way()
             message = None if context.params.is_cancellation else block.messages[invitation.message]
-            change = await self._news(event, invitation) if context.params.is_change else NO_CHANGE
+            change = await self._unseen_change(event, invitation) if context.params.is_change else NO_CHANGE
             actions.append(await self._mail(event, invitation, message, change))
         numbers = await settings.add_actions(actions) if actions else []
         first_mails = {
@@ -288,7 +290,7 @@ class InvitationSender:
 
 def _prices(spec: EventSpec, now_ms: int) -> list[int]:
     """Return the sorted prices of the ticket types that need no code and whose sale is not over."""
-    locked = locked_categories(spec)
+    locked = locked_ticket_types(spec)
     return sorted(
         {
             ticket_type.price_minor

@@ -23,7 +23,7 @@ from veltrix.invoices.accounting_workbook import sheets_of
 from veltrix.invoices.layout import sheet_of
 from veltrix.invoices.monthly_report import ReportDocument
 from veltrix.invoices.operations import InvoiceOperations
-from veltrix.invoices.pdf import InvoiceRenderInput, draw
+from veltrix.invoices.pdf import InvoiceRenderInput, render_pdfs
 from veltrix.jobs.files import ArchiveBuffer, TemporaryFiles
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.organizers.bulk.job_operations import AccountingProgress, JobOut, job_created
@@ -132,14 +132,14 @@ class AccountingExport:
                 inputs = [await _render_inputs(batch) for batch in batches]
                 looks = await self._operations.looks(batches[0][0].event, chain(*inputs))
                 rendered = await asyncio.gather(
-                    *(draw(self._isolation, looks, sheets, background=True) for sheets in inputs)
+                    *(render_pdfs(self._isolation, looks, sheets, background=True) for sheets in inputs)
                 )
                 for batch, sheets, pdfs in zip(batches, inputs, rendered, strict=True):
                     retained = [document.invoice for document in batch if document.texts is not None]
                     await _add_files(archive, retained, sheets, pdfs)
                     context.job.done += len(batch)
-                yield sink.taken()
-        yield sink.taken()
+                yield sink.drain()
+        yield sink.drain()
 
 
 async def _render_inputs(documents: Sequence[ReportDocument]) -> list[InvoiceRenderInput]:

@@ -24,10 +24,10 @@ from veltrix.domain.orders.registration import Invoice, Registration
 from veltrix.domain.rules.billing import charged_to, open_invoice
 from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.formatting.formats import amount, format_day
-from veltrix.invoices.branding import looks_of
+from veltrix.invoices.branding import load_invoice_brandings
 from veltrix.invoices.content import InvoiceTexts, kind_of, lacks_address, read_texts
 from veltrix.invoices.layout import sheet_of
-from veltrix.invoices.pdf import InvoiceRenderInput, Looks, draw
+from veltrix.invoices.pdf import BrandingData, InvoiceRenderInput, render_pdfs
 from veltrix.observability.logging import get_logger
 from veltrix.organizers.images import image_records, read_image
 from veltrix.ports.branding import Brandings
@@ -40,17 +40,17 @@ from veltrix.ports.vault import Vault
 from veltrix.texts import texts
 
 _log = get_logger("notification")
-_FIRST_S: Final = 1.0
-_EACH_S: Final = 0.06
+_STARTUP_S: Final = 1.0
+_PER_MAIL_S: Final = 0.06
 """The initial estimate of the render time per mail.
 
 Later estimates use the median of recent batches, which a pause of this process does not distort.
 """
-_BATCHES: Final = 3
+_TIMED_BATCHES: Final = 3
 
 
 @dataclass(slots=True)
-class _Wanted:
+class _RenderRequest:
     """The invoices of one mail."""
 
     notice: str
@@ -76,10 +76,10 @@ class InvoiceAttachments:
         self._read_image = partial(read_image, image_records(documents, signer, entropy))
         self._brandings = brandings
         self._isolation = isolation
-        self._waiting: OrderedDict[str, _Wanted] = OrderedDict()
-        self._drawn: OrderedDict[str, list[Attachment]] = OrderedDict()
+        self._waiting: OrderedDict[str, _RenderRequest] = OrderedDict()
+        self._rendered: OrderedDict[str, list[Attachment]] = OrderedDict()
         self._task: asyncio.Task[None] | None = None
-        self._each_s = deque([_EACH_S] * _BATCHES, _BATCHES)
+        self._per_mail_s = deque([_PER_MAIL_S] * _TIMED_BATCHES, _TIMED_BATCHES)
 
     def find(
         self,
@@ -94,15 +94,15 @@ class InvoiceAttachments:
         If the wait would be too long, return attachments with only links, because the mail's tickets are
         urgent.
         """
-        if notice in self._drawn:
-            return self._drawn.pop(notice)
+        if notice in self._rendered:
+            return self._rendered.pop(notice)
         positions = {key: index for index, key in enumerate(self._waiting)}
-        wait_s = _FIRST_S + positions.get(notice, len(positions)) * median(self._each_s)
+        wait_s = _STARTUP_S + positions.get(notice, len(positions)) * median(self._per_mail_s)
         if wait_s > limits.INVOICES_MAILED_S:
             self._waiting.pop(notice, None)
-            return _undrawn(_Wanted(notice, event, registration, invoices, language))
+            return _link_only_attachments(_RenderRequest(notice, event, registration, invoices, language))
         if notice not in self._waiting:
-            self._waiting[notice] = _Wanted(notice, event, registration, invoices, language)
+            self._waiting[notice] = _RenderRequest(notice, event, registration, invoices, language)
             if self._task is None or self._task.done():
                 self._task = asyncio.create_task(self._run(), name="notification/invoices")
         return wait_s
@@ -121,33 +121,36 @@ class InvoiceAttachments:
             same_event = [queued for queued in self._waiting.values() if queued.event.id == first.event.id]
             batch = same_event[: limits.INVOICES_TOGETHER]
             try:
-                files = await self._files(batch)
+                files = await self._render_batch(batch)
             except PortError as error:  # the mails ask again
                 _log.warning("invoices_postponed", event=first.event.id, error=str(error))
                 self._waiting.clear()
                 return
             except Exception as error:  # mails must not wait for a failed rendering
                 _log.exception("invoices_not_drawn", event=first.event.id, error=type(error).__name__)
-                files = [_undrawn(queued) for queued in batch]
+                files = [_link_only_attachments(queued) for queued in batch]
             for request, attachments in zip(batch, files, strict=True):
                 if self._waiting.pop(request.notice, None) is not None:
-                    self._drawn[request.notice] = attachments
-            self._each_s.append(max(_EACH_S, (clock() - began_s - _FIRST_S) / len(batch)))
-            while len(self._drawn) > limits.INVOICES_MAILED_KEPT:
-                self._drawn.popitem(last=False)
+                    self._rendered[request.notice] = attachments
+            self._per_mail_s.append(max(_PER_MAIL_S, (clock() - began_s - _STARTUP_S) / len(batch)))
+            while len(self._rendered) > limits.INVOICES_MAILED_KEPT:
+                self._rendered.popitem(last=False)
 
-    async def _files(self, batch: Sequence[_Wanted]) -> list[list[Attachment]]:
+    async def _render_batch(self, batch: Sequence[_RenderRequest]) -> list[list[Attachment]]:
         """Return the attachments of each mail. If the batch fails, each invoice is retried alone."""
         all_texts = await read_texts(self._vault, [queued.registration for queued in batch])
-        sheets, texts_by_name = list[tuple[_Wanted, Invoice, InvoiceRenderInput]](), dict[str, InvoiceTexts]()
+        sheets, texts_by_name = (
+            list[tuple[_RenderRequest, Invoice, InvoiceRenderInput]](),
+            dict[str, InvoiceTexts](),
+        )
         for request, contents in zip(batch, all_texts, strict=True):
             for invoice, content in zip(request.registration.invoices or (), contents, strict=True):
                 if content is not None and invoice in request.invoices:
                     sheets.append((request, invoice, sheet_of(invoice, content)))
                     texts_by_name[invoice.name] = content
         inputs = [sheet for _, _, sheet in sheets]
-        looks = await looks_of(self._brandings, self._read_image, batch[0].event, inputs)
-        pdfs = await self._drawings(looks, inputs)
+        looks = await load_invoice_brandings(self._brandings, self._read_image, batch[0].event, inputs)
+        pdfs = await self._render_pdfs(looks, inputs)
         files: dict[str, list[Attachment]] = {queued.notice: [] for queued in batch}
         for (request, invoice, _), pdf in zip(sheets, pdfs, strict=True):
             name, notes = f"{invoice.name}.pdf", _notes(request, invoice, texts_by_name[invoice.name])
@@ -157,20 +160,20 @@ class InvoiceAttachments:
             )
         return list(files.values())
 
-    async def _drawings(self, looks: Looks, sheets: Sequence[InvoiceRenderInput]) -> list[bytes]:
+    async def _render_pdfs(self, looks: BrandingData, sheets: Sequence[InvoiceRenderInput]) -> list[bytes]:
         with suppress(Exception):  # retry even a single invoice, because a pause can cause a timeout
-            return await draw(self._isolation, looks, sheets)
-        return [await self._draw_alone(looks, sheet) for sheet in sheets]
+            return await render_pdfs(self._isolation, looks, sheets)
+        return [await self._render_single(looks, sheet) for sheet in sheets]
 
-    async def _draw_alone(self, looks: Looks, sheet: InvoiceRenderInput) -> bytes:
+    async def _render_single(self, looks: BrandingData, sheet: InvoiceRenderInput) -> bytes:
         try:
-            return (await draw(self._isolation, looks, [sheet]))[0]
+            return (await render_pdfs(self._isolation, looks, [sheet]))[0]
         except Exception as error:
             _log.warning("invoice_not_drawn", invoice=sheet.data["title"], error=type(error).__name__)
             return b""
 
 
-def _notes(request: _Wanted, invoice: Invoice, said: InvoiceTexts | None = None) -> list[str]:
+def _notes(request: _RenderRequest, invoice: Invoice, content: InvoiceTexts | None = None) -> list[str]:
     """Return the mail's notes on an open invoice: its dates if there are several, that it has been paid
     since it was issued, and that the buyer's address is missing.
     """
@@ -181,14 +184,14 @@ def _notes(request: _Wanted, invoice: Invoice, said: InvoiceTexts | None = None)
     values["amount"] = amount(invoice.total_minor(), invoice.currency, request.language)
     days = sorted({date.fromisoformat(line.day) for line in invoice.lines if line.day})
     values["days"] = " · ".join(format_day(day, request.language) for day in days)
-    keys = ["dates_receipt" if said is not None and said.receipt else "dates"] if days else []
+    keys = ["dates_receipt" if content is not None and content.receipt else "dates"] if days else []
     charged = charged_to(order, request.event, request.registration, invoice.language)
     keys += ["settled"] if is_settled(invoice, charged.paid_minor) else []
-    keys += ["no_address"] if said is not None and lacks_address(invoice, said) else []
+    keys += ["no_address"] if content is not None and lacks_address(invoice, content) else []
     return [words[key].format(**values) for key in keys]
 
 
-def _undrawn(request: _Wanted) -> list[Attachment]:
+def _link_only_attachments(request: _RenderRequest) -> list[Attachment]:
     return [
         Attachment(
             invoice.name,

@@ -17,7 +17,7 @@ from veltrix.domain.money.invoicing import (
     amounts_of,
     is_wrongly_marked_paid,
     total_of,
-    without_seats,
+    without_tickets,
 )
 from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.orders.registration import (
@@ -35,8 +35,8 @@ from veltrix.domain.rules.billing import (
     invoices_of,
     is_invoiced,
     open_invoice,
+    order_awaiting_invoice,
     refunded_charges_minor,
-    wished_order,
 )
 from veltrix.domain.rules.bridge.accounts import charged_order
 from veltrix.domain.rules.invoices import is_billable
@@ -46,8 +46,8 @@ from veltrix.invoices.content import asking_ends_ms
 from veltrix.invoices.order_parts import OrderFinder, OrderParts, Part
 from veltrix.texts import LANGUAGES
 
-_PRACTICE_PREFIX: Final = "PRACTICE-"
-_DAY: Final = len("2031-03-18")
+_SAMPLE_PREFIX: Final = "PRACTICE-"
+_DATE_CHARS: Final = len("2031-03-18")
 
 
 class Bill:
@@ -65,8 +65,8 @@ class Bill:
         self.registration, self.entry = parts.billing.registration, parts.billing.entry
         self.documents = invoices_of(self.registration, order)
         self.invoice = open_invoice(self.registration, order)
-        self.is_wished = wished_order(self.registration) == order
-        self._elsewhere = bills_legacy.split_off_seats(parts)
+        self.is_wished = order_awaiting_invoice(self.registration) == order
+        self._elsewhere = bills_legacy.split_off_tickets(parts)
         own, self._others = self._charged(LANGUAGES[0], by_old_rules=not has_journal)
         self.lines = (*own.lines, *self._others.lines)
         self.paid_minor = own.paid_minor + self._others.paid_minor
@@ -80,7 +80,7 @@ class Bill:
         return has_terms and self.paid_minor < total_of(self.lines)
 
     @property
-    def takes_practice_invoice(self) -> bool:
+    def accepts_sample_invoice(self) -> bool:
         """Whether the recipient of a test-mode sample invoice can be stored."""
         registration = self.registration
         return (
@@ -95,7 +95,7 @@ class Bill:
 
     @property
     def invoiced_lines(self) -> tuple[InvoiceLine, ...]:
-        return () if self.invoice is None else without_seats(self.invoice.lines, self._elsewhere)
+        return () if self.invoice is None else without_tickets(self.invoice.lines, self._elsewhere)
 
     def is_outdated(self) -> bool:
         """Whether the documents need a correction. Those that were right under old rules stay until a
@@ -116,12 +116,12 @@ class Bill:
         )
         return charged == invoiced
 
-    def is_wish_due(self) -> bool:
+    def is_requested_invoice_due(self) -> bool:
         """Whether the invoice that was asked for with the order can be issued now."""
         wish, registrations = self.registration.invoice_wish, [part.registration for part in self.all_parts]
         if wish is UNSET or not self.is_wished or self.parts.is_incomplete or not self.total_minor:
             return False
-        is_sample = self.registration.has_sample_invoice or any(part.is_practice for part in registrations)
+        is_sample = self.registration.has_sample_invoice or any(part.is_test_mode for part in registrations)
         if is_sample or (wish.receipt and self.is_unpaid):
             return False
         held = [
@@ -130,7 +130,7 @@ class Bill:
         is_ordered = self.parts.is_payment_requested or not self.parts.is_booking
         return not held or (is_ordered and all(map(is_billable, held)))
 
-    def practice_invoice(self) -> Invoice | None:
+    def sample_invoice(self) -> Invoice | None:
         """Return the sample that replaces the requested invoice once the order is paid in test mode."""
         registration, wish, spec = self.registration, self.registration.invoice_wish, self.entry.event.spec
         if wish is UNSET or not (self.is_wished and registration.has_sample_invoice and self.paid_minor):
@@ -139,7 +139,7 @@ class Bill:
         starts, ends = service_time(spec, registration)
         return Invoice(
             0,
-            _PRACTICE_PREFIX,
+            _SAMPLE_PREFIX,
             local_day(registration.changed_ms, spec.time_zone).isoformat(),
             registration.seats[0].currency,
             (*own.lines, *others.lines),
@@ -159,7 +159,7 @@ class Bill:
             number: line.day for line in self.lines for number in line.seats if line.day and not line.kept
         }
         return self.invoice is not None and all(
-            line.day == days.get(line.seats[0], starts[:_DAY])
+            line.day == days.get(line.seats[0], starts[:_DATE_CHARS])
             if line.day
             else (self.invoice.starts, self.invoice.ends) == (starts, ends)
             for line in self.invoiced_lines
@@ -198,7 +198,7 @@ class Bill:
             command,
             others=(*repeated, *(command.others or ())) or UNSET,
             others_paid_minor=(command.others_paid_minor or 0) + self._repeated.paid_minor or UNSET,
-            elsewhere=tuple(sorted(bills_legacy.corrected_seats(self.parts))) or UNSET,
+            elsewhere=tuple(sorted(bills_legacy.corrected_tickets(self.parts))) or UNSET,
         )
 
     def _differs(self, lines: tuple[InvoiceLine, ...], paid_minor: int) -> bool:
@@ -238,7 +238,7 @@ class Bill:
         return replace(
             line,
             seats=tuple(part.numbers[number] for number in line.seats),
-            day=UNSET if event.id == self.entry.event.id else event.spec.starts_local[:_DAY],
+            day=UNSET if event.id == self.entry.event.id else event.spec.starts_local[:_DATE_CHARS],
             event=event.id if self.has_journal else UNSET,
         )
 

@@ -11,7 +11,13 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.money.invoicing import Charged, box_of, passed_seats, total_of, without_seats
+from veltrix.domain.money.invoicing import (
+    Charged,
+    box_of,
+    total_of,
+    transferred_ticket_numbers,
+    without_tickets,
+)
 from veltrix.domain.orders.registration import Invoice, Registration
 from veltrix.domain.rules.billing import invoices_of, open_invoice
 from veltrix.domain.rules.bridge.accounts import charged_order
@@ -60,13 +66,13 @@ def _with_its_lines(part: Part, invoice: Invoice | None) -> Registration:
 
 def _receivers(parts: OrderParts) -> Iterator[tuple[Part, set[int]]]:
     """Yield each registration that received invoice lines, with the original numbers of its tickets."""
-    transferred = set(passed_seats(parts.billing.registration))
+    transferred = set(transferred_ticket_numbers(parts.billing.registration))
     for part in parts.others if transferred else ():
         if (invoices := part.registration.invoices) and invoices[0].received:
             yield part, transferred.intersection(part.numbers.values())
 
 
-def split_off_seats(parts: OrderParts) -> tuple[int, ...]:
+def split_off_tickets(parts: OrderParts) -> tuple[int, ...]:
     """Return the billing registration's ticket numbers whose lines other registrations correct."""
     return tuple(sorted({number for _, numbers in _receivers(parts) for number in numbers}))
 
@@ -81,7 +87,7 @@ def split_off_corrections(order: str, parts: OrderParts) -> Iterator[tuple[Part,
             yield from ((part, invoice) for invoice in issued if invoice.holder == 0)
 
 
-def corrected_seats(parts: OrderParts) -> set[int]:
+def corrected_tickets(parts: OrderParts) -> set[int]:
     """The split-off tickets whose lines have been credited in their new registrations."""
     corrected = (numbers for part, numbers in _receivers(parts) if len(part.registration.invoices or ()) > 1)
     return set[int]().union(*corrected)
@@ -93,7 +99,7 @@ def repeated(invoice: Invoice | None, parts: OrderParts) -> Charged:
     """
     lines = () if invoice is None else invoice.lines
     invoiced = {number for line in lines for number in line.seats}
-    uncorrected = invoiced.intersection(split_off_seats(parts)) - corrected_seats(parts)
+    uncorrected = invoiced.intersection(split_off_tickets(parts)) - corrected_tickets(parts)
     receivers = [part.registration for part, numbers in _receivers(parts) if numbers & uncorrected]
     paid_minor = sum(payment_of(registration).paid_minor for registration in receivers)
-    return Charged(without_seats(lines, invoiced - uncorrected), paid_minor)
+    return Charged(without_tickets(lines, invoiced - uncorrected), paid_minor)

@@ -7,37 +7,37 @@ from typing import Any, Final
 
 from veltrix.domain.events.event import Event
 from veltrix.invoices.content import InvoiceBranding
-from veltrix.invoices.pdf import InvoiceRenderInput, Looks
+from veltrix.invoices.pdf import BrandingData, InvoiceRenderInput
 from veltrix.ports.branding import Brandings
 
-_COLOUR: Final = "#3b3fb6"
+_DEFAULT_COLOUR: Final = "#3b3fb6"
 
 
-async def present_look(brandings: Brandings, event: Event) -> InvoiceBranding:
+async def current_invoice_branding(brandings: Brandings, event: Event) -> InvoiceBranding:
     """Return the colour and logo for an invoice of this event that is issued now."""
     branding = await brandings.find(event.organizer, event.id)
-    return InvoiceBranding(branding.colour or _COLOUR, branding.logo)
+    return InvoiceBranding(branding.colour or _DEFAULT_COLOUR, branding.logo)
 
 
-async def looks_of(
+async def load_invoice_brandings(
     brandings: Brandings,
     read_image: Callable[[str], Awaitable[bytes | None]],
     event: Event,
     documents: Iterable[InvoiceRenderInput],
-) -> Looks:
+) -> BrandingData:
     """Load the template data for each branding of these documents.
 
     Those without one get the current branding.
     """
     template_data = {}
     for stored in {document.look for document in documents}:
-        branding = stored or await present_look(brandings, event)
-        template_data[stored] = shown_of(
+        branding = stored or await current_invoice_branding(brandings, event)
+        template_data[stored] = branding_template_data(
             branding.colour, await read_image(branding.logo) if branding.logo else None
         )
     return template_data
 
 
-def shown_of(colour: str = _COLOUR, logo: bytes | None = None) -> dict[str, Any]:
+def branding_template_data(colour: str = _DEFAULT_COLOUR, logo: bytes | None = None) -> dict[str, Any]:
     """Return a colour and a logo in the form that the PDF template expects."""
     return {"logo": None if logo is None else list(logo), "colour": colour}

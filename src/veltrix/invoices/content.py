@@ -35,7 +35,7 @@ from veltrix.texts import texts as texts_in
 
 _log = get_logger("registration")
 ADDRESS_FIELDS: Final = ("street", "postal_code", "city")
-WITH_IT: Final = "with it"
+PAID_ON_ISSUE: Final = "with it"
 """The `paid_on` placeholder of a receipt requested with the order, which is issued once everything is
 paid.
 """
@@ -164,7 +164,7 @@ async def read_texts(vault: Vault, registrations: Sequence[Registration]) -> lis
     for registration, payloads in zip(registrations, boxes, strict=True):
         for box in payloads:
             if box is not None and box.key_id not in decrypted:
-                decrypted[box.key_id] = _open(box, registration.event, keys.get(box.key_id))
+                decrypted[box.key_id] = _decrypt_texts(box, registration.event, keys.get(box.key_id))
     return [
         [
             None
@@ -200,13 +200,13 @@ def _completed(texts: InvoiceTexts | None, registration: Registration) -> Invoic
     )
 
 
-async def read_wish(vault: Vault, registration: Registration) -> InvoiceTexts | None:
+async def read_requested_invoice(vault: Vault, registration: Registration) -> InvoiceTexts | None:
     """Return the texts of an invoice that was requested but not issued yet."""
     wish = registration.invoice_wish
     if wish is UNSET:
         return None
     keys = await vault.keys([wish.box.key_id])
-    return _completed(_open(wish.box, registration.event, keys.get(wish.box.key_id)), registration)
+    return _completed(_decrypt_texts(wish.box, registration.event, keys.get(wish.box.key_id)), registration)
 
 
 def _boxes_of(registration: Registration) -> list[EncryptedPayload | None]:
@@ -217,7 +217,7 @@ def _boxes_of(registration: Registration) -> list[EncryptedPayload | None]:
     return boxes
 
 
-def _open(box: EncryptedPayload, event: str, key: bytes | None) -> InvoiceTexts | None:
+def _decrypt_texts(box: EncryptedPayload, event: str, key: bytes | None) -> InvoiceTexts | None:
     try:
         plain = decrypt_content(box, event, key)
         return None if plain is None else _decoder.decode(plain)

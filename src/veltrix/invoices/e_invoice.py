@@ -57,7 +57,7 @@ def has_electronic(invoice: Invoice, texts: InvoiceTexts) -> bool:
     unit = 10 ** max(0, MINOR_DIGITS.get(invoice.currency, 2) - _DIGITS_MAX)
     sums = [amount for rate in rate_sums(invoice.lines) for amount in (rate.net_minor, rate.tax_minor)]
     amounts = [*sums, *line_nets(invoice.lines), owed_minor(invoice)]
-    return not (texts.receipt or invoice.is_practice) and not any(amount % unit for amount in amounts)
+    return not (texts.receipt or invoice.is_test_mode) and not any(amount % unit for amount in amounts)
 
 
 def write_electronic(invoice: Invoice, texts: InvoiceTexts, terms: str, notes: Mapping[str, str]) -> bytes:
@@ -66,34 +66,34 @@ def write_electronic(invoice: Invoice, texts: InvoiceTexts, terms: str, notes: M
     specification = _XRECHNUNG if texts.profile is Profile.XRECHNUNG else _EN_16931
     type_code = _CREDIT_NOTE if invoice.cancels else _INVOICE
     content = (
-        _in(
+        _node(
             "rsm:ExchangedDocumentContext",
-            _in(
+            _node(
                 "ram:BusinessProcessSpecifiedDocumentContextParameter",
-                _is("ram:ID", _BUSINESS_PROCESSES[texts.profile]),
+                _leaf("ram:ID", _BUSINESS_PROCESSES[texts.profile]),
             ),
-            _in("ram:GuidelineSpecifiedDocumentContextParameter", _is("ram:ID", specification)),
+            _node("ram:GuidelineSpecifiedDocumentContextParameter", _leaf("ram:ID", specification)),
         )
-        + _in(
+        + _node(
             "rsm:ExchangedDocument",
-            _is("ram:ID", invoice.name),
-            _is("ram:TypeCode", type_code),
-            _in("ram:IssueDateTime", _date(invoice.date)),
-            _in("ram:IncludedNote", _is("ram:Content", texts.note)),
+            _leaf("ram:ID", invoice.name),
+            _leaf("ram:TypeCode", type_code),
+            _node("ram:IssueDateTime", _date(invoice.date)),
+            _node("ram:IncludedNote", _leaf("ram:Content", texts.note)),
             *(
-                _in("ram:IncludedNote", _is("ram:Content", note), _is("ram:SubjectCode", code))
+                _node("ram:IncludedNote", _leaf("ram:Content", note), _leaf("ram:SubjectCode", code))
                 for code, note in notes.items()
             ),
         )
-        + _in(
+        + _node(
             "rsm:SupplyChainTradeTransaction",
             *_lines(invoice, texts),
             _agreement(texts),
-            _in(
+            _node(
                 "ram:ApplicableHeaderTradeDelivery",
-                _in(
+                _node(
                     "ram:ActualDeliverySupplyChainEvent",
-                    _in("ram:OccurrenceDateTime", _date(invoice.ends[:10])),
+                    _node("ram:OccurrenceDateTime", _date(invoice.ends[:10])),
                 ),
             ),
             _settlement(invoice, texts, terms),
@@ -114,23 +114,25 @@ def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
         title = title_of(line, texts, invoice.language)
         names = ", ".join(texts.names[ticket] for ticket in line.seats if ticket in texts.names)
         items.append(
-            _in(
+            _node(
                 "ram:IncludedSupplyChainTradeLineItem",
-                _in("ram:AssociatedDocumentLineDocument", _is("ram:LineID", str(number))),
-                _in("ram:SpecifiedTradeProduct", _is("ram:Name", title), _is("ram:Description", names)),
-                _in(
+                _node("ram:AssociatedDocumentLineDocument", _leaf("ram:LineID", str(number))),
+                _node("ram:SpecifiedTradeProduct", _leaf("ram:Name", title), _leaf("ram:Description", names)),
+                _node(
                     "ram:SpecifiedLineTradeAgreement",
-                    _in(
+                    _node(
                         "ram:NetPriceProductTradePrice",
-                        _is("ram:ChargeAmount", net),
-                        _is("ram:BasisQuantity", count, 'unitCode="C62"'),
+                        _leaf("ram:ChargeAmount", net),
+                        _leaf("ram:BasisQuantity", count, 'unitCode="C62"'),
                     ),
                 ),
-                _in("ram:SpecifiedLineTradeDelivery", _is("ram:BilledQuantity", count, 'unitCode="C62"')),
-                _in(
+                _node("ram:SpecifiedLineTradeDelivery", _leaf("ram:BilledQuantity", count, 'unitCode="C62"')),
+                _node(
                     "ram:SpecifiedLineTradeSettlement",
-                    _in("ram:ApplicableTradeTax", _is("ram:TypeCode", "VAT"), *_rate(line.tax_bp)),
-                    _in("ram:SpecifiedTradeSettlementLineMonetarySummation", _is("ram:LineTotalAmount", net)),
+                    _node("ram:ApplicableTradeTax", _leaf("ram:TypeCode", "VAT"), *_rate(line.tax_bp)),
+                    _node(
+                        "ram:SpecifiedTradeSettlementLineMonetarySummation", _leaf("ram:LineTotalAmount", net)
+                    ),
                 ),
             )
         )
@@ -147,21 +149,21 @@ def _agreement(texts: InvoiceTexts) -> str:
         or _identifier("ram:URIID", texts.buyer_email, _EMAIL)
     )
     seller_address = _identifier("ram:URIID", seller.email, _EMAIL)
-    return _in(
+    return _node(
         "ram:ApplicableHeaderTradeAgreement",
-        _is("ram:BuyerReference", buyer.leitweg_id),
+        _leaf("ram:BuyerReference", buyer.leitweg_id),
         _party(_SELLER, seller, seller_siren, seller_address, contact),
         _party("ram:BuyerTradeParty", buyer, buyer_siren, buyer_address),
-        _in("ram:BuyerOrderReferencedDocument", _is("ram:IssuerAssignedID", texts.buyer.order)),
+        _node("ram:BuyerOrderReferencedDocument", _leaf("ram:IssuerAssignedID", texts.buyer.order)),
     )
 
 
 def _contact(seller: InvoiceParty) -> str:
-    return _in(
+    return _node(
         "ram:DefinedTradeContact",
-        _is("ram:PersonName", seller.contact),
-        _in("ram:TelephoneUniversalCommunication", _is("ram:CompleteNumber", seller.phone)),
-        _in("ram:EmailURIUniversalCommunication", _is("ram:URIID", seller.email)),
+        _leaf("ram:PersonName", seller.contact),
+        _node("ram:TelephoneUniversalCommunication", _leaf("ram:CompleteNumber", seller.phone)),
+        _node("ram:EmailURIUniversalCommunication", _leaf("ram:URIID", seller.email)),
     )
 
 
@@ -169,27 +171,27 @@ def _party(name: str, party: InvoiceParty, siren: str, electronic_address: str, 
     vat_id = international_vat_id(party.vat_id, party.country)
     other_id = "" if vat_id else party.vat_id
     tax_number = (party.tax_number or other_id) if name == _SELLER else ""  # buyers have no such field
-    return _in(
+    return _node(
         name,
         # A seller needs one of these numbers besides the tax number (BR-CO-26).
-        _is("ram:ID", other_id or ("" if vat_id or party.registration else party.tax_number)),
-        _is("ram:Name", party.name),
-        _in(
+        _leaf("ram:ID", other_id or ("" if vat_id or party.registration else party.tax_number)),
+        _leaf("ram:Name", party.name),
+        _node(
             "ram:SpecifiedLegalOrganization",
-            _identifier("ram:ID", siren, _SIREN) or _is("ram:ID", party.registration),
+            _identifier("ram:ID", siren, _SIREN) or _leaf("ram:ID", party.registration),
         ),
         contact,
-        _in(
+        _node(
             "ram:PostalTradeAddress",
-            _is("ram:PostcodeCode", party.postal_code),
-            _is("ram:LineOne", party.street),
-            _is("ram:CityName", party.city),
-            _is("ram:CountryID", party.country),
-            _is("ram:CountrySubDivisionName", party.region),
+            _leaf("ram:PostcodeCode", party.postal_code),
+            _leaf("ram:LineOne", party.street),
+            _leaf("ram:CityName", party.city),
+            _leaf("ram:CountryID", party.country),
+            _leaf("ram:CountrySubDivisionName", party.region),
         ),
-        _in("ram:URIUniversalCommunication", electronic_address),
-        _in("ram:SpecifiedTaxRegistration", _identifier("ram:ID", tax_number, "FC")),
-        _in("ram:SpecifiedTaxRegistration", _identifier("ram:ID", vat_id, "VA")),
+        _node("ram:URIUniversalCommunication", electronic_address),
+        _node("ram:SpecifiedTaxRegistration", _identifier("ram:ID", tax_number, "FC")),
+        _node("ram:SpecifiedTaxRegistration", _identifier("ram:ID", vat_id, "VA")),
     )
 
 
@@ -198,17 +200,19 @@ def _payment_means(invoice: Invoice, texts: InvoiceTexts) -> str:
     account, name = texts.account, "ram:SpecifiedTradeSettlementPaymentMeans"
     if account is None or not owed_minor(invoice):
         return (
-            _in(name, _is("ram:TypeCode", _MEANS_NOT_DEFINED)) if texts.profile is Profile.XRECHNUNG else ""
+            _node(name, _leaf("ram:TypeCode", _MEANS_NOT_DEFINED))
+            if texts.profile is Profile.XRECHNUNG
+            else ""
         )
-    return _in(
+    return _node(
         name,
-        _is("ram:TypeCode", _SEPA if invoice.currency == "EUR" else _TRANSFER),
-        _in(
+        _leaf("ram:TypeCode", _SEPA if invoice.currency == "EUR" else _TRANSFER),
+        _node(
             "ram:PayeePartyCreditorFinancialAccount",
-            _is("ram:IBANID", account.iban.replace(" ", "")),
-            _is("ram:AccountName", account.holder),
+            _leaf("ram:IBANID", account.iban.replace(" ", "")),
+            _leaf("ram:AccountName", account.holder),
         ),
-        _in("ram:PayeeSpecifiedCreditorFinancialInstitution", _is("ram:BICID", account.bic)),
+        _node("ram:PayeeSpecifiedCreditorFinancialInstitution", _leaf("ram:BICID", account.bic)),
     )
 
 
@@ -218,38 +222,38 @@ def _settlement(invoice: Invoice, texts: InvoiceTexts, terms: str) -> str:
     tax_minor = sum(rate.tax_minor for rate in sums)
     owes_minor = total_minor if invoice.cancels else owed_minor(invoice)
     taxes = [
-        _in(
+        _node(
             "ram:ApplicableTradeTax",
-            _is("ram:CalculatedAmount", _amount(rate.tax_minor, currency)),
-            _is("ram:TypeCode", "VAT"),
-            _is("ram:ExemptionReason", "" if rate.tax_bp else texts.exempt),
-            _is("ram:BasisAmount", _amount(rate.net_minor, currency)),
+            _leaf("ram:CalculatedAmount", _amount(rate.tax_minor, currency)),
+            _leaf("ram:TypeCode", "VAT"),
+            _leaf("ram:ExemptionReason", "" if rate.tax_bp else texts.exempt),
+            _leaf("ram:BasisAmount", _amount(rate.net_minor, currency)),
             *_rate(rate.tax_bp),
         )
         for rate in sums
     ]
-    due = "" if invoice.due is UNSET else _in("ram:DueDateDateTime", _date(invoice.due))
+    due = "" if invoice.due is UNSET else _node("ram:DueDateDateTime", _date(invoice.due))
     net = _amount(total_minor - tax_minor, currency)
-    return _in(
+    return _node(
         "ram:ApplicableHeaderTradeSettlement",
-        _is("ram:PaymentReference", account.reference if account and owed_minor(invoice) else ""),
-        _is("ram:InvoiceCurrencyCode", currency),
+        _leaf("ram:PaymentReference", account.reference if account and owed_minor(invoice) else ""),
+        _leaf("ram:InvoiceCurrencyCode", currency),
         _payment_means(invoice, texts),
         *taxes,
-        _in("ram:SpecifiedTradePaymentTerms", _is("ram:Description", terms), due),
-        _in(
+        _node("ram:SpecifiedTradePaymentTerms", _leaf("ram:Description", terms), due),
+        _node(
             "ram:SpecifiedTradeSettlementHeaderMonetarySummation",
-            _is("ram:LineTotalAmount", net),
-            _is("ram:TaxBasisTotalAmount", net),
-            _is("ram:TaxTotalAmount", _amount(tax_minor, currency), f'currencyID="{currency}"'),
-            _is("ram:GrandTotalAmount", _amount(total_minor, currency)),
-            _is("ram:TotalPrepaidAmount", _amount(total_minor - owes_minor, currency)),
-            _is("ram:DuePayableAmount", _amount(owes_minor, currency)),
+            _leaf("ram:LineTotalAmount", net),
+            _leaf("ram:TaxBasisTotalAmount", net),
+            _leaf("ram:TaxTotalAmount", _amount(tax_minor, currency), f'currencyID="{currency}"'),
+            _leaf("ram:GrandTotalAmount", _amount(total_minor, currency)),
+            _leaf("ram:TotalPrepaidAmount", _amount(total_minor - owes_minor, currency)),
+            _leaf("ram:DuePayableAmount", _amount(owes_minor, currency)),
         ),
-        _in(
+        _node(
             "ram:InvoiceReferencedDocument",
-            _is("ram:IssuerAssignedID", invoice.about or ""),
-            _in("ram:FormattedIssueDateTime", _date(texts.about_date, "qdt")),
+            _leaf("ram:IssuerAssignedID", invoice.about or ""),
+            _node("ram:FormattedIssueDateTime", _date(texts.about_date, "qdt")),
         ),
     )
 
@@ -257,8 +261,8 @@ def _settlement(invoice: Invoice, texts: InvoiceTexts, terms: str) -> str:
 def _rate(tax_bp: int) -> tuple[str, str]:
     """Category and rate: `S` is taxed, `E` is exempt for a reason."""
     return (
-        _is("ram:CategoryCode", "S" if tax_bp else "E"),
-        _is("ram:RateApplicablePercent", f"{Decimal(tax_bp) / 100:.2f}"),
+        _leaf("ram:CategoryCode", "S" if tax_bp else "E"),
+        _leaf("ram:RateApplicablePercent", f"{Decimal(tax_bp) / 100:.2f}"),
     )
 
 
@@ -269,20 +273,20 @@ def _amount(minor: int, currency: str) -> str:
 
 
 def _identifier(name: str, value: str, scheme: str) -> str:
-    return _is(name, value, f'schemeID="{scheme}"')
+    return _leaf(name, value, f'schemeID="{scheme}"')
 
 
 def _date(day: str, namespace: str = "udt") -> str:
-    return _is(f"{namespace}:DateTimeString", day.replace("-", ""), 'format="102"')
+    return _leaf(f"{namespace}:DateTimeString", day.replace("-", ""), 'format="102"')
 
 
-def _is(name: str, text: str, attribute: str = "") -> str:
+def _leaf(name: str, text: str, attribute: str = "") -> str:
     """Return an XML element with this text, or "" if the text is empty."""
     escaped = escape(_NOT_IN_XML.sub("", text), quote=False).strip()
     return f"<{name}{' ' if attribute else ''}{attribute}>{escaped}</{name}>" if escaped else ""
 
 
-def _in(name: str, *parts: str) -> str:
+def _node(name: str, *parts: str) -> str:
     """Return an XML element with these children, or "" if they are all empty."""
     inner = "".join(parts)
     return f"<{name}>{inner}</{name}>" if inner else ""

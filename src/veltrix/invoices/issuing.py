@@ -37,16 +37,16 @@ from veltrix.formatting.formats import amount, language_of, local_day, written_l
 from veltrix.formatting.postal_addresses import normalize_postcode
 from veltrix.invoices import bills_legacy
 from veltrix.invoices.bills import Bill, orders_of
-from veltrix.invoices.branding import present_look
+from veltrix.invoices.branding import current_invoice_branding
 from veltrix.invoices.content import (
-    WITH_IT,
+    PAID_ON_ISSUE,
     InvoiceBankAccount,
     InvoiceParty,
     InvoiceTexts,
     Profile,
     buyer_of,
+    read_requested_invoice,
     read_texts,
-    read_wish,
 )
 from veltrix.invoices.conventions import choose_conventions
 from veltrix.invoices.issuer import InvoiceDetails, InvoiceDetailsOperations
@@ -135,7 +135,7 @@ class InvoiceService:
 
     async def documents(self, bill: Bill) -> list[OrderDocument]:
         """The order's invoices and credit notes, the oldest first."""
-        if (sample := bill.practice_invoice()) is not None:
+        if (sample := bill.sample_invoice()) is not None:
             return [
                 OrderDocument(sample, await self.present_texts(bill), bill.registration, bill.entry.event)
             ]
@@ -161,9 +161,9 @@ class InvoiceService:
 
         People get it in the `language` of their request, and from the organizer in that of their mails.
         """
-        is_test_mode = await self.practises(subject)
+        is_test_mode = await self.uses_test_money(subject)
         may_sample = subject.link is None or subject.registration.is_test
-        if is_test_mode and (not may_sample or bill is None or not bill.takes_practice_invoice):
+        if is_test_mode and (not may_sample or bill is None or not bill.accepts_sample_invoice):
             raise Problem("practice_invoice")
         if bill is None:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
@@ -184,7 +184,9 @@ class InvoiceService:
             if existing.buyer != texts.buyer:
                 raise Problem("practice_invoice")
             return
-        if existing is not None and _says_the_same(bill, existing, texts, by_organizer=subject.link is None):
+        if existing is not None and _repeats_open_invoice(
+            bill, existing, texts, by_organizer=subject.link is None
+        ):
             return
         max_documents = limits.INVOICES_ASKED_MAX if subject.link is None else limits.INVOICES_BY_BUYER_MAX
         if len(bill.documents) >= max_documents:
@@ -192,7 +194,7 @@ class InvoiceService:
         event, registration = bill.entry.event, bill.registration
         prefix = await self.series.for_new_invoice(event)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        texts.look = await present_look(self._brandings, event)
+        texts.look = await current_invoice_branding(self._brandings, event)
         language = await self._language(event, language)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)
         await self.keys.keep(event.organizer, registration, key_id, texts.look.logo)
@@ -235,7 +237,7 @@ class InvoiceService:
         if method is PaymentMethod.TRANSFER or (texts.at_door and is_over):
             reference = payment_reference(bill.registration, bill.order)
             texts.account, texts.at_door = _account(spec, reference), False
-        texts.any_day = spec.sells_cards
+        texts.any_day = spec.sells_passes
         texts.paid_on = _paid_on(bill) if texts.receipt else ""
         return texts
 
@@ -263,19 +265,19 @@ class InvoiceService:
         currency = next(
             (ticket_type.currency for ticket_type in event.spec.categories if ticket_type.may_cost), ""
         )
-        faults = list(_missing("/invoice", buyer, details, (currency, dates * sum(prices)), locale))
+        faults = list(_address_faults("/invoice", buyer, details, (currency, dates * sum(prices)), locale))
         if faults and not moved:
             raise invalid_body(*faults)
         texts = _texts(details, buyer, body.contact.name.strip(), body.contact.email.strip())
         texts.account = _account(event.spec)
         texts.at_door = event.spec.payment is not None and event.spec.payment.at_door
-        texts.any_day = event.spec.sells_cards
-        texts.paid_on = WITH_IT if details.receipts else ""
+        texts.any_day = event.spec.sells_passes
+        texts.paid_on = PAID_ON_ISSUE if details.receipts else ""
         for ticket in body.seats:
             texts.places.append((ticket.attendee or body.contact).name.strip())
         prefix = await self.series.for_new_invoice(event)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-        texts.look = await present_look(self._brandings, event)
+        texts.look = await current_invoice_branding(self._brandings, event)
         language = await self._language(event, locale)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)
         await self.keys.keep_wish(event, command, key_id, texts.look.logo)
@@ -309,7 +311,7 @@ class InvoiceService:
                 for invoice, texts in await self.read(bill.registration)
                 if invoice is bill.documents[-1]
             )
-        return await read_wish(self._ports.vault, bill.registration) if bill.is_wished else None
+        return await read_requested_invoice(self._ports.vault, bill.registration) if bill.is_wished else None
 
     async def buyer(self, registration: Registration) -> Buyer | None:
         """The recipient of the invoice for the holder's own order, if one was issued or asked for."""
@@ -340,7 +342,7 @@ class InvoiceService:
             for invoice, texts in await self.read(registration)
             if any(invoice.holder in span for span in spans) and not invoice.received
         ]
-        requested = await read_wish(self._ports.vault, registration)
+        requested = await read_requested_invoice(self._ports.vault, registration)
         is_buyer = any(1 in span for span in spans)
         return [*invoices, shown(None, requested)] if requested is not None and is_buyer else invoices
 
@@ -351,7 +353,7 @@ class InvoiceService:
             return False
         return needs_address(bill.registration.seats[0].currency, bill.total_minor)
 
-    async def practises(self, subject: RegistrationAccess) -> bool:
+    async def uses_test_money(self, subject: RegistrationAccess) -> bool:
         """Whether the registration is paid only with test money, and so gets no invoice number."""
         order = subject.registration
         if order.payment is UNSET or order.has_sample_invoice or order.invoices:
@@ -367,7 +369,7 @@ class InvoiceService:
         """
         if not bill.total_minor or _buyer_version(bill) is None or self.is_too_late(bill):
             return False
-        return subject.registration.is_test or not await self.practises(subject)
+        return subject.registration.is_test or not await self.uses_test_money(subject)
 
     def today(self) -> str:
         """The date in UTC, for comparison with the last day of a retention period."""
@@ -391,12 +393,14 @@ def _validate_buyer(bill: Bill, buyer: Buyer, details: InvoiceDetails, language:
     total = bill.registration.seats[0].currency, bill.total_minor
     if faults := [
         *check_buyer("/buyer", buyer),
-        *_missing("/buyer", buyer, details, total, language),
+        *_address_faults("/buyer", buyer, details, total, language),
     ]:
         raise invalid_body(*faults)
 
 
-def _says_the_same(bill: Bill, known: InvoiceTexts, texts: InvoiceTexts, *, by_organizer: bool) -> bool:
+def _repeats_open_invoice(
+    bill: Bill, known: InvoiceTexts, texts: InvoiceTexts, *, by_organizer: bool
+) -> bool:
     """Whether a new invoice would repeat the open one. Only the organizer corrects seller and tax rates."""
     if known.buyer != texts.buyer or not bill.has_present_days() or bill.is_outdated():
         return False
@@ -429,7 +433,7 @@ def _paid_on(bill: Bill) -> str:
     )
 
 
-def _missing(
+def _address_faults(
     pointer: str, buyer: Buyer, details: InvoiceDetails, total: tuple[str, int], language: str
 ) -> Iterator[FieldFault]:
     """Yield a fault for each missing address field that this total requires. Receipts require none."""

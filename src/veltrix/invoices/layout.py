@@ -34,22 +34,22 @@ from veltrix.texts import texts
 
 def sheet_of(invoice: Invoice, content: InvoiceTexts) -> InvoiceRenderInput:
     """Return the template data of one invoice, together with its XML."""
-    return _Sheet(invoice, content).drawing()
+    return _InvoiceLayout(invoice, content).render_input()
 
 
 def electronic_of(invoice: Invoice, content: InvoiceTexts) -> bytes | None:
     """Return the invoice's XML, or None if it has no electronic form."""
-    return _Sheet(invoice, content).electronic()
+    return _InvoiceLayout(invoice, content).electronic()
 
 
 def _lines_until_0_7(party: InvoiceParty) -> list[str]:
     return [party.street, f"{party.postal_code} {party.city}".strip()]
 
 
-class _Sheet:
+class _InvoiceLayout:
     def __init__(self, invoice: Invoice, content: InvoiceTexts) -> None:
         self._invoice = invoice
-        self._said = content
+        self._content = content
         self._conventions = content.conventions or InvoiceConventions(
             _lines_until_0_7(content.seller), _lines_until_0_7(content.buyer)
         )
@@ -57,15 +57,15 @@ class _Sheet:
         self._taxed = any(line.tax_bp for line in invoice.lines)
 
     def electronic(self) -> bytes | None:
-        if not has_electronic(self._invoice, self._said):
+        if not has_electronic(self._invoice, self._content):
             return None
-        content = self._said
+        content = self._content
         if not content.exempt:
             content = msgspec.structs.replace(content, exempt=self._words["exempt"])
         return write_electronic(self._invoice, content, self._terms() or self._about(), self._legal_notes())
 
-    def drawing(self) -> InvoiceRenderInput:
-        invoice, content, words = self._invoice, self._said, self._words
+    def render_input(self) -> InvoiceRenderInput:
+        invoice, content, words = self._invoice, self._content, self._words
         kind, abroad = (
             kind_of(invoice, content, invoice.language),
             content.buyer.country != content.seller.country,
@@ -81,20 +81,25 @@ class _Sheet:
             "language": invoice.language,
             "paper": self._conventions.paper,
             "organizer": content.seller.name,
-            "seller": [content.seller.name, *seller, *self._numbers(content.seller), *self._contact()],
+            "seller": [
+                content.seller.name,
+                *seller,
+                *self._tax_identifiers(content.seller),
+                *self._contact(),
+            ],
             "buyer": [content.buyer.name, *buyer],
-            "facts": self._facts(),
+            "facts": self._header_rows(),
             "heading": invoice.title,
             "about": self._about(),
-            "heads": self._heads(),
+            "heads": self._column_headings(),
             "rows": [self._row(line) for line in invoice.lines],
             "sums": self._sums(),
-            "glance": self._glance(),
+            "glance": self._banner(),
             "total": [
                 words["credited" if invoice.cancels and not content.receipt else "total"],
                 self._amount(invoice.total_minor()),
             ],
-            "after": self._after(),
+            "after": self._rows_below_total(),
             "terms": self._terms(),
             "account": self._account(),
             "notes": self._notes(),
@@ -125,13 +130,13 @@ class _Sheet:
         return text if style is None else re.sub("[.,]", style.point, text)
 
     def _day(self, day: str) -> str:
-        return day_of(day, self._said, self._invoice.language)
+        return day_of(day, self._content, self._invoice.language)
 
     def _address(self, party: InvoiceParty, lines: list[str], *, with_country: bool) -> list[str]:
         country = frozen_country_name(party.country, self._invoice.language) if with_country else ""
         return [line for line in (*lines, country) if line]
 
-    def _numbers(self, party: InvoiceParty) -> list[str]:
+    def _tax_identifiers(self, party: InvoiceParty) -> list[str]:
         identifiers = {
             "vat_id": party.vat_id,
             "tax_number": party.tax_number,
@@ -142,30 +147,30 @@ class _Sheet:
         return [self._words[name].format(number=number) for name, number in identifiers.items() if number]
 
     def _siren(self, party: InvoiceParty) -> str:
-        return siren_of(party) if self._said.profile is Profile.FRANCE else ""
+        return siren_of(party) if self._content.profile is Profile.FRANCE else ""
 
     def _contact(self) -> list[str]:
-        seller = self._said.seller
-        return [f"{seller.contact}, {seller.phone}"] if self._said.profile is Profile.XRECHNUNG else []
+        seller = self._content.seller
+        return [f"{seller.contact}, {seller.phone}"] if self._content.profile is Profile.XRECHNUNG else []
 
     def _legal_notes(self) -> dict[str, str]:
         """Return the notes that French law requires, by subject code.
 
         The seller may override the legal penalty.
         """
-        if self._said.profile is not Profile.FRANCE:
+        if self._content.profile is not Profile.FRANCE:
             return {}
-        words, penalty = self._words["french"], self._said.seller.late_penalty
+        words, penalty = self._words["french"], self._content.seller.late_penalty
         return {
             "PMD": words["penalty"].format(rate=penalty.rstrip(". ") or words["legal_rate"]),
             "PMT": words["recovery_fee"],
             "AAB": words["no_discount"],
         }
 
-    def _facts(self) -> list[list[str]]:
-        invoice, words, buyer = self._invoice, self._words, self._said.buyer
+    def _header_rows(self) -> list[list[str]]:
+        invoice, words, buyer = self._invoice, self._words, self._content.buyer
         service = " – ".join(dict.fromkeys(self._day(day) for day in (invoice.starts, invoice.ends)))
-        paid_on = "" if invoice.cancels or not self._said.paid_on else self._day(self._said.paid_on)
+        paid_on = "" if invoice.cancels or not self._content.paid_on else self._day(self._content.paid_on)
         rows = [
             (words["number"], invoice.name),
             (words["date"], self._day(invoice.date)),
@@ -179,19 +184,19 @@ class _Sheet:
         ]
         return [[label, value] for label, value in rows if value]
 
-    def _heads(self) -> list[str]:
+    def _column_headings(self) -> list[str]:
         words = self._words
         if self._taxed:
             return [words["item"], words["count"], words["price_taxed"], words["tax"], words["amount"]]
         return [words["item"], words["count"], words["price"], words["amount"]]
 
     def _row(self, line: InvoiceLine) -> dict[str, Any]:
-        names = [self._said.names[number] for number in line.seats if number in self._said.names]
+        names = [self._content.names[number] for number in line.seats if number in self._content.names]
         numbers = [str(len(line.seats)), self._amount(line.price_minor)]
         if self._taxed:
             numbers.append(self._percent(line.tax_bp))
         numbers.append(self._amount(line.price_minor * len(line.seats)))
-        title = title_of(line, self._said, self._invoice.language)
+        title = title_of(line, self._content, self._invoice.language)
         return {"title": title, "names": ", ".join(dict.fromkeys(names)), "numbers": numbers}
 
     def _sums(self) -> list[list[str]]:
@@ -209,12 +214,12 @@ class _Sheet:
             rows.append([label, self._amount(rate.tax_minor)])
         return rows
 
-    def _after(self) -> list[list[str]]:
+    def _rows_below_total(self) -> list[list[str]]:
         """Return the rows for the donated part and for a partial payment."""
         invoice, words = self._invoice, self._words
         total_minor, rows = invoice.total_minor(), list[list[str]]()
-        if self._said.deductible and not invoice.cancels:
-            donated_minor = gift_minor(invoice, self._said)
+        if self._content.deductible and not invoice.cancels:
+            donated_minor = gift_minor(invoice, self._content)
             rows.append([words["worth"], self._amount(total_minor - donated_minor)])
             rows.append([words["gift"], self._amount(donated_minor)])
         owes_minor = owed_minor(invoice)
@@ -239,17 +244,17 @@ class _Sheet:
         It says "before" the due day, because a hold may end just after midnight. Documents without `look` are
         from release 0.5 or earlier and keep their original wording.
         """
-        invoice, is_old = self._invoice, self._said.look is None
+        invoice, is_old = self._invoice, self._content.look is None
         if invoice.due is not UNSET:
             return "pay_until" if is_old or invoice.due <= invoice.date else "pay_before"
-        if not self._said.at_door:
+        if not self._content.at_door:
             return "pay"
-        if is_old or (invoice.date <= invoice.starts and not self._said.any_day):
+        if is_old or (invoice.date <= invoice.starts and not self._content.any_day):
             return "pay_at_door"
         return "pay_at_door_begun" if invoice.date <= invoice.ends else "pay"
 
     def _account(self) -> list[list[str]]:
-        account, words = self._said.account, self._words
+        account, words = self._content.account, self._words
         if account is None or not owed_minor(self._invoice):
             return []
         rows = [
@@ -269,26 +274,28 @@ class _Sheet:
     def _of_part(self, name: str) -> str:
         return f"{name}_part" if self._invoice.partly else name
 
-    def _glance(self) -> str:
+    def _banner(self) -> str:
         """Return the notice that marks a test-mode sample, or explains a credit note so that nobody pays
         it.
         """
-        if self._invoice.is_practice:
+        if self._invoice.is_test_mode:
             return str(self._words["practice_note"])
         if not self._invoice.cancels:
             return ""
-        meaning = "no_receipt" if self._said.receipt else "nothing_to_pay"
+        meaning = "no_receipt" if self._content.receipt else "nothing_to_pay"
         amount = self._amount(self._invoice.total_minor())
         return str(self._words[self._of_part(meaning)].format(amount=amount, name=self._invoice.about or ""))
 
     def _notes(self) -> list[str]:
         untaxed = any(not line.tax_bp and line.price_minor for line in self._invoice.lines)
-        exempt = (self._said.exempt or self._words["exempt"]) if untaxed and not self._said.receipt else ""
+        exempt = (
+            (self._content.exempt or self._words["exempt"]) if untaxed and not self._content.receipt else ""
+        )
         if exempt and self._taxed:  # it is about some lines only
             colon = texts(self._invoice.language, "formats")["colon"]
             exempt = f"{format_percent(0, self._invoice.language)}{colon} {exempt}"
         # What an organizer writes below receipts makes them valid for the tax office.
-        note = "" if self._said.receipt and self._invoice.cancels else self._said.note
+        note = "" if self._content.receipt and self._invoice.cancels else self._content.note
         notes = self._reduction(), exempt, note, " ".join(self._legal_notes().values())
         return list(filter(None, notes))
 
@@ -296,5 +303,5 @@ class _Sheet:
         invoice = self._invoice
         if invoice.cancels or not invoice.refunded_dates:
             return ""
-        dates = ", ".join(day_of(date, self._said, invoice.language) for date in invoice.refunded_dates)
+        dates = ", ".join(day_of(date, self._content, invoice.language) for date in invoice.refunded_dates)
         return str(self._words["reduced_for_days"].format(dates=dates))

@@ -104,11 +104,11 @@ class InvoicePrefixOperations:
         view = await self._ports.queries.event(event.id)
         if view is not None and view.counters.last_invoice:
             raise invalid_body(FieldFault("/prefix", "invoice_prefix_used"))
-        if prefix.upper() != before.upper() and not await self._take(event, prefix):
+        if prefix.upper() != before.upper() and not await self._claim(event, prefix):
             raise invalid_body(FieldFault("/prefix", "invoice_prefix_taken"))
         await self.records.remove(event.organizer, before.upper())
         if prefix.upper() == before.upper():
-            await self._take(event, prefix)
+            await self._claim(event, prefix)
         return Prefix(prefix)
 
     async def for_new_invoice(self, event: Event) -> str:
@@ -136,10 +136,10 @@ class InvoicePrefixOperations:
         separator = "-" if stem[-1].isdigit() else ""
         for number in range(1, _TRIES):
             prefix = f"{stem}{separator}{number}-" if number > 1 else f"{stem}-"
-            if await self._take(event, prefix):
+            if await self._claim(event, prefix):
                 return prefix
         prefix = f"{event.id[-limits.INVOICE_PREFIX_MAX_CHARS + 1 :].upper()}-"  # too many similar slugs
-        if await self._take(event, prefix):
+        if await self._claim(event, prefix):
             return prefix
         raise Problem("unavailable").retry_after(1)
 
@@ -147,7 +147,7 @@ class InvoicePrefixOperations:
         """Whether any event has a prefix. If not, no invoice was ever issued or requested."""
         return bool(await self.records.page(organizer, 1))
 
-    async def _take(self, event: Event, prefix: str) -> bool:
+    async def _claim(self, event: Event, prefix: str) -> bool:
         """Try to claim a prefix, and return whether the event now owns it."""
         now_ms, record_id = self._ports.clock.now_ms(), prefix.upper()
         (added,) = await self.records.add(

@@ -17,12 +17,12 @@ from veltrix.domain.money.invoicing import is_settled
 from veltrix.domain.orders.registration import Invoice
 from veltrix.domain.outcomes import Refusal
 from veltrix.invoices.bills import Bill
-from veltrix.invoices.branding import looks_of
+from veltrix.invoices.branding import load_invoice_brandings
 from veltrix.invoices.content import InvoiceTexts, buyer_of, lacks_address
 from veltrix.invoices.e_invoice import has_electronic
 from veltrix.invoices.issuing import InvoiceService, OrderDocument
 from veltrix.invoices.layout import electronic_of, sheet_of
-from veltrix.invoices.pdf import InvoiceRenderInput, Looks, draw
+from veltrix.invoices.pdf import BrandingData, InvoiceRenderInput, render_pdfs
 from veltrix.organizers.images import ImageOperations
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
@@ -130,7 +130,7 @@ class InvoiceOperations:
         self._invoices = invoices
         self._images = images
         self._isolation = isolation
-        self._drawing = 0
+        self._active_renders = 0
 
     @Operation(
         "POST",
@@ -169,7 +169,7 @@ class InvoiceOperations:
                 raise Problem("unavailable").retry_after(1)
 
         bills = await self._invoices.bills_for(subject, request.key)
-        bill = _default([bill for bill in bills if body.order in ("", bill.order)])
+        bill = _default_bill([bill for bill in bills if body.order in ("", bill.order)])
         await self._invoices.write(subject, bill, body.buyer, request.language, submit)
         subject.registration = (
             await self._queries.registration(subject.registration.id) or subject.registration
@@ -205,15 +205,15 @@ class InvoiceOperations:
     async def printed(self, request: HttpRequest) -> HttpResponse:
         """Render the PDF. Concurrent renders are limited, so that they cannot crowd out registrations."""
         event, invoice, texts = await self._find(request)
-        if self._drawing >= limits.TICKET_FILES_AT_ONCE:
+        if self._active_renders >= limits.TICKET_FILES_AT_ONCE:
             raise Problem("overloaded").retry_after(5)
-        self._drawing += 1
+        self._active_renders += 1
         try:
             sheets = [sheet_of(invoice, texts)]
             looks = await self.looks(event, sheets)
-            (pdf,) = await cancel_on_disconnect(request, draw(self._isolation, looks, sheets))
+            (pdf,) = await cancel_on_disconnect(request, render_pdfs(self._isolation, looks, sheets))
         finally:
-            self._drawing -= 1
+            self._active_renders -= 1
         return pdf_response(pdf, invoice.name)
 
     @Operation(
@@ -237,15 +237,15 @@ class InvoiceOperations:
         name = b"content-disposition", f'attachment; filename="{invoice.name}.xml"'.encode()
         return HttpResponse(200, xml, [name], _XML.encode())
 
-    async def looks(self, event: Event, documents: Iterable[InvoiceRenderInput]) -> Looks:
+    async def looks(self, event: Event, documents: Iterable[InvoiceRenderInput]) -> BrandingData:
         """Load the logos and colours of these invoices of an event."""
-        return await looks_of(self._brandings, self._images.content, event, documents)
+        return await load_invoice_brandings(self._brandings, self._images.content, event, documents)
 
     async def _list(self, request: HttpRequest, subject: RegistrationAccess) -> InvoiceList:
         invoices, years = self._invoices, self._settings.current.invoice_years
         bills = await invoices.bills_for(subject, request.key)
         today = invoices.today()
-        default, items = _default(bills), dict[str, InvoiceOut]()
+        default, items = _default_bill(bills), dict[str, InvoiceOut]()
         for bill in sorted(bills, key=lambda bill: bill is default):
             for document in await invoices.documents(bill):
                 items[document.invoice.name] = _invoice_out(bill, document, years, today)
@@ -271,7 +271,7 @@ class InvoiceOperations:
         raise Problem("unknown_file")
 
 
-def _default(bills: Sequence[Bill]) -> Bill | None:
+def _default_bill(bills: Sequence[Bill]) -> Bill | None:
     """Return the bill to invoice by default, preferring one with charges and then one with documents."""
     return max(bills, key=lambda bill: (bill.total_minor > 0, bool(bill.documents)), default=None)
 
@@ -297,6 +297,6 @@ def _invoice_out(bill: Bill, document: OrderDocument, years: int, today: str) ->
         is_open and texts is not None and lacks_address(invoice, texts),
         is_outdated,
         bill.order,
-        invoice.is_practice,
-        texts is None and not invoice.is_practice and today <= kept_until,
+        invoice.is_test_mode,
+        texts is None and not invoice.is_test_mode and today <= kept_until,
     )

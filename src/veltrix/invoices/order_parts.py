@@ -20,7 +20,7 @@ from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import order_of, order_of_purchase
 from veltrix.domain.orders.registration import OTHER_DATES, OTHER_DATES_BEFORE_9, Registration, Ticket
-from veltrix.domain.rules.billing import invoices_of, open_invoice, wished_order
+from veltrix.domain.rules.billing import invoices_of, open_invoice, order_awaiting_invoice
 from veltrix.ports.registration import Ports
 from veltrix.records.bookings import BookingStage, booking_records
 
@@ -77,8 +77,8 @@ class OrderFinder:
         roots = await self._roots(registration, order)
         nodes = [_Node(root, index, None, {}) for index, root in enumerate(roots) if root is not None]
         is_complete = await self._add_descendants(nodes) and None not in roots
-        billing, covered = _billing([node.registration for node in nodes], registration, order)
-        numbers = _numbers(nodes, billing, order)
+        billing, covered = _split_billing([node.registration for node in nodes], registration, order)
+        numbers = _invoice_ticket_numbers(nodes, billing, order)
         load = self._event_cache.latest if len(nodes) > 1 else self._event_cache.find
         parts = [Part(part, await load(part.event), numbers[part.id]) for part in (billing, *covered)]
         booking = billing.booking and await self._bookings.get(
@@ -118,14 +118,14 @@ class OrderFinder:
                 return False
             for child_id, transferred in _transfers(parent):
                 if (child := await self._queries.registration(child_id)) is not None:
-                    nodes.append(_Node(child, index, parent, _paired(child.seats, transferred)))
+                    nodes.append(_Node(child, index, parent, _map_ticket_numbers(child.seats, transferred)))
             if parent.account is UNSET or parent.account.rebooked is None:
                 continue
             child = await self._queries.registration(parent.account.rebooked.to)
             if child is None or child.account is UNSET or child.account.origin != parent.id:
                 return False
             tickets = [ticket for ticket in child.seats if ticket.addon is UNSET]
-            nodes.append(_Node(child, index, parent, _paired(tickets, parent.tickets())))
+            nodes.append(_Node(child, index, parent, _map_ticket_numbers(tickets, parent.tickets())))
         return True
 
 
@@ -138,11 +138,11 @@ def _transfers(registration: Registration) -> Iterator[tuple[str, list[Ticket]]]
             yield received_id(registration.id, ticket.number), [ticket, *addons]
 
 
-def _paired(tickets: Sequence[Ticket], origins: Sequence[Ticket]) -> dict[int, int]:
+def _map_ticket_numbers(tickets: Sequence[Ticket], origins: Sequence[Ticket]) -> dict[int, int]:
     return {ticket.number: origin.number for ticket, origin in zip(tickets, origins, strict=False)}
 
 
-def _billing(
+def _split_billing(
     registrations: Sequence[Registration], start: Registration, order: str
 ) -> tuple[Registration, list[Registration]]:
     """Return the billing registration, and the others that its invoice covers.
@@ -153,13 +153,15 @@ def _billing(
     for separate in invoiced[1:]:
         if separate.id == start.id:
             return separate, []
-    requesting = [candidate for candidate in registrations if wished_order(candidate) == order]
+    requesting = [candidate for candidate in registrations if order_awaiting_invoice(candidate) == order]
     in_order = [candidate for candidate in registrations if order_of(candidate) == order]
     billing = (invoiced or requesting or in_order or registrations)[0]
     return billing, [other for other in registrations if other is not billing and other not in invoiced]
 
 
-def _numbers(nodes: Sequence[_Node], billing: Registration, order: str) -> dict[str, dict[int, int]]:
+def _invoice_ticket_numbers(
+    nodes: Sequence[_Node], billing: Registration, order: str
+) -> dict[str, dict[int, int]]:
     """Return each ticket's number on the invoice, by registration id and ticket number.
 
     A moved ticket keeps its number, because attendees' names are stored by number.

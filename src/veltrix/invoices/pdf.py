@@ -23,14 +23,14 @@ from veltrix.web.problems import Problem
 
 _UNDISPLAYED: Final = re.compile(r'the text `"(.+?)"` could not be displayed')
 _ESCAPED: Final = re.compile(r"\\u\{([0-9a-f]+)\}")
-_TRIES: Final = 20
-_RARE: Final = re.compile("[\u0590-\u1dff\u2190-\U0010ffff]")
+_ATTEMPTS_MAX: Final = 20
+_RARE_CHARACTERS: Final = re.compile("[\u0590-\u1dff\u2190-\U0010ffff]")
 """Characters that Typst's fonts may lack: all but European letters, punctuation and currency signs."""
-_WHEN_IDLE: Final = replace(PDF_LIMITS, total_s=limits.PDF_IDLE_S, background=True)
+_BACKGROUND_LIMITS: Final = replace(PDF_LIMITS, total_s=limits.PDF_IDLE_S, background=True)
 _METADATA: Final = re.compile(
     rb"(\d+) 0 obj\s*<</Length \d+/Type/Metadata/Subtype/XML>>\s*stream\r?\n(.*?)\r?\nendstream", re.DOTALL
 )
-_START: Final = re.compile(rb"startxref\s+(\d+)\s+%%EOF\s*$")
+_STARTXREF: Final = re.compile(rb"startxref\s+(\d+)\s+%%EOF\s*$")
 _TRAILER: Final = re.compile(rb"trailer\s*<<(.*?)>>\s*startxref", re.DOTALL)
 _SCHEMAS: Final = b"<pdfaExtension:schemas><rdf:Bag>"
 _NAMESPACE: Final = "urn:factur-x:pdfa:CrossIndustryDocument:invoice:1p0#"
@@ -65,20 +65,20 @@ class InvoiceRenderInput(msgspec.Struct):
     profile: Profile | None = None
 
 
-Looks = Mapping[InvoiceBranding | None, dict[str, Any]]
+BrandingData = Mapping[InvoiceBranding | None, dict[str, Any]]
 """The template data of each branding. It is shared between invoices because logos are large."""
 
 
-class _Order(msgspec.Struct):
+class _RenderRequest(msgspec.Struct):
     """The input of the rendering process: one organizer's branding data and invoices."""
 
     looks: list[tuple[InvoiceBranding | None, dict[str, Any]]]
     drawings: list[InvoiceRenderInput]
 
 
-async def draw(
+async def render_pdfs(
     isolation: Isolation,
-    brandings: Looks,
+    brandings: BrandingData,
     invoices: Sequence[InvoiceRenderInput],
     *,
     background: bool = False,
@@ -86,11 +86,11 @@ async def draw(
     """Return the PDF of each invoice. `background` renders at low priority. Raises `Problem`."""
 
     async def content() -> AsyncIterator[bytes]:
-        yield msgspec.json.encode(_Order(list(brandings.items()), list(invoices)))
+        yield msgspec.json.encode(_RenderRequest(list(brandings.items()), list(invoices)))
 
     try:
         with await isolation.run(
-            write_invoices, content(), _WHEN_IDLE if background else PDF_LIMITS
+            write_invoices, content(), _BACKGROUND_LIMITS if background else PDF_LIMITS
         ) as output:
             sizes = msgspec.json.decode(output.readline(), type=list[int])
             return [output.read(size) for size in sizes]
@@ -103,10 +103,12 @@ def write_invoices(source: BinaryIO, target: BinaryIO, _folder: str) -> None:
 
     Runs in the separate process.
     """
-    request = msgspec.json.decode(source.read(), type=_Order)
+    request = msgspec.json.decode(source.read(), type=_RenderRequest)
     compiler, source_text = typst_compiler(), template()
     brandings = dict(request.looks)
-    pdfs = [draw_one(compiler, source_text, brandings[invoice.look], invoice) for invoice in request.drawings]
+    pdfs = [
+        render_pdf(compiler, source_text, brandings[invoice.look], invoice) for invoice in request.drawings
+    ]
     target.write(msgspec.json.encode([len(pdf) for pdf in pdfs]) + b"\n")
     target.writelines(pdfs)
 
@@ -118,7 +120,7 @@ def template() -> bytes:
     return common.read_bytes() + invoice.read_bytes()
 
 
-def draw_one(compiler: Any, source: bytes, branding: dict[str, Any], invoice: InvoiceRenderInput) -> bytes:
+def render_pdf(compiler: Any, source: bytes, branding: dict[str, Any], invoice: InvoiceRenderInput) -> bytes:
     """Render one invoice.
 
     PDF/A forbids characters that no font can show, so these are replaced. The embedded XML keeps them.
@@ -140,28 +142,28 @@ def draw_one(compiler: Any, source: bytes, branding: dict[str, Any], invoice: In
         assert isinstance(written, bytes), "a PDF is one file"
         return written
 
-    for _ in range(_TRIES):
+    for _ in range(_ATTEMPTS_MAX):
         try:
             pdf = typeset(data)
             break
         except RuntimeError as error:  # the base class of Typst's errors
-            missing = _undisplayed(getattr(error, "diagnostic", ""))
+            missing = _missing_glyph_replacements(getattr(error, "diagnostic", ""))
             if not missing:
                 raise
             data = data.translate(missing)
     else:  # Typst reports only some missing characters per attempt
-        pdf = typeset(_RARE.sub(lambda match: _instead(match[0]), data))
+        pdf = typeset(_RARE_CHARACTERS.sub(lambda match: _replacement(match[0]), data))
     return _with_metadata(pdf, embedding) if invoice.xml else pdf
 
 
-def _undisplayed(diagnostic: str) -> dict[int, str]:
+def _missing_glyph_replacements(diagnostic: str) -> dict[int, str]:
     """Return a translation table for the characters that Typst has no font for."""
     escaped = "".join(_UNDISPLAYED.findall(diagnostic))
     texts = _ESCAPED.sub(lambda match: chr(int(match[1], 16)), escaped)
-    return {ord(character): _instead(character) for character in texts if not character.isascii()}
+    return {ord(character): _replacement(character) for character in texts if not character.isascii()}
 
 
-def _instead(character: str) -> str:
+def _replacement(character: str) -> str:
     """Return a question mark for a letter or digit, and "" for anything else, such as an emoji."""
     return "?" if unicodedata.category(character)[0] in "LN" else ""
 
@@ -171,7 +173,7 @@ def _with_metadata(pdf: bytes, embedding: _Embedding) -> bytes:
 
     This is an incremental PDF update: the new object is appended with its own cross-reference table.
     """
-    old_object, start, trailer = _METADATA.search(pdf), _START.search(pdf), _TRAILER.search(pdf)
+    old_object, start, trailer = _METADATA.search(pdf), _STARTXREF.search(pdf), _TRAILER.search(pdf)
     assert old_object and start and trailer and _SCHEMAS in old_object[2], (
         "Typst writes plain metadata and one table"
     )

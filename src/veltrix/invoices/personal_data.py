@@ -9,7 +9,7 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from veltrix.commands.settings import LiveSettings
-from veltrix.domain.rules.billing import invoices_of, wished_order
+from veltrix.domain.rules.billing import invoices_of, order_awaiting_invoice
 from veltrix.invoices.issuing import InvoiceService
 from veltrix.organizers.privacy.data_subject import DataSubject
 from veltrix.organizers.privacy.export_schemas import PersonExport
@@ -36,7 +36,7 @@ class InvoiceData(PersonalDataStore):
         """Delete the person's own billing addresses for invoices that were never issued."""
         for presence in subject.presences:
             for registration in presence.registrations:
-                if wished_order(registration) in presence.orders:
+                if order_awaiting_invoice(registration) in presence.orders:
                     await self._invoices.keys.forget_wish(registration)
 
     def report_retained(self, subject: DataSubject, erased: Erased) -> None:

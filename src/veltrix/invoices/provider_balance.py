@@ -17,9 +17,9 @@ from veltrix.invoices.accounting_payments import REFUND_KINDS, CashLine
 from veltrix.journal.provider_rows import ProviderRow
 from veltrix.ports.payment_provider import Detour
 
-_OF_ORDERS: Final = ("payments", "refunds", "chargebacks", "fees")
-_STEPS: Final = ("opening", *_OF_ORDERS, "payouts", "not_ours")
-_REASONS: Final = ("reserves", "conversions", "bypassed", "other_accounts", "connected")
+_ORDER_LINES: Final = ("payments", "refunds", "chargebacks", "fees")
+_BALANCE_LINES: Final = ("opening", *_ORDER_LINES, "payouts", "not_ours")
+_MISMATCH_REASONS: Final = ("reserves", "conversions", "bypassed", "other_accounts", "connected")
 _SUM_NAMES: Final = dict.fromkeys(REFUND_KINDS, "refunds") | dict.fromkeys(CHARGEBACK_KINDS, "chargebacks")
 
 
@@ -55,14 +55,14 @@ class ProviderBalance:
             sums.update(closing=net_minor, opening=net_minor if month < self.month else 0)
             self.closings[row.account_id, movement.currency] += net_minor
         if month == self.month:
-            amounts = self._steps(row)
+            amounts = self._line_amounts(row)
             sums.update(amounts)
             if not has_statement:
                 sums["other_accounts"] -= sum(amounts.values())
             if row.is_ours or movement.detour:
                 self.rows.append(row)
 
-    def _steps(self, row: ProviderRow) -> dict[str, int]:
+    def _line_amounts(self, row: ProviderRow) -> dict[str, int]:
         """Return the amount that a row of this month adds to each line of the reconciliation."""
         movement = row.movement
         if row.is_adjustment:  # if from an earlier month, it is the opening balance of a new account
@@ -75,7 +75,7 @@ class ProviderBalance:
         converted_minor = movement.amount_minor if is_converted else 0
         return {"fees": -row.fee_minor, "payouts": -row.payout_minor, "conversions": converted_minor}
 
-    def _reason(self, line: CashLine) -> str | None:
+    def _mismatch_reason(self, line: CashLine) -> str | None:
         """Return why an order's money is missing from the balance of its currency, if a cause is known."""
         row = self._evidence.get(line.entry.payment)
         if row is None:
@@ -92,10 +92,13 @@ class ProviderBalance:
         for line in self._cash:
             sums = by_currency[line.row.currency]
             sums[_SUM_NAMES.get(line.entry.kind, "payments")] += line.amount_minor
-            if reason := self._reason(line):
+            if reason := self._mismatch_reason(line):
                 sums[reason] -= line.amount_minor
         for currency, sums in sorted(by_currency.items()):
-            steps = (*_STEPS, *(reason for reason in _REASONS if sums[reason] and self.is_itemized))
+            steps = (
+                *_BALANCE_LINES,
+                *(reason for reason in _MISMATCH_REASONS if sums[reason] and self.is_itemized),
+            )
             sums["difference"] = sums["closing"] - sum(sums[name] for name in steps)
-            names = (*steps, "difference", "closing") if any(self.statements.values()) else _OF_ORDERS
+            names = (*steps, "difference", "closing") if any(self.statements.values()) else _ORDER_LINES
             yield from ((name, currency, sums[name]) for name in names)

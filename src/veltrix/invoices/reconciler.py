@@ -23,10 +23,10 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import INVOICE_ISSUED, NumberedFact
 from veltrix.domain.identifiers import ORDER, REGISTRATION
-from veltrix.domain.money.invoicing import box_of, is_rebooked, passed_seats
+from veltrix.domain.money.invoicing import box_of, is_rebooked, transferred_ticket_numbers
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.billing import wished_order
+from veltrix.domain.rules.billing import order_awaiting_invoice
 from veltrix.domain.rules_versions import Since
 from veltrix.invoices.bills import Bill, Bills, orders_of
 from veltrix.invoices.number_prefixes import InvoicePrefixOperations
@@ -67,7 +67,7 @@ class InvoiceReconciler:
         self.bills = bills
         self._prefixes = prefixes
         self._checks = RecordStore(ports.documents, signer, ports.entropy, "invoice_check", InvoiceCheck)
-        self._heard: dict[tuple[str, str], str] = {}
+        self._changed_orders: dict[tuple[str, str], str] = {}
         """A registration of each (organizer, order) that recent facts concerned."""
         self._work = DueWork(WorkKind.INVOICE, self._checks, self._step, retries)
 
@@ -81,10 +81,10 @@ class InvoiceReconciler:
 
     def apply_fact(self, numbered: NumberedFact) -> None:
         fact, registration = numbered.fact, numbered.fact.registration
-        if registration is None or fact.reason == INVOICE_ISSUED or not _has_relatives(registration):
+        if registration is None or fact.reason == INVOICE_ISSUED or not _may_share_order(registration):
             return
         for order in orders_of(registration):
-            self._heard[fact.organizer, order] = registration.id
+            self._changed_orders[fact.organizer, order] = registration.id
         self._work.wake()
 
     async def review(self, registration: Registration, order: str) -> None:
@@ -107,7 +107,7 @@ class InvoiceReconciler:
     async def issue_wished(self, registration_id: str) -> None:
         """Issue the invoice of a booking now, so that it exists when the buyer gets the response."""
         registration = await self._ports.queries.registration(registration_id)
-        if registration is not None and (order := wished_order(registration)) is not None:
+        if registration is not None and (order := order_awaiting_invoice(registration)) is not None:
             with suppress(Problem):  # the journal has reported its charges too
                 await self._reconcile(InvoiceCheck(order, registration_id, self._ports.clock.now_ms()))
 
@@ -123,7 +123,7 @@ class InvoiceReconciler:
 
     async def run(self) -> None:
         """Issue and correct invoices until cancelled."""
-        await self._work.run(self._review_heard)
+        await self._work.run(self._review_changed_orders)
 
     async def _find_registration(self, organizer: str, order: str) -> Registration | None:
         """Return any registration of the order, derived from the order id or else from the journal."""
@@ -136,12 +136,12 @@ class InvoiceReconciler:
             return await queries.registration(registration_id)
         return None
 
-    async def _review_heard(self) -> None:
-        if self._heard:
+    async def _review_changed_orders(self) -> None:
+        if self._changed_orders:
             await asyncio.sleep(limits.INVOICE_GATHER_S)
             await self._ports.queries.barrier()
-        for organizer, order in list(self._heard):
-            registration_id = self._heard.pop((organizer, order))
+        for organizer, order in list(self._changed_orders):
+            registration_id = self._changed_orders.pop((organizer, order))
             if await self._prefixes.has_any(organizer) and (
                 registration := await self._ports.queries.registration(registration_id)
             ):
@@ -150,9 +150,11 @@ class InvoiceReconciler:
     async def _step(self, record: Record[InvoiceCheck]) -> None:
         await self._ports.queries.barrier()
         is_done = await self._reconcile(record.value)
-        await self._checks.change(record, record.value, due_ms=_NEVER if is_done else self._later(record))
+        await self._checks.change(
+            record, record.value, due_ms=_NEVER if is_done else self._next_attempt_ms(record)
+        )
 
-    def _later(self, record: Record[InvoiceCheck]) -> int:
+    def _next_attempt_ms(self, record: Record[InvoiceCheck]) -> int:
         now_ms = self._ports.clock.now_ms()
         return now_ms + max(_RETRY_MS, min(now_ms - record.value.changed_ms, limits.INVOICE_RETRY_MAX_MS))
 
@@ -168,7 +170,7 @@ class InvoiceReconciler:
         if bill.is_outdated():
             last = bill.documents[-1]
             command = bill.command(last.prefix, last.language, box_of(bill.registration, last))
-        elif wish is not UNSET and bill.is_wish_due():
+        elif wish is not UNSET and bill.is_requested_invoice_due():
             command = bill.command(wish.prefix, wish.language, wish.box)
         else:
             return self._ports.clock.now_ms() >= bill.asking_ends_ms and not bill.documents
@@ -190,13 +192,13 @@ class InvoiceReconciler:
         return None if registration is None else await self.bills.load(registration, check.order)
 
 
-def _has_relatives(registration: Registration) -> bool:
+def _may_share_order(registration: Registration) -> bool:
     """Return whether the registration's orders may include other registrations."""
     if registration.booking or registration.from_booking:
         return True
     account = registration.account
     return account is not UNSET and bool(
-        account.origin or is_rebooked(registration) or passed_seats(registration)
+        account.origin or is_rebooked(registration) or transferred_ticket_numbers(registration)
     )
 
 

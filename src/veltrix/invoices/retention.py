@@ -16,7 +16,7 @@ from veltrix.domain.commands import AttributeKey, ErasePerson
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.money.invoicing import passed_seats
+from veltrix.domain.money.invoicing import transferred_ticket_numbers
 from veltrix.domain.orders.registration import Registration
 from veltrix.invoices.content import asking_ends_ms
 from veltrix.jobs.due_work import DueWork, Retries
@@ -57,7 +57,7 @@ class InvoiceKeyRetention:
             now_ms,
             event=registration.event,
             about=logo,
-            due_ms=_end_ms(year + self._settings.current.invoice_years),
+            due_ms=_year_end_ms(year + self._settings.current.invoice_years),
         )
         await self._records.add(record)
 
@@ -86,7 +86,7 @@ class InvoiceKeyRetention:
 
         As in an erasure, this goes through the log, so that the key is destroyed again after a vault restore.
         """
-        if not await self._is_needed(record, self._ports.clock.now_ms()):
+        if not await self._extend_if_needed(record, self._ports.clock.now_ms()):
             await self.destroy(await self._event_cache.latest(record.document.event), record.id)
 
     async def destroy(self, entry: CachedEvent, key_id: str) -> None:
@@ -96,7 +96,7 @@ class InvoiceKeyRetention:
         await self._commands.submit_one(entry, ErasePerson(placeholder_person))
         await self._records.remove(entry.event.organizer, key_id)
 
-    async def _is_needed(self, record: Record[InvoiceKeyRecord], now_ms: int) -> bool:
+    async def _extend_if_needed(self, record: Record[InvoiceKeyRecord], now_ms: int) -> bool:
         queries, registration = self._ports.queries, record.value.registration
         if not registration:
             decided = await queries.decision(record.value.command)
@@ -119,12 +119,16 @@ class InvoiceKeyRetention:
         if registration.invoice_wish and registration.invoice_wish.box.key_id == key_id:
             return asking_ends_ms((await self._event_cache.latest(registration.event)).event.spec)
         years = self._settings.current.invoice_years
-        ends_ms = [_end_ms(int(invoice.date[:4]) + years) for invoice in registration.invoices_under(key_id)]
-        receivers = [received_id(registration.id, number) for number in passed_seats(registration)]
+        ends_ms = [
+            _year_end_ms(int(invoice.date[:4]) + years) for invoice in registration.invoices_under(key_id)
+        ]
+        receivers = [
+            received_id(registration.id, number) for number in transferred_ticket_numbers(registration)
+        ]
         ends_ms += [await self._needed_until_ms(receiver, key_id) for receiver in receivers]
         return max(ends_ms, default=0)
 
 
-def _end_ms(year: int) -> int:
+def _year_end_ms(year: int) -> int:
     """Return the time at which the year has ended in every time zone."""
     return round(datetime(year + 1, 1, 1, 12, tzinfo=UTC).timestamp() * 1000)

@@ -68,13 +68,13 @@ class SalesFold:
     """Computes sales incrementally. The facts of each registration must be applied in order."""
 
     def __init__(self) -> None:
-        self._seats: dict[tuple[str, int], _Ticket] = {}
+        self._tickets: dict[tuple[str, int], _Ticket] = {}
 
     def apply(self, registration: str, charges: Sequence[Charge], entries: Sequence[Entry]) -> list[Sale]:
         """Apply the journal rows of one fact, and return the resulting changes in sales."""
         numbers = {charge.seat for charge in charges}
         numbers.update(number for entry in entries for number in (entry.from_seat, entry.to_seat) if number)
-        tickets = {number: self._seats.setdefault((registration, number), _Ticket()) for number in numbers}
+        tickets = {number: self._tickets.setdefault((registration, number), _Ticket()) for number in numbers}
         changes = Counter[tuple[str, int]]()
         for ticket in tickets.values():
             for order, tax_bp, amount_minor in ticket.sales():

@@ -67,7 +67,7 @@ def _key(record: Record[_T]) -> tuple[str, str]:
     return record.document.organizer, record.id
 
 
-def _is_logged(failures: int) -> bool:
+def _should_log(failures: int) -> bool:
     """Return true for the 1st, 2nd, 4th, 8th … consecutive failure."""
     return failures.bit_count() == 1
 
@@ -87,7 +87,7 @@ class Retries:
         """
         code = problem_code(error)
         failures = await self._stalls.record(kind, work, code)
-        if _is_logged(failures):
+        if _should_log(failures):
             if isinstance(error, PortError | Problem):
                 _log.warning(
                     _message("work_interrupted", kind),
@@ -220,7 +220,7 @@ class DueWork(Generic[_T]):
             except Exception as error:  # nothing restarts this loop
                 errors.append(error)
             failures = failures + 1 if errors else 0
-            if _is_logged(failures):
+            if _should_log(failures):
                 _log.warning(
                     _message("work_not_read", self._kind),
                     kind=self._kind,

@@ -51,18 +51,18 @@ class ArchiveBuffer(io.RawIOBase):
 
     def __init__(self) -> None:
         super().__init__()
-        self._waiting = bytearray()
+        self._buffer = bytearray()
 
     def writable(self) -> bool:
         return True
 
     def write(self, part: Any) -> int:
-        self._waiting += part
+        self._buffer += part
         return len(part)
 
-    def taken(self) -> bytes:
+    def drain(self) -> bytes:
         """Return the buffered bytes and empty the buffer."""
-        content, self._waiting = bytes(self._waiting), bytearray()
+        content, self._buffer = bytes(self._buffer), bytearray()
         return content
 
 

@@ -95,7 +95,7 @@ def sums_of_rows(rows: Iterable[Charge | Entry]) -> Sums:
 
 def sums_of_account(registration: Registration) -> Sums:
     sums, account = Sums(), registration.account
-    if registration.is_practice:
+    if registration.is_test_mode:
         return sums
     if account is UNSET:
         account = derive_account(registration, lambda _ticket: rates_of(None))

@@ -28,7 +28,7 @@ from veltrix.journal.rebookings_legacy import LegacyRebookings
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import JournalBatch, JournalRow, JournalStore
 
-_NOTHING: Final = Account("")
+_EMPTY_ACCOUNT: Final = Account("")
 _TRANSFERS: Final = (FactKind.REGISTRATION_TRANSFERRED, FactKind.REGISTRATION_RECEIVED)
 _MAY_END_CHARGES: Final = (FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_PAYMENT_RECORDED)
 """After these, a registration that had a price or money may look like a free one."""
@@ -137,7 +137,7 @@ class FactConverter:
         remembered = page.get(registration.id)
         if remembered is not None or registration.account is UNSET:
             today = _day_of(numbered, terms)
-            before = _NOTHING if remembered is None else _decode_account(remembered)
+            before = _EMPTY_ACCOUNT if remembered is None else _decode_account(remembered)
             after = _account_after(registration, before, terms)
             # Also for the first rows of the current rules, which open the account at today's VAT rates.
             charges = charges_between(before, after, today)
@@ -175,8 +175,8 @@ def _day_of(fact: NumberedFact, terms: _EventTerms) -> str:
 
 def _account_after(registration: Registration, before: Account, terms: _EventTerms) -> Account:
     """Return the account after a fact. Each ticket keeps the VAT rates at which it was charged."""
-    if registration.is_practice:
-        return _NOTHING
+    if registration.is_test_mode:
+        return _EMPTY_ACCOUNT
     if registration.account is not UNSET:
         return registration.account
     charged = {(charge.seat, charge.category): charge.rates for charge in before.charges}

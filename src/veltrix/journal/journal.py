@@ -52,7 +52,7 @@ class ChargeObserver(Protocol):
         ...
 
 
-class _Heard:
+class _FactBuffer:
     """A buffer of the published facts from after `after_seq` to `last` that concern the journal."""
 
     __slots__ = ("after_seq", "facts", "last")
@@ -114,8 +114,8 @@ class Journal:
         self._observer = observer
         self._clock = clock
         self._on_stored = on_stored
-        self._heard = [_Heard() for _ in range(partitions)]
-        self._heard_max = limits.JOURNAL_HEARD_FACTS_MAX // partitions
+        self._buffers = [_FactBuffer() for _ in range(partitions)]
+        self._buffered_facts_max = limits.JOURNAL_HEARD_FACTS_MAX // partitions
         self._due = dict.fromkeys(range(partitions), clock.monotonic_s())
         """The partitions that the background task has to look at, and since when."""
         self._following_since_s: float | None = None
@@ -136,7 +136,7 @@ class Journal:
     async def catch_up(self) -> dict[int, int]:
         """Wait until all facts up to now are stored. Returns the number of each partition's last one."""
         cursors = await self._store.cursors()
-        reached = dict(enumerate(await asyncio.gather(*map(self._last_seq, range(len(self._heard))))))
+        reached = dict(enumerate(await asyncio.gather(*map(self._last_seq, range(len(self._buffers))))))
         behind = [
             partition
             for partition, last_seq in reached.items()
@@ -186,13 +186,13 @@ class Journal:
     async def registrations_without_rows(self, order: str) -> list[str]:
         """The possible ids of the registrations of an order that has no rows, whoever its organizer is."""
         ids = [REGISTRATION + order.removeprefix(ORDER)]
-        for partition in range(len(self._heard)):
+        for partition in range(len(self._buffers)):
             ids += (await self._store.states(partition, [order])).get(order, b"").decode().split()
         return sorted(set(ids))
 
     def apply_fact(self, fact: NumberedFact) -> None:
         """Remember a published fact, so that it need not be read from the ledger."""
-        buffer = self._heard[fact.partition]
+        buffer = self._buffers[fact.partition]
         if buffer.last is None or fact.seq != buffer.last.seq + 1:
             buffer.after_seq = fact.seq - 1
             buffer.facts.clear()
@@ -200,7 +200,7 @@ class Journal:
         buffer.last = fact
         if concerns_journal(fact.fact):
             buffer.facts.append(fact)
-            if len(buffer.facts) > self._heard_max:
+            if len(buffer.facts) > self._buffered_facts_max:
                 buffer.drop_until(buffer.facts[0].seq)
             self._schedule(fact.partition)
         elif not fact.seq % limits.JOURNAL_SKIPPED_FACTS_MAX:
@@ -208,7 +208,7 @@ class Journal:
 
     def reset_partition(self, partition: int) -> None:
         """Discard the partition's buffer because published facts were lost."""
-        self._heard[partition] = _Heard()
+        self._buffers[partition] = _FactBuffer()
         self._verified.discard(partition)
         self._schedule(partition)
 
@@ -221,9 +221,9 @@ class Journal:
             try:
                 await self._follow(create_throttle())
             except Exception as error:
-                await asyncio.sleep(trouble.again(error, kind=type(error).__name__))
+                await asyncio.sleep(trouble.record_failure(error, kind=type(error).__name__))
                 continue
-            trouble.over()
+            trouble.record_success()
             await self._wake.wait()
 
     def _schedule(self, partition: int) -> None:
@@ -240,7 +240,7 @@ class Journal:
             self._following_since_s = since_s = self._due.pop(partition)
             try:
                 await give_way()
-                last = self._heard[partition].last
+                last = self._buffers[partition].last
                 last_seq = await self._last_seq(partition) if last is None else last.seq
                 if not await self._advance(partition, last_seq, give_way):
                     self._schedule(partition)
@@ -259,7 +259,7 @@ class Journal:
         if partition not in self._verified or stored_seq > last_seq:
             self._verified.discard(partition)
             return False
-        page = self._heard[partition].page_after(stored_seq)
+        page = self._buffers[partition].page_after(stored_seq)
         return stored_seq == last_seq or (page is not None and not page[0] and page[1].seq >= last_seq)
 
     async def _advance(self, partition: int, last_seq: int, pause: Throttle) -> bool:
@@ -269,7 +269,7 @@ class Journal:
             async with self._writing:
                 cursor = await self._verified_cursor(partition)
                 role.observe(cursor.seq)
-                self._heard[partition].drop_until(cursor.seq)
+                self._buffers[partition].drop_until(cursor.seq)
                 if cursor.seq >= last_seq or (
                     not role.is_writer and self._is_complete(partition, cursor.seq, last_seq)
                 ):
@@ -298,17 +298,19 @@ class Journal:
             is_foreign = not await is_in_ledger(self._queries, partition, cursor)
             if is_foreign and await self._store.reset(partition, cursor):
                 _log.warning("journal_rebuilt", partition=partition, after_seq=cursor.seq)
-                self._heard[partition] = _Heard()
+                self._buffers[partition] = _FactBuffer()
 
     async def _store_page(self, partition: int, cursor: Cursor) -> int | None:
         """Store a page of facts. Return the last one's number, or None if another process was faster."""
-        facts, last = self._heard[partition].page_after(cursor.seq) or await self._read(partition, cursor.seq)
+        facts, last = self._buffers[partition].page_after(cursor.seq) or await self._read(
+            partition, cursor.seq
+        )
         batch = await self._converter.convert(partition, facts)
         await self._notify(facts, batch.rows)
         if not await self._store.append(partition, cursor, cursor_at(last), batch):
             return None
         self._on_stored(facts, batch.rows)
-        self._heard[partition].drop_until(last.seq)
+        self._buffers[partition].drop_until(last.seq)
         return last.seq
 
     async def _read(self, partition: int, after_seq: int) -> tuple[list[NumberedFact], NumberedFact]:

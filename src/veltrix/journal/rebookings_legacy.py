@@ -40,7 +40,7 @@ class LegacyRebookings:
         if fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED and fact.reason != DATE_CHANGED:
             return ""
         if arrives and registration.booking is not UNSET:  # a job names the booking after itself
-            return _sender(numbered, [_job_id(registration.booking)])
+            return _find_sending_job(numbered, [_job_id(registration.booking)])
         try:
             if arrives:
                 record = await self._record_leading_to(fact.organizer, registration)
@@ -48,7 +48,7 @@ class LegacyRebookings:
                 record = await self._records.get(fact.organizer, registration.id)
         except DecryptionError:  # a lost master key was replaced
             return ""
-        return "" if record is None else _sender(numbered, _attempts(record, series))
+        return "" if record is None else _find_sending_job(numbered, _candidate_job_ids(record, series))
 
     async def _record_leading_to(
         self, organizer: str, registration: Registration
@@ -73,7 +73,7 @@ def _job_id(source_id: str) -> str:
     return f"job_{source_id.partition('_')[2]}"
 
 
-def _attempts(record: Record[RebookingRecord], series: str) -> Iterator[str]:
+def _candidate_job_ids(record: Record[RebookingRecord], series: str) -> Iterator[str]:
     """The ids of the jobs that may have tried this rebooking."""
     document, base_key = record.document, f"{record.id} {record.value.to}"
     for attempt in range(_ATTEMPTS):
@@ -81,7 +81,7 @@ def _attempts(record: Record[RebookingRecord], series: str) -> Iterator[str]:
         yield _job_id(command_id((document.organizer, "job", "series-date", document.event, series, key)))
 
 
-def _sender(numbered: NumberedFact, jobs: Iterable[str]) -> str:
+def _find_sending_job(numbered: NumberedFact, jobs: Iterable[str]) -> str:
     ids = CommandIds((numbered.fact.organizer, "another date", numbered.fact.event, "system"))
     for job in jobs:
         if any(ids.of(f"{job}/money-{number}") == numbered.command for number in range(_PAYMENTS)):

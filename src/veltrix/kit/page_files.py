@@ -81,7 +81,7 @@ def _asset_files(package: str) -> Mapping[str, Traversable]:
     }
 
 
-def _script(file: Traversable) -> bytes:
+def _minify_script(file: Traversable) -> bytes:
     return _SCRIPT_COMMENTS_AND_INDENTS.sub(b"", file.read_bytes())
 
 
@@ -103,7 +103,7 @@ def _bundled_names(bundle: Bundle) -> Iterator[str]:
 def _bundle(bundle: Bundle, sources: Mapping[str, Traversable]) -> bytes:
     """Concatenate a bundle's scripts, and strip the `export` keywords, which exist only for the linter."""
     scripts = (
-        _script(sources[part])
+        _minify_script(sources[part])
         if isinstance(part, str)
         else b"if (document.querySelector(%a)) {\n%b}\n" % (part.selector, _bundle(part.names, sources))
         for part in bundle
@@ -126,8 +126,8 @@ def _kit_assets(package: str) -> Mapping[str, bytes]:
     stylesheet = b"".join(styles[name].read_bytes() for name in sorted(styles))
     return {
         "kit.css": _STYLE_COMMENTS_AND_INDENTS.sub(b"", stylesheet),
-        "kit.js": _script(_KIT_SCRIPT),
-        "seat_map.js": _script(files(_KIT) / "assets" / "seat_map.js"),
+        "kit.js": _minify_script(_KIT_SCRIPT),
+        "seat_map.js": _minify_script(files(_KIT) / "assets" / "seat_map.js"),
         "icon.svg": (files(_KIT) / "assets" / "icon.svg").read_bytes(),
     }
 

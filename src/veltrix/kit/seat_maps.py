@@ -14,7 +14,7 @@ from markupsafe import Markup
 
 from veltrix.domain import limits
 from veltrix.domain.seats.hall import WHEELCHAIR_POOL, Hall, Row, SeatKind
-from veltrix.formatting.seat_labels import row_label, spots_label
+from veltrix.formatting.seat_labels import reserved_seats_label, row_label
 from veltrix.kit.markup import attributes
 
 _TOP: Final = 50
@@ -64,7 +64,7 @@ class Drawing:
             data_wheelchair=seat.kind is SeatKind.WHEELCHAIR,
             selected=selected,
         )
-        label = spots_label([key, companion.key] if companion else [key], language)
+        label = reserved_seats_label([key, companion.key] if companion else [key], language)
         return Markup("<option{}>{}</option>").format(details, label)
 
 

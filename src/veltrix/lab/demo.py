@@ -35,7 +35,7 @@ from veltrix.lab.browsers.visit import Visit
 from veltrix.lab.invariants.history import Attempt
 from veltrix.lab.load.client import ClientError, HttpClient, Target
 from veltrix.lab.load.mailbox import (
-    Spooled,
+    SpooledMail,
     expected_mails,
     mails_of,
     wait_for_notices,
@@ -54,7 +54,7 @@ _RUNS_KEPT: Final = 3
 _TIMEOUT_S: Final = 300.0
 """The browsers' request timeout, generous enough for a slow or busy machine."""
 _ORGANIZER: Final = "demo"
-_MARK: Final = "veltrix-demo"
+_MARKER_FILE: Final = "veltrix-demo"
 _EXIT_INTERRUPTED: Final = 130
 
 
@@ -101,21 +101,21 @@ def run_demo(
     platform: LocalPlatform | None = None
     try:
         with _interruptible():
-            _say(
+            _print_step(
                 quiet,
                 "Starting",
                 f"veltrix serve, on a free port, with default settings; files in {run_directory}",
             )
             raise_file_limit()  # the platform inherits it, also where its own attempt is refused
             platform = LocalPlatform.start(run_directory)
-            _say(quiet, "Serving", f"{platform.url}, after {platform.started_s:.1f} s")
-            result = _show(platform, people, quiet)
-            _print_end(result, platform, run_directory, console, as_json=as_json, keep=keep)
+            _print_step(quiet, "Serving", f"{platform.url}, after {platform.started_s:.1f} s")
+            result = _run_sale(platform, people, quiet)
+            _print_summary(result, platform, run_directory, console, as_json=as_json, keep=keep)
             if keep:
                 _wait_until_interrupted(platform)
             return result.verdict.exit_code
     except KeyboardInterrupt:
-        _say(quiet, "Stopped", "before completion" if not keep else "on request")
+        _print_step(quiet, "Stopped", "before completion" if not keep else "on request")
         return _EXIT_INTERRUPTED if not keep else 0
     except (ClientError, PlatformError, OSError) as error:
         failure = Verdict("FAIL", str(error))
@@ -131,7 +131,7 @@ def run_demo(
             platform.stop()
 
 
-def _show(platform: LocalPlatform, people: int, console: Console) -> DemoResult:
+def _run_sale(platform: LocalPlatform, people: int, console: Console) -> DemoResult:
     key = platform.new_key(_ORGANIZER)
     options = LoadOptions(
         url=platform.url,
@@ -144,7 +144,7 @@ def _show(platform: LocalPlatform, people: int, console: Console) -> DemoResult:
         telling_s=_NOTICES_TIMEOUT_S,
         title="Midsummer Night at the Harbour",
     )
-    _say(
+    _print_step(
         console,
         "Opening",
         f"an event with {options.capacity:,} seats and a waitlist of {options.waitlist:,}; "
@@ -154,11 +154,11 @@ def _show(platform: LocalPlatform, people: int, console: Console) -> DemoResult:
         rush = BrowserOptions(load=options, order_together=True)
         browsers = run_on_fast_loop(execute(rush, progress, platform))
         report = browsers.orders
-        notices = run_on_fast_loop(_notices(platform, key, report, progress))
-    spooled = Spooled.read(platform.spool)
+        notices = run_on_fast_loop(_wait_for_notices(platform, key, report, progress))
+    spooled = SpooledMail.read(platform.spool)
     last_mail_s = max(0.0, spooled.last_unix_s - report.began_unix_s)
     print_tables(browsers, console)
-    _say(
+    _print_step(
         console,
         "Sent",
         f"{spooled.by_address.total():,} mails to {len(spooled.by_address):,} people; "
@@ -166,14 +166,14 @@ def _show(platform: LocalPlatform, people: int, console: Console) -> DemoResult:
     )
     began_s = time.monotonic()
     audit = _audit(platform)
-    _say(
+    _print_step(
         console,
         "Audited",
         f"{audit.get('commands', 0):,} commands replayed from the log in {time.monotonic() - began_s:.1f} s; "
         f"comparison with the ledger: {audit.get('verdict', 'no verdict')}",
     )
     console.print()
-    tell_story(browsers, platform.spool, console)
+    print_sample_visit(browsers, platform.spool, console)
     return DemoResult(
         report=report,
         notices=notices,
@@ -187,7 +187,7 @@ def _show(platform: LocalPlatform, people: int, console: Console) -> DemoResult:
 
 def _audit(platform: LocalPlatform) -> dict[str, Any]:
     """Run `veltrix audit` while the platform serves."""
-    result = platform.ask("audit", "--json", check=False)
+    result = platform.run_command("audit", "--json", check=False)
     try:
         audit: dict[str, Any] = json.loads(result.stdout)
     except ValueError:
@@ -195,7 +195,7 @@ def _audit(platform: LocalPlatform) -> dict[str, Any]:
     return audit
 
 
-async def _notices(
+async def _wait_for_notices(
     platform: LocalPlatform, key: str, report: LoadReport, progress: ProgressListener
 ) -> dict[str, int]:
     http = HttpClient(Target.of(platform.url), key)
@@ -206,7 +206,7 @@ async def _notices(
         await http.close()
 
 
-def _print_end(
+def _print_summary(
     result: DemoResult,
     platform: LocalPlatform,
     run_directory: Path,
@@ -221,21 +221,25 @@ def _print_end(
     console.print()
     event = result.report.history.rules.event
     if keep:
-        _say(console, "Console", f"{_sign_in_link(platform)} (single use, valid for 15 minutes)")
-        _say(console, "Inspect", f"{platform.url}/e/{event}, {platform.url}/docs, {platform.url}/metrics")
-        _say(console, "Stop", "with Ctrl-C")
+        _print_step(console, "Console", f"{_sign_in_link(platform)} (single use, valid for 15 minutes)")
+        _print_step(
+            console, "Inspect", f"{platform.url}/e/{event}, {platform.url}/docs, {platform.url}/metrics"
+        )
+        _print_step(console, "Stop", "with Ctrl-C")
     else:
-        _say(console, "Inspect", f"the mail in {platform.spool}, the log in {platform.log}")
-        _say(console, "Restart", f"veltrix serve --data {platform.data}   then /e/{event}")
-        _say(console, "Console", f"veltrix member invite --organizer {_ORGANIZER} --data {platform.data}")
-        _say(console, "Set up", "veltrix serve   and open the link that it prints")
+        _print_step(console, "Inspect", f"the mail in {platform.spool}, the log in {platform.log}")
+        _print_step(console, "Restart", f"veltrix serve --data {platform.data}   then /e/{event}")
+        _print_step(
+            console, "Console", f"veltrix member invite --organizer {_ORGANIZER} --data {platform.data}"
+        )
+        _print_step(console, "Set up", "veltrix serve   and open the link that it prints")
     print_verdict(result.verdict, console)
 
 
 def _sign_in_link(platform: LocalPlatform) -> str:
     """A link that signs in an owner of the demo's event."""
     arguments = ("--organizer", _ORGANIZER, "--name", "Demo", "--email", "demo@example.org")
-    result = platform.ask("member", "invite", *arguments, "--json")
+    result = platform.run_command("member", "invite", *arguments, "--json")
     return platform.url + urlsplit(str(json.loads(result.stdout)["url"])).path
 
 
@@ -256,7 +260,7 @@ def _as_json(result: DemoResult, run_directory: Path) -> dict[str, Any]:
     }
 
 
-def _say(console: Console, label: str, text: str) -> None:
+def _print_step(console: Console, label: str, text: str) -> None:
     console.print(Text.assemble((f"{label:<10}", "bold"), text), soft_wrap=True)
 
 
@@ -266,13 +270,13 @@ def _fresh_directory(parent: Path | None) -> Path:
         state = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state"
         parent = Path(state) / "veltrix" / "demo"
     parent.mkdir(parents=True, exist_ok=True)
-    earlier_runs = sorted(path.parent for path in parent.glob(f"*/{_MARK}"))
+    earlier_runs = sorted(path.parent for path in parent.glob(f"*/{_MARKER_FILE}"))
     for old in earlier_runs[: max(0, len(earlier_runs) - _RUNS_KEPT + 1)]:
         shutil.rmtree(old, ignore_errors=True)
     stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%S.%f")
     run_directory = parent / f"{stamp}-{os.getpid()}"
     run_directory.mkdir(mode=0o700)
-    (run_directory / _MARK).touch()
+    (run_directory / _MARKER_FILE).touch()
     return run_directory
 
 
@@ -319,7 +323,7 @@ _MAIL_LINES: Final = 12
 _LABEL_WIDTH: Final = 9
 
 
-def tell_story(report: BrowserReport, spool: Path, console: Console) -> None:
+def print_sample_visit(report: BrowserReport, spool: Path, console: Console) -> None:
     """Print one visit from the first request to the mail, preferring one with tickets and an ASCII name."""
     attempts = {attempt.person: attempt for attempt in report.orders.history.attempts}
     visit = max(
@@ -331,7 +335,7 @@ def tell_story(report: BrowserReport, spool: Path, console: Console) -> None:
         return
     attempt = attempts[visit.number]
     console.print(Text.assemble("Sample visit: ", (attempt.name, "bold"), f" <{attempt.email}>"))
-    for label, line in (*_requests(visit), *_answer(visit, attempt), *_mails(spool, attempt)):
+    for label, line in (*_requests(visit), *_result_lines(visit, attempt), *_mails(spool, attempt)):
         console.print(Text.assemble((f"  {label:<{_LABEL_WIDTH}}", "dim"), line), soft_wrap=True)
 
 
@@ -340,7 +344,7 @@ def _requests(visit: Visit) -> Iterator[tuple[str, str]]:
         yield "" if number else "requests", f"{method} {address.partition('?')[0]}  {status}"
 
 
-def _answer(visit: Visit, attempt: Attempt) -> Iterator[tuple[str, str]]:
+def _result_lines(visit: Visit, attempt: Attempt) -> Iterator[tuple[str, str]]:
     answer, body = attempt.answer, json.loads(visit.decision)
     assert answer is not None
     yield "result", f"{visit.result}, {(visit.seen_ns - visit.arrived_ns) / 1e6:,.0f} ms after arriving"

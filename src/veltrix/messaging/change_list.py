@@ -109,7 +109,7 @@ class ChangeListOperations:
             raise invalid_query("expand", "wrong_value", expected="registrations")
         limit, partitions = page_size(query), range(self._log.identity.partitions)
         last_seqs = [await self._published_seq(partition, strong=request.strong) for partition in partitions]
-        cursor = await self._start(organizer, query, last_seqs)
+        cursor = await self._start_position(organizer, query, last_seqs)
         sources = [
             self._record_entries(organizer, cursor),
             *(self._fact_entries(organizer, cursor, *end, limit) for end in enumerate(last_seqs)),
@@ -145,7 +145,7 @@ class ChangeListOperations:
             raise Problem("unavailable").retry_after(1) from None
         return head.relayed_seq if head else 0
 
-    async def _start(self, organizer: str, query: Query, last_seqs: Sequence[int]) -> FeedPosition:
+    async def _start_position(self, organizer: str, query: Query, last_seqs: Sequence[int]) -> FeedPosition:
         """Return the position at which the page begins.
 
         A restore reuses positions, so it invalidates all cursors.

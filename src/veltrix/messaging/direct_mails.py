@@ -88,13 +88,13 @@ class DirectMailer:
     ) -> None:
         """Queue a mail in Veltrix's name. Removing the member also deletes it."""
         if mailable_email(email) is not None:
-            encoded, request = self._write(render_mail(mail, name), email), once and f"{once} {member.id}"
+            encoded, request = self._encode(render_mail(mail, name), email), once and f"{once} {member.id}"
             action = self._action(member.organizer, mail.kind, encoded, member.address, request)
             await self._notification.notification_settings.add_action(action)
 
     async def compose(self, organizer: str, email: str, mail: DirectMail, sender: str) -> Mail:
         """Build a mail in an organizer's name without queueing it. `email` must be valid."""
-        return self._write(replace(await self._render(organizer, mail, ""), sender=sender), email)
+        return self._encode(replace(await self._render(organizer, mail, ""), sender=sender), email)
 
     async def prepare(
         self, organizer: str, email: str, name: str, mail: DirectMail, once: str
@@ -104,11 +104,11 @@ class DirectMailer:
 
         `email` must be valid.
         """
-        encoded = self._write(await self._render(organizer, mail, name), email)
+        encoded = self._encode(await self._render(organizer, mail, name), email)
         address = email_hashes(self._signer, organizer, email)[0]
         return self._action(organizer, mail.kind, encoded, address, once and f"{once} {organizer} {address}")
 
-    def _write(self, letter: Letter, email: str) -> Mail:
+    def _encode(self, letter: Letter, email: str) -> Mail:
         recipient, previews = mailable_email(email), self._notification.previews
         assert recipient is not None
         message_id = f"ltr_{self._entropy.token(16).hex()}"

@@ -69,14 +69,14 @@ class MailForecastOperations:
             raise invalid_query("bulk", "wrong_value", expected="true, false")
         target, budget = await self._backlog.route(organizer)
         due_ms = now_ms = self._clock.now_ms()
-        if budget and (mails := int(additional) + await self._waiting(organizer, target, priority)):
+        if budget and (mails := int(additional) + await self._count_waiting(organizer, target, priority)):
             usage, _ = await self._store.mail_usage(target)
             due_ms = min(
                 budget.due_ms(usage, priority, now_ms, mails - 1), now_ms + limits.MAIL_FORECAST_MAX_MS
             )
         return MailForecast(SendingLimits.of(budget), format_timestamp(due_ms) if due_ms > now_ms else None)
 
-    async def _waiting(self, organizer: str, target: str, priority: Priority) -> int:
+    async def _count_waiting(self, organizer: str, target: str, priority: Priority) -> int:
         queued = await self._store.over_budget(target)
         if priority is not Priority.BULK:
             return queued

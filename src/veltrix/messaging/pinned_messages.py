@@ -54,7 +54,7 @@ class PinnedMessages:
         """
         if not await self._has_pins.get(event.organizer, event.id):
             return []
-        reader_ids, messages = _reader(registration, ticket_number), list[Message]()
+        reader_ids, messages = _reader_ids(registration, ticket_number), list[Message]()
         for pin in await self._pins.page(
             event.organizer, limits.MESSAGES_PER_EVENT_MAX, about=registration.id
         ):
@@ -65,7 +65,7 @@ class PinnedMessages:
         return messages
 
 
-def _reader(registration: Registration, number: int | None) -> set[str]:
+def _reader_ids(registration: Registration, number: int | None) -> set[str]:
     """Return the keyed hash, or else the key id, of the contact or of the holder of ticket `number`."""
     if number is None:
         return {registration.person or registration.box.key_id}

@@ -18,7 +18,7 @@ from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notification.settings import EVERY_CATEGORY, OF_PEOPLE, Reason, Suppression
+from veltrix.ports.notification.settings import EVERY_CATEGORY, USER_CHOSEN_REASONS, Reason, Suppression
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.schemas.registration_requests import Email, check_email, check_line, email_spellings
@@ -281,7 +281,8 @@ async def suppressions_of(
         suppressions += [
             suppression
             for suppression in page
-            if suppression.address == address and (address == addresses[0] or suppression.reason in OF_PEOPLE)
+            if suppression.address == address
+            and (address == addresses[0] or suppression.reason in USER_CHOSEN_REASONS)
         ]
     return suppressions
 

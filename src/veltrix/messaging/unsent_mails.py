@@ -54,7 +54,7 @@ class UnsentMails:
         after, newest, count = position.value.place if position else 0, 0, 0
         async for page in self._waiting(organizer, after):
             if page:
-                actions = [_action(delivery, now_ms, by) for delivery in page]
+                actions = [_catch_up_action(delivery, now_ms, by) for delivery in page]
                 await self._notification.notification_settings.add_actions(actions)
                 newest, count = max(newest, page[0].place), count + len(page)
         if newest:
@@ -92,7 +92,7 @@ class UnsentMails:
         return event.status is not EventStatus.CANCELLED and event.spec.ends_ms() > self._clock.now_ms()
 
 
-def _action(delivery: Delivery, now_ms: int, by: str) -> AdminAction:
+def _catch_up_action(delivery: Delivery, now_ms: int, by: str) -> AdminAction:
     """Return the action that mails a person's current tickets.
 
     Bookings have no such mail, so their last mail is sent again.

@@ -29,7 +29,7 @@ from veltrix.encoding.public_facts import PUBLIC_KINDS
 from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.ports.errors import Rejected
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, ping_id
-from veltrix.ports.notification.channel import Unfit
+from veltrix.ports.notification.channel import UrlRejectionReason
 from veltrix.ports.notification.settings import Endpoint, OnUnknown, Scheme, SigningSecret, WebhookFormat
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock, Entropy
@@ -275,11 +275,11 @@ def _public_key(seed: bytes) -> bytes:
 
 _HEX_CHARS: Final = 32
 _URL_FAULTS: Final = {
-    Unfit.NO_URL: "no_url",
-    Unfit.NOT_HTTPS: "url_not_https",
-    Unfit.CREDENTIALS: "url_credentials",
-    Unfit.FRAGMENT: "url_fragment",
-    Unfit.NOT_PUBLIC: "url_not_public",
+    UrlRejectionReason.NO_URL: "no_url",
+    UrlRejectionReason.NOT_HTTPS: "url_not_https",
+    UrlRejectionReason.CREDENTIALS: "url_credentials",
+    UrlRejectionReason.FRAGMENT: "url_fragment",
+    UrlRejectionReason.NOT_PUBLIC: "url_not_public",
 }
 
 

@@ -78,11 +78,11 @@ class AdminActionRunner:
             try:
                 while await self.step() and not self._stopping:
                     pass
-                backoff.over()
+                backoff.record_success()
             except Fenced as error:  # another process carries it out
                 _log.debug("orders_moved", error=str(error))
             except PortError as error:
-                delay_s = backoff.again(error)
+                delay_s = backoff.record_failure(error)
             except Exception:
                 _log.exception("ordering_failed")
                 delay_s = 10 * limits.ACTION_POLL_S
@@ -93,12 +93,12 @@ class AdminActionRunner:
         progress = await self.action_executor.progress()
         actions = await self.notification_settings.actions(progress.seq, 1)
         if not actions:
-            return await self._rewound(progress)
+            return await self._rewind_after_restore(progress)
         action = actions[0]
-        await self.clock.agree()
+        await self.clock.synchronize()
         notices = self._notices(action)
         if action.kind is AdminActionKind.TICKETS:
-            notices = await self._tickets(action)
+            notices = await self._ticket_notices(action)
         if action.kind in (AdminActionKind.DROP, AdminActionKind.REPLAY) and action.target and action.wanted:
             is_final = action.kind is AdminActionKind.DROP
             due_ms = None if is_final else self.clock.now_ms() + limits.SENDING_LIMIT_RETRY_MS
@@ -119,7 +119,7 @@ class AdminActionRunner:
         self.wake_dispatcher()
         return True
 
-    async def _rewound(self, progress: Progress) -> bool:
+    async def _rewind_after_restore(self, progress: Progress) -> bool:
         """Rewind the progress if a restore left fewer actions than were executed, because new actions will
         reuse their numbers.
 
@@ -134,7 +134,7 @@ class AdminActionRunner:
         _log.warning("orders_restored", given=stored_count, carried_out=progress.seq)
         return True
 
-    async def _tickets(self, action: AdminAction) -> list[Notice]:
+    async def _ticket_notices(self, action: AdminAction) -> list[Notice]:
         """Return a notice for each registration that has one of the action's people as contact or
         attendee.
         """
@@ -167,7 +167,7 @@ class AdminActionRunner:
             for channel in self.mail_channels
         ]
 
-    def _messages(self, action: AdminAction) -> Iterator[Notice]:
+    def _message_notices(self, action: AdminAction) -> Iterator[Notice]:
         """Yield a notice for each recipient of a message. Deterministic ids prevent duplicates."""
         if action.wanted is None or not action.target.isdecimal():
             return  # this action only stores the message's text
@@ -191,7 +191,7 @@ class AdminActionRunner:
     def _notices(self, action: AdminAction) -> Sequence[Notice]:
         """The notices that an action itself creates."""
         if action.kind is AdminActionKind.MESSAGE:
-            return list(self._messages(action))
+            return list(self._message_notices(action))
         if action.kind is AdminActionKind.DIRECT_MAIL:
             return [notice_for_direct_mail(action, channel) for channel in self.mail_channels]
         if action.kind is AdminActionKind.WEBHOOK:

@@ -53,7 +53,7 @@ class _Evidence:
     suspects: dict[str, _Suspect] = field(default_factory=dict)
     streak: dict[str, _Suspect] = field(default_factory=dict)
 
-    def accepted(self, claimed: Claimed, began_s: float) -> None:
+    def record_acceptance(self, claimed: Claimed, began_s: float) -> None:
         cleared = self.forget(claimed.notice.id)
         is_new = claimed.fence == 1  # any other mail may be a suspect in another process
         for notice, suspect in list(self.streak.items()):
@@ -63,10 +63,10 @@ class _Evidence:
                     suspect.overtaken += 1
                     suspect.was_overtaken_promptly |= began_s - suspect.refused_s <= limits.BLAME_PROMPT_S
         if cleared is not None:
-            for suspect in self._share(cleared.answer):
+            for suspect in self._mark_shared(cleared.answer):
                 suspect.overtaken = 0
 
-    def refused(self, notice: str, recipient: str, attempt: Attempt, now_s: float) -> Attempt:
+    def record_refusal(self, notice: str, recipient: str, attempt: Attempt, now_s: float) -> Attempt:
         suspect = self.suspects.get(notice)
         if suspect is None or suspect.answer != attempt.detail:
             suspect = self.suspects[notice] = _Suspect(recipient, attempt.detail)
@@ -85,7 +85,7 @@ class _Evidence:
             if other.answer == suspect.answer and (other.is_shared or not other.was_overtaken_promptly)
         }
         if len(recipients) >= limits.BLAME_RECIPIENTS:
-            self._share(suspect.answer)
+            self._mark_shared(suspect.answer)
             return Attempt(Sent.NOT_SENT, attempt.detail, attempt.retry_after_s, attempt.code, unreached=True)
         wait_s = max(wait_s, attempt.retry_after_s or 0.0)
         return Attempt(Sent.NOT_SENT, attempt.detail, wait_s, own_fault=True, unreached=True)
@@ -94,7 +94,7 @@ class _Evidence:
         self.streak.pop(notice, None)
         return self.suspects.pop(notice, None)
 
-    def _share(self, answer: str) -> list[_Suspect]:
+    def _mark_shared(self, answer: str) -> list[_Suspect]:
         suspects = [suspect for suspect in self.suspects.values() if suspect.answer == answer]
         for suspect in suspects:
             suspect.is_shared = True
@@ -115,9 +115,9 @@ class Blame:
         notice = claimed.notice
         if attempt.ambiguous:
             evidence = self._evidence.setdefault(notice.target, _Evidence())
-            return evidence.refused(notice.id, address or notice.id, attempt, ended_s)
+            return evidence.record_refusal(notice.id, address or notice.id, attempt, ended_s)
         if self._evidence and attempt.sent is Sent.ACCEPTED and notice.target in self._evidence:
             if attempt.latency_s is not None:  # without the wait for a connection
                 began_s = max(began_s, ended_s - attempt.latency_s)
-            self._evidence[notice.target].accepted(claimed, began_s)
+            self._evidence[notice.target].record_acceptance(claimed, began_s)
         return attempt

@@ -33,7 +33,7 @@ class MailBudgets:
         self._counted: dict[str, tuple[str, int]] = {}
         """The target and the time of counting, for each mail in flight."""
         self._unused: dict[str, list[int]] = {}
-        self._lines: dict[tuple[str, Priority], tuple[int, int]] = {}
+        self._postponed: dict[tuple[str, Priority], tuple[int, int]] = {}
         """By target and priority: the earliest due time of the recently postponed mails, and their number."""
 
     async def reserve(self, claimed: Sequence[Claimed]) -> dict[str, int]:
@@ -98,10 +98,10 @@ class MailBudgets:
         # Mails that were counted just now may turn out not to be sent.
         certain = [entry for entry in usage if entry[0] <= now_ms - limits.MAIL_BUDGET_MARGIN_MS]
         queue = notice.target, priority
-        first_ms, ahead = self._lines.get(queue, (0, 0))
+        first_ms, ahead = self._postponed.get(queue, (0, 0))
         if first_ms <= now_ms:
             first_ms, ahead = now_ms + limits.MAIL_BUDGET_MARGIN_MS, 0
-        self._lines[queue] = first_ms, ahead + 1
+        self._postponed[queue] = first_ms, ahead + 1
         due_ms = max(first_ms, budget.due_ms(certain, priority, now_ms, ahead))
         return min(due_ms - now_ms, limits.MAIL_BUDGET_WAIT_MAX_MS) + priority * _PRIORITY_GAP_MS
 

@@ -24,7 +24,9 @@ def chat_message(
 ) -> tuple[bytes, Mapping[str, str]]:
     """Return the body and headers of a message that lists tasks, or of a test message if there are none."""
     console, shown = f"{base_url}/console", tasks[: limits.CHAT_TASKS_MAX]
-    parts = ["\n".join(filter(None, (task.text, _inert(task.subject), task.url))) for task in shown]
+    parts = [
+        "\n".join(filter(None, (task.text, _neutralize_markup(task.subject), task.url))) for task in shown
+    ]
     if len(shown) < len(tasks):
         parts.append(f"… {console}")
     text = "\n\n".join(parts) or f"Veltrix ✓ {console}"
@@ -40,7 +42,7 @@ def chat_body(format_: WebhookFormat, text: str, url: str) -> tuple[bytes, Mappi
     return text.encode(), {"Content-Type": "text/plain; charset=utf-8", "Title": "Veltrix", "Click": click}
 
 
-def _inert(text: str) -> str:
+def _neutralize_markup(text: str) -> str:
     """Replace characters that could mention, link or format with lookalikes.
 
     Chat services have no common escape syntax.

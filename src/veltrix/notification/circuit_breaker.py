@@ -72,7 +72,7 @@ class CircuitBreakers:
         self._stored = {target.name: target for target in await self.deliveries.targets()}
         targets = dict(self._stored)
         for name, changes in self._changes.items():  # recorded here and not written yet
-            targets[name] = _changed(targets.get(name, Target(name)), changes)
+            targets[name] = _apply_changes(targets.get(name, Target(name)), changes)
         self._targets, self._read_s = targets, now_s
 
     def states(self) -> dict[TargetState, int]:
@@ -155,11 +155,11 @@ class CircuitBreakers:
                     break
                 reloaded = await self.deliveries.targets([name])
                 self._stored[name] = reloaded[0] if reloaded else Target(name)
-                self._targets[name] = _changed(self._stored[name], changes)
+                self._targets[name] = _apply_changes(self._stored[name], changes)
             _log_change(self._stored.get(name, Target(name)), current)
             self._stored[name] = written = replace(current, version=current.version + 1)
             del changes[:count]  # attempts that ended during the write are written next time
-            self._targets[name] = _changed(written, changes)
+            self._targets[name] = _apply_changes(written, changes)
             if not changes:
                 del self._changes[name]
 
@@ -185,7 +185,7 @@ async def announce_transport(deliveries: Deliveries, action_executor: ActionExec
         await action_executor.change_target(replace(stored, why=channel))
 
 
-def _changed(target: Target, changes: list[TargetChange]) -> Target:
+def _apply_changes(target: Target, changes: list[TargetChange]) -> Target:
     for change in changes:
         target = change(target)
     return target

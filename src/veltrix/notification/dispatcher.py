@@ -154,10 +154,10 @@ class Dispatcher:
                 if not (self._claim_now and await self.step()):
                     # The timeout finds notices that became due by time.
                     await wait_for_wakeup(self._wake, limits.NOTICE_POLL_S, self.wake)
-                backoff.over()
+                backoff.record_success()
             except PortError as error:
                 self._claim_now = True
-                await asyncio.sleep(backoff.again(error))
+                await asyncio.sleep(backoff.record_failure(error))
             except Exception:
                 self._claim_now = True
                 _log.exception("dispatching_failed")
@@ -171,7 +171,7 @@ class Dispatcher:
         if (not mails and not webhooks) or self.clock.monotonic_s() < self._paused_until_s:
             return False
         await self.throttle()
-        await self.clock.agree()  # a wrong clock would treat other processes' leases as expired
+        await self.clock.synchronize()  # a wrong clock would treat other processes' leases as expired
         if self.clock.set_back:
             await self._correct_times()
         allowed = await self._concurrency_limits(mails, webhooks)
@@ -378,7 +378,7 @@ class Dispatcher:
         self._finish(claimed, replace(result, bounced=message.address) if attempt.bounced else result)
 
     def _end(self, claimed: Claimed, status: NoticeStatus, detail: str) -> None:
-        self._untried(claimed, ended(claimed, status, detail, self.clock.now_ms()))
+        self._finish_without_attempt(claimed, ended(claimed, status, detail, self.clock.now_ms()))
 
     def _put_back(
         self, claimed: Claimed, detail: str, wait_ms: int | None = None, *, expected: bool = False
@@ -386,9 +386,11 @@ class Dispatcher:
         if wait_ms is None:  # no attempt was spent, so the number of claims says how long to wait
             wait_ms = delay_ms((claimed.fence + 1) // 2, self.entropy)
             wait_ms = min(wait_ms, round(limits.PUT_BACK_MAX_S * 1000))
-        self._untried(claimed, put_back(claimed, detail, self.clock.now_ms(), wait_ms), expected=expected)
+        self._finish_without_attempt(
+            claimed, put_back(claimed, detail, self.clock.now_ms(), wait_ms), expected=expected
+        )
 
-    def _untried(self, claimed: Claimed, result: Result, *, expected: bool = False) -> None:
+    def _finish_without_attempt(self, claimed: Claimed, result: Result, *, expected: bool = False) -> None:
         if self.breakers is not None:
             self.breakers.record_untried(claimed.notice)
         self._finish(claimed, result, expected=expected)
@@ -426,7 +428,7 @@ class Dispatcher:
 
     def _trace(self, claimed: Claimed, attempt: Attempt, began_s: float, ended_s: float) -> None:
         notice = claimed.notice
-        span_context = self.tracer.place(notice.trace)
+        span_context = self.tracer.sampled_context(notice.trace)
         if span_context is None:
             return
         attributes: dict[str, str | int] = {

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from veltrix.domain import limits
 from veltrix.domain.facts import Fact
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.notices import changes_only_join_url, everyone, had_part, is_in_fan_out
+from veltrix.domain.notices import changes_only_join_url, everyone, existed_at_change, is_in_fan_out
 from veltrix.domain.orders.registration import Registration
 from veltrix.formatting.venues import may_join
 from veltrix.notification.metrics import NotificationMetrics
@@ -56,11 +56,11 @@ class FanOuts:
             try:
                 while await self.step() and not self._stopping:
                     pass
-                backoff.over()
+                backoff.record_success()
                 # The timeout finds jobs that a lost process left behind.
                 await wait_for_wakeup(self._wake, limits.FACTS_POLL_S, self.wake)
             except PortError as error:
-                await asyncio.sleep(backoff.again(error))
+                await asyncio.sleep(backoff.record_failure(error))
             except Exception:
                 _log.exception("fan_out_failed")
                 await asyncio.sleep(limits.BACKOFF_MAX_S)
@@ -73,12 +73,12 @@ class FanOuts:
                 return False
             await self.throttle()
             try:
-                await self._page(job)
+                await self._process_page(job)
             except Fenced:
                 continue  # another process recorded this page
         return bool(jobs)
 
-    async def _page(self, job: FanOut) -> None:
+    async def _process_page(self, job: FanOut) -> None:
         facts = await self.queries.facts(job.partition, job.seq - 1, 1)
         if not facts or facts[0].seq != job.seq:
             raise Unavailable(f"fact {job.partition}/{job.seq} of a fan-out cannot be read")
@@ -89,7 +89,7 @@ class FanOuts:
         )
         notices: list[Notice] = []
         for registration in page:
-            if had_part(registration, numbered) and _is_news(numbered.fact, registration):
+            if existed_at_change(registration, numbered) and _concerns(numbered.fact, registration):
                 people = everyone(registration, NoticeKind(job.kind))
                 if job.kind == NoticeKind.EVENT_CANCELLED:
                     people += await payers_of_cancelled_event(self.queries, numbered.fact, registration)
@@ -104,7 +104,7 @@ class FanOuts:
             self.wake_dispatcher()
 
 
-def _is_news(fact: Fact, registration: Registration) -> bool:
+def _concerns(fact: Fact, registration: Registration) -> bool:
     if fact.event_after is not None and changes_only_join_url(fact):
         return may_join(fact.event_after, registration)
     return is_in_fan_out(fact, registration)

@@ -110,19 +110,19 @@ class RecentFacts:
     """
 
     def __init__(self, most: int = limits.NOTICE_RECENT_MAX) -> None:
-        self._most = most
+        self._max_size = most
         # An OrderedDict, because a plain dict scans past deleted slots to find its oldest entry.
-        self._kept: OrderedDict[str, tuple[NumberedFact, Registration | None]] = OrderedDict()
+        self._cache: OrderedDict[str, tuple[NumberedFact, Registration | None]] = OrderedDict()
 
     def put(self, notice: str, numbered: NumberedFact, registration: Registration | None) -> None:
         """Cache a notice's fact and registration. The registration is None for webhooks."""
-        if len(self._kept) >= self._most:
-            self._kept.popitem(last=False)
-        self._kept[notice] = (numbered, registration)
+        if len(self._cache) >= self._max_size:
+            self._cache.popitem(last=False)
+        self._cache[notice] = (numbered, registration)
 
     def take(self, notice: str) -> tuple[NumberedFact, Registration | None] | None:
         """Remove and return a notice's cached fact and registration, if any."""
-        return self._kept.pop(notice, None)
+        return self._cache.pop(notice, None)
 
 
 @dataclass(slots=True)
@@ -131,19 +131,19 @@ class NoticeEvents:
 
     queries: Queries
     clock: Clock
-    _kept: dict[str, tuple[Event, float]] = field(default_factory=dict)
+    _cache: dict[str, tuple[Event, float]] = field(default_factory=dict)
     _skipped: dict[str, int] = field(default_factory=dict)
 
     def put(self, event: Event) -> None:
         """Keep an event, unless a newer version is known."""
-        cached = self._kept.get(event.id)
+        cached = self._cache.get(event.id)
         if cached is not None and cached[0].version > event.version:
             return
         self._keep(event)
 
     async def get(self, event: str) -> Event | None:
         """The event, or None if the ledger has none of that id."""
-        cached = self._kept.get(event)
+        cached = self._cache.get(event)
         is_read = event in self._skipped
         if cached is not None and is_read and self.clock.monotonic_s() - cached[1] < limits.EVENT_FRESH_S:
             return cached[0]
@@ -152,19 +152,19 @@ class NoticeEvents:
             return None
         self.put(view.event)
         self._skipped[event] = view.counters.seats_skipped
-        return self._kept[event][0]  # a fact may have had a newer version, also during the read
+        return self._cache[event][0]  # a fact may have had a newer version, also during the read
 
     def skipped(self, event: str) -> int:
         """How many numbers restores have skipped in an event that `get` has returned."""
         return self._skipped.get(event, 0)
 
     def _keep(self, event: Event) -> None:
-        self._kept.pop(event.id, None)
-        if len(self._kept) >= limits.EVENTS_CACHED:
-            oldest = next(iter(self._kept))
-            del self._kept[oldest]
+        self._cache.pop(event.id, None)
+        if len(self._cache) >= limits.EVENTS_CACHED:
+            oldest = next(iter(self._cache))
+            del self._cache[oldest]
             self._skipped.pop(oldest, None)
-        self._kept[event.id] = (event, self.clock.monotonic_s())
+        self._cache[event.id] = (event, self.clock.monotonic_s())
 
 
 @dataclass(slots=True)
@@ -275,7 +275,7 @@ class NoticeDataLoader:
 
         This is done at sending time, because the planner runs while people register.
         """
-        new = [data for data in loaded if is_new(data.fact) and data.payload is data.registration.box]
+        new = [data for data in loaded if is_first_mail(data.fact) and data.payload is data.registration.box]
         earlier_ids = await self.queries.earlier([data.registration for data in new]) if new else {}
         for data in new if earlier_ids else ():
             earlier = earlier_ids.get(data.registration.id)
@@ -343,7 +343,7 @@ class NoticeDataLoader:
         if spec_of(notice.kind).source is Source.ACTION:
             numbered = await self._latest(notice)
         if numbered is None:
-            return _later(f"fact {notice.partition}/{notice.seq} cannot be read")
+            return _retry_later(f"fact {notice.partition}/{notice.seq} cannot be read")
         if notice.kind not in _KINDS:
             return NoMessage(NoticeStatus.DEAD, "there is no text for this kind of notice")
         kind = NoticeKind(notice.kind)
@@ -358,7 +358,7 @@ class NoticeDataLoader:
             else:
                 registration = registration_for(numbered.fact, kind)
         if registration is None:
-            return _later(f"registration {notice.registration} cannot be read")
+            return _retry_later(f"registration {notice.registration} cannot be read")
         payload = payload_for(registration, notice.key_id)
         if payload is None:  # it may have been encrypted again since, by the same person
             payload = _payload_of(registration, notice.recipient)
@@ -366,7 +366,7 @@ class NoticeDataLoader:
             return NoMessage(NoticeStatus.SUPPRESSED, "it was passed on since; the new holder was told")
         event = await self.events.get(notice.event)
         if event is None:
-            return _later(f"event {notice.event} cannot be read")
+            return _retry_later(f"event {notice.event} cannot be read")
         # If another process planned the notice, the cache may be behind its fact.
         event = max(event, numbered.fact.event_after or event, key=lambda known: known.version)
         if outdated := _why_not_sent(notice, numbered, registration, event, self.events.clock.now_ms()):
@@ -403,7 +403,7 @@ class NoticeDataLoader:
         registration = await self.queries.registration(notice.registration)
         event = await self.events.get(numbered.fact.event)
         if registration is None or event is None:
-            return _later(f"registration {notice.registration} or its event cannot be read")
+            return _retry_later(f"registration {notice.registration} or its event cannot be read")
         contact = buyer_in(registration, next(orders_of_person(registration, notice.recipient), ""))
         if contact is None:
             return NoMessage(NoticeStatus.SUPPRESSED, _ADDRESS_CHANGED)
@@ -416,7 +416,7 @@ class NoticeDataLoader:
         assert fact.registration is not None, "it has previous holders"
         event = await self.events.get(fact.event)
         if event is None:
-            return _later(f"event {fact.event} cannot be read")
+            return _retry_later(f"event {fact.event} cannot be read")
         for buyer in buyers:
             contact = await find_previous_holder(self.queries, fact, buyer)
             if contact is not None and contact.person == notice.recipient:
@@ -446,7 +446,9 @@ class NoticeDataLoader:
             giver = registration.box
         else:
             data.others = [
-                ticket.box for ticket in registration.seats if ticket.box is not None and named(ticket)
+                ticket.box
+                for ticket in registration.seats
+                if ticket.box is not None and is_named_by_contact(ticket)
             ]
             if kind is NoticeKind.RECEIVED:
                 giver, contact = await self._former_holders(numbered)
@@ -487,12 +489,12 @@ def _possible_buyers(notice: Notice, fact: Fact) -> list[Buyer]:
     return [] if buyers and fact.registration and payload_for(fact.registration, notice.key_id) else buyers
 
 
-def named(ticket: Ticket) -> bool:
+def is_named_by_contact(ticket: Ticket) -> bool:
     """Whether the contact may see who has this ticket: they registered them, and it was not passed on."""
     return ticket.person is not UNSET and not ticket.is_transferred
 
 
-def is_new(fact: Fact) -> bool:
+def is_first_mail(fact: Fact) -> bool:
     """Return whether a fact may cause the first mail about a registration, which mentions earlier
     registrations.
 
@@ -606,7 +608,7 @@ def _names(data: _Encrypted, event: str, keys: Mapping[str, bytes]) -> Iterator[
 
 def _cancelled_before(event: Event, numbered: NumberedFact) -> bool:
     """Whether the event was cancelled before this fact: then its registrants got a notice of that
-    (`had_part`). A cancelled event does not change any more."""
+    (`existed_at_change`). A cancelled event does not change any more."""
     return event.status is EventStatus.CANCELLED and event.changed_ms <= numbered.log_time_ms
 
 
@@ -709,5 +711,5 @@ def _why_not_due(numbered: NumberedFact, registration: Registration) -> str:
     return ""
 
 
-def _later(reason: str) -> NoMessage:
+def _retry_later(reason: str) -> NoMessage:
     return NoMessage(NoticeStatus.PENDING, reason)

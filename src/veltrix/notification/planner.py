@@ -230,10 +230,10 @@ class Planner:
                     done: set[int] = set()
                     while await self._plan_next(done):
                         await self.throttle()
-                    backoff.over()
+                    backoff.record_success()
                     await self._wait()
                 except PortError as error:
-                    await self._back_off(backoff.again(error))
+                    await self._back_off(backoff.record_failure(error))
                 except Exception:
                     _log.exception("planning_failed")
                     await self._back_off(limits.BACKOFF_MAX_S)
@@ -365,7 +365,7 @@ class Planner:
 
     async def _record(self, partition: int, batch: Sequence[NumberedFact]) -> None:
         try:
-            for part in _parts(batch):
+            for part in _split_at_erasures(batch):
                 await self._record_part(partition, part)
         except (Fenced, PortError):
             # Another process moved the position, or the answer was lost: read it again.
@@ -407,7 +407,7 @@ class Planner:
     def _trace(self, part: Sequence[NumberedFact], began_s: float) -> None:
         ended_s = self.clock.monotonic_s()
         for numbered in part:
-            if (span_context := self.tracer.place(numbered.trace)) is not None:
+            if (span_context := self.tracer.sampled_context(numbered.trace)) is not None:
                 attributes = {"veltrix.fact": numbered.fact.kind.value, "veltrix.seq": numbered.seq}
                 self.tracer.span(
                     "plan notices", SpanKind.CONSUMER, span_context, began_s, ended_s, attributes
@@ -540,7 +540,7 @@ def _thread(registration: Registration, key_id: str) -> str:
     return thread if thread != registration.id and key_id == registration.box.key_id else ""
 
 
-def _parts(batch: Sequence[NumberedFact]) -> Iterator[Sequence[NumberedFact]]:
+def _split_at_erasures(batch: Sequence[NumberedFact]) -> Iterator[Sequence[NumberedFact]]:
     """Split a batch so that each erasure is recorded alone: it must find the notices planned before it."""
     start = 0
     for index, numbered in enumerate(batch):

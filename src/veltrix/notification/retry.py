@@ -1,7 +1,7 @@
 """Decides what follows from an attempt, for its notice and for its target.
 
 Adapters only say what happened, as an `Attempt`: `adapters/smtp/answers.py` reads SMTP replies,
-`adapters/webhook/answers.py` HTTP statuses. Whether to try again is decided here:
+`adapters/webhook/responses.py` HTTP statuses. Whether to try again is decided here:
 
 | attempt | notice | target (`domain/circuit_breakers.py`) |
 |---|---|---|
@@ -86,7 +86,7 @@ def result_of(
         claims = min((claimed.fence + 1) // 2, 2)
         wait_ms = delay_ms(claims, entropy, attempt.retry_after_s, schedule)
         return put_back(claimed, attempt.detail, now_ms, wait_ms)
-    status, detail, next_ms = _after(claimed, attempt, now_ms, entropy, schedule, hold)
+    status, detail, next_ms = _next_state(claimed, attempt, now_ms, entropy, schedule, hold)
     expires_ms = claimed.notice.expires_ms
     if next_ms is not None and expires_ms is not None:
         next_ms = min(next_ms, max(now_ms, expires_ms))  # the claim then ends it as expired
@@ -104,7 +104,7 @@ def result_of(
     )
 
 
-def _after(
+def _next_state(
     claimed: Claimed, attempt: Attempt, now_ms: int, entropy: Entropy, schedule: Schedule, hold: bool
 ) -> tuple[NoticeStatus, str, int | None]:
     """Return the notice's new status, its detail text, and the time of the next attempt."""

@@ -132,10 +132,10 @@ class NotificationService:
         self._planner.stop()
         self._fan_outs.stop()
         self._admin_actions.stop()
-        await _end(self._planning)
+        await _wait_or_cancel(self._planning)
         self._dispatcher.stop()
         if self._dispatching is not None:
-            await _end([self._dispatching])
+            await _wait_or_cancel([self._dispatching])
         self._planning, self._dispatching = [], None
 
     async def settled(self) -> bool:
@@ -157,7 +157,7 @@ def _breakers(stores: NotificationStores, clock: Clock, settings: NotificationCo
     return CircuitBreakers(stores.deliveries, stores.action_executor, clock, *rates, settings.hold_unknown)
 
 
-async def _end(tasks: Sequence[asyncio.Task[None]]) -> None:
+async def _wait_or_cancel(tasks: Sequence[asyncio.Task[None]]) -> None:
     """Wait for tasks that were told to stop, and cancel those that are late."""
     if not tasks:
         return

@@ -22,48 +22,48 @@ class SharedClock:
     clock was moved back, until the caller corrects those times and resets it.
     """
 
-    own: Clock
-    ask: Callable[[], Awaitable[int]]
+    local_clock: Clock
+    read_store_ms: Callable[[], Awaitable[int]]
     set_back: bool = True
     _offset_ms: int = 0  # the store's time when the monotonic clock was 0
-    _agreed_ms: int | None = None
+    _synchronized_ms: int | None = None
     _last_ms: int = 0
 
-    async def agree(self) -> None:
+    async def synchronize(self) -> None:
         """Ask the store for its time, unless that was done recently. Raises the ports' errors, and
         `Unavailable` if the first answer takes too long to be useful."""
         requested_ms = self._monotonic_ms()
         if (
-            self._agreed_ms is not None
-            and requested_ms - self._agreed_ms < limits.NOTICE_CLOCK_FRESH_S * 1000
+            self._synchronized_ms is not None
+            and requested_ms - self._synchronized_ms < limits.NOTICE_CLOCK_FRESH_S * 1000
         ):
             return
-        store_ms = await self.ask()
+        store_ms = await self.read_store_ms()
         elapsed_ms = self._monotonic_ms() - requested_ms
         offset_ms = store_ms - requested_ms - elapsed_ms // 2
         # The store read its clock at some point during the request, in whole milliseconds. Keep the old
         # offset if it is within that uncertainty, so that the time does not jitter with network latency.
         is_consistent = abs(offset_ms - self._offset_ms) <= elapsed_ms / 2 + 1
         if elapsed_ms > limits.NOTICE_CLOCK_ANSWER_S * 1000 and not (
-            is_consistent and self._agreed_ms is not None
+            is_consistent and self._synchronized_ms is not None
         ):
             raise Unavailable(f"the store of notices took {elapsed_ms / 1000:.1f} s to say what time it is")
         if not is_consistent:
             self._offset_ms = offset_ms
             if requested_ms + offset_ms < self._last_ms - limits.TIME_BACK_MIN_MS:
                 self._last_ms, self.set_back = 0, True
-        self._agreed_ms = requested_ms
+        self._synchronized_ms = requested_ms
 
     def now_ms(self) -> int:
         """Milliseconds since the epoch, by the store's clock. If that is set back a little, this one stands
         still until the store's has caught up."""
-        assert self._agreed_ms is not None, "nobody has asked the store yet"
+        assert self._synchronized_ms is not None, "nobody has asked the store yet"
         self._last_ms = max(self._last_ms, self._monotonic_ms() + self._offset_ms)
         return self._last_ms
 
     def monotonic_s(self) -> float:
         """Seconds for measuring durations, by this process's clock."""
-        return self.own.monotonic_s()
+        return self.local_clock.monotonic_s()
 
     def _monotonic_ms(self) -> int:
-        return round(self.own.monotonic_s() * 1000)
+        return round(self.local_clock.monotonic_s() * 1000)

@@ -145,8 +145,8 @@ class Checker:
             head = await self.queries.head(partition)
             if head is None:
                 continue
-            self._progress(head)
-            await self._gaps(partition)
+            self._check_progress(head)
+            await self._check_gaps(partition)
             planned = await self.notices.position(partition)
             unplanned[partition] = max(0, head.relayed_seq - planned)
             after = max(0, min(planned, head.relayed_seq) - limit)
@@ -154,21 +154,21 @@ class Checker:
             recent.update(numbered.fact.event for numbered in facts)
             await self._check_notices([numbered for numbered in facts if numbered.seq <= planned])
         self.metrics.unplanned(unplanned)
-        await self._balances(sorted(recent)[-limits.CHECK_EVENTS :])
+        await self._check_balances(sorted(recent)[-limits.CHECK_EVENTS :])
 
-    def _progress(self, head: Head) -> None:
+    def _check_progress(self, head: Head) -> None:
         before = self._heads.get(head.partition)
         self._heads[head.partition] = head
         if before is not None:
-            self._found("terms_grow", decreased(before, head), partition=head.partition)
+            self._report("terms_grow", decreased(before, head), partition=head.partition)
 
-    async def _gaps(self, partition: int) -> None:
+    async def _check_gaps(self, partition: int) -> None:
         decisions = await self.samples.decisions(partition, limits.CHECK_SAMPLE)
         if decisions is not None:
-            self._found("decisions_without_gap", gaps("decisions", decisions), partition=partition)
+            self._report("decisions_without_gap", gaps("decisions", decisions), partition=partition)
         facts = await self.samples.facts(partition, limits.CHECK_SAMPLE)
         if facts is not None:
-            self._found("facts_without_gap", gaps("facts", facts), partition=partition)
+            self._report("facts_without_gap", gaps("facts", facts), partition=partition)
 
     async def _check_notices(self, facts: Iterable[NumberedFact]) -> None:
         """Check that facts have a notice for everyone they concern."""
@@ -183,7 +183,7 @@ class Checker:
                     or notice.is_delayed_result
                 }
                 missing = numbered.seq not in seqs and await self._is_of_this_release(numbered)
-                self._found(
+                self._report(
                     "decisions_have_notices",
                     [f"fact {numbered.seq} has no notice"] if missing else [],
                     partition=numbered.partition,
@@ -200,7 +200,7 @@ class Checker:
         decided = await self.queries.decision(numbered.command)
         return decided is None or decided[0].rules_version >= limits.NEWEST_RULES
 
-    async def _balances(self, recent: Iterable[str]) -> None:
+    async def _check_balances(self, recent: Iterable[str]) -> None:
         """Check the seat counts of recently changed events, and of other events in rotation.
 
         The cost grows with the number of seats, so the check pauses in proportion to how many it counted.
@@ -214,11 +214,11 @@ class Checker:
             balance = await self.samples.balance(event)
             if balance is not None:
                 counted += sum(balance.seats.values())
-                self._found("pools_balance", unbalanced(balance), event=event)
-                self._found("pools_within_capacity", over_capacity(balance), event=event)
+                self._report("pools_balance", unbalanced(balance), event=event)
+                self._report("pools_within_capacity", over_capacity(balance), event=event)
         self._rests_until_s = self.clock.monotonic_s() + counted / limits.CHECK_SEATS_PER_S
 
-    def _found(self, invariant: str, violations: list[str], **location: str | int) -> None:
+    def _report(self, invariant: str, violations: list[str], **location: str | int) -> None:
         """Count a check, and log each violation once."""
         self.metrics.checked(invariant, len(violations))
         for violation in violations:

@@ -79,13 +79,13 @@ class _Lines:
             if prefixes is None:
                 prefixes = self._prefixes[values] = _prefixes(self._family.metric, values)
             if isinstance(child, Number):
-                lines.append(f"{prefixes[0]}{_shown(child.value)}\n")
+                lines.append(f"{prefixes[0]}{_format_value(child.value)}\n")
                 continue
             count = 0
             for prefix, bucket_count in zip(prefixes, child.counts, strict=False):
                 count += bucket_count
                 lines.append(f"{prefix}{count}.0\n")
-            lines.append(f"{prefixes[-2]}{count}.0\n{prefixes[-1]}{_shown(child.total)}\n")
+            lines.append(f"{prefixes[-2]}{count}.0\n{prefixes[-1]}{_format_value(child.total)}\n")
 
 
 def _head(metric: Metric, name: str) -> str:
@@ -110,7 +110,7 @@ def _escaped(value: str) -> str:
     return value.replace("\\", r"\\").replace("\n", r"\n").replace('"', r"\"")
 
 
-def _shown(value: float) -> str:
+def _format_value(value: float) -> str:
     if math.isfinite(value):
         return repr(float(value))
     return "NaN" if math.isnan(value) else "+Inf" if value > 0 else "-Inf"

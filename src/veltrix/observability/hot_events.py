@@ -13,7 +13,7 @@ from typing import Any, Final
 from veltrix.domain import limits
 
 WINDOW_S: Final = 60.0
-_PLACES: Final = ("accepted", "refused")
+_OUTCOMES: Final = ("accepted", "refused")
 
 
 class HotEvents:
@@ -22,21 +22,21 @@ class HotEvents:
     def __init__(
         self, monotonic_s: Callable[[], float], most: int = limits.HOT_EVENTS_MAX, *, decides: bool = True
     ) -> None:
-        self._most = most
-        self._places = _PLACES if decides else ()
-        self._now: dict[str, list[int]] = {}
-        self._before: dict[str, list[int]] = {}
+        self._max_events = most
+        self._outcomes = _OUTCOMES if decides else ()
+        self._current: dict[str, list[int]] = {}
+        self._previous: dict[str, list[int]] = {}
         self._monotonic_s = monotonic_s
         self._began_s = monotonic_s()
-        self._before_s = 0.0
+        self._previous_s = 0.0
 
     def count(self, event: str, outcome: str) -> None:
         """Count a command for an event."""
-        counts = self._now.get(event)
+        counts = self._current.get(event)
         if counts is None:
-            if len(self._now) >= self._most:
+            if len(self._current) >= self._max_events:
                 self._make_room()
-            counts = self._now[event] = [0, 0, 0]
+            counts = self._current[event] = [0, 0, 0]
         counts[0] += 1
         if outcome == "accepted":
             counts[1] += 1
@@ -51,7 +51,7 @@ class HotEvents:
             {
                 "event": event,
                 "commands": counts[0],
-                **{name: counts[index] for index, name in enumerate(self._places, 1)},
+                **{name: counts[index] for index, name in enumerate(self._outcomes, 1)},
                 "per_second": round(counts[0] / span_s, 3) if span_s else 0.0,
             }
             for event, counts in ranked
@@ -68,18 +68,18 @@ class HotEvents:
 
     def _make_room(self) -> None:
         """Drop the less busy half."""
-        ranked = sorted(self._now.items(), key=lambda item: -item[1][0])
-        self._now = dict(ranked[: self._most // 2])
+        ranked = sorted(self._current.items(), key=lambda item: -item[1][0])
+        self._current = dict(ranked[: self._max_events // 2])
 
     def _merged(self) -> tuple[float, dict[str, list[int]]]:
         """The covered seconds and the counts by event, of this window and the previous one."""
         now_s = self._monotonic_s()
         if now_s - self._began_s >= WINDOW_S:
-            self._before, self._before_s = self._now, now_s - self._began_s
-            self._now, self._began_s = {}, now_s
-        total = {event: list(counts) for event, counts in self._before.items()}
-        for event, counts in self._now.items():
+            self._previous, self._previous_s = self._current, now_s - self._began_s
+            self._current, self._began_s = {}, now_s
+        total = {event: list(counts) for event, counts in self._previous.items()}
+        for event, counts in self._current.items():
             sums = total.setdefault(event, [0, 0, 0])
             for index, count in enumerate(counts):
                 sums[index] += count
-        return self._before_s + (now_s - self._began_s), total
+        return self._previous_s + (now_s - self._began_s), total

@@ -85,11 +85,11 @@ class Logger:
             fields.setdefault("exc_info", True)
             self._write(ERROR, message, fields)
 
-    def trouble(self, message: str, /, least_s: float, most_s: float) -> Trouble:
+    def trouble(self, message: str, /, least_s: float, most_s: float) -> Backoff:
         """Return a backoff that logs failures as `message`, with delays from `least_s` to `most_s`
         seconds.
         """
-        return Trouble(self, message, least_s, most_s)
+        return Backoff(self, message, least_s, most_s)
 
     def enabled(self, level: int) -> bool:
         """Whether a level is logged; use it before computing expensive fields."""
@@ -102,7 +102,7 @@ class Logger:
         _State.sink(level, entry)
 
 
-class Trouble:
+class Backoff:
     """Exponential backoff with logging: the first failure is a warning, and further ones are debug lines."""
 
     __slots__ = ("_least_s", "_log", "_message", "_most_s", "_tries")
@@ -114,7 +114,7 @@ class Trouble:
         self._most_s = most_s
         self._tries = 0
 
-    def again(self, error: Exception, **fields: Any) -> float:
+    def record_failure(self, error: Exception, **fields: Any) -> float:
         """Log a failure and return the delay before the next attempt, which doubles each time."""
         log = self._log.debug if self._tries else self._log.warning
         log(self._message, error=str(error), **fields)
@@ -122,7 +122,7 @@ class Trouble:
         self._tries += 1
         return min(wait_s, self._most_s)
 
-    def over(self) -> None:
+    def record_success(self) -> None:
         """Reset the delay, and log the recovery if there were failures."""
         if self._tries:
             self._log.info("works_again", after=self._message, tries=self._tries)

@@ -19,8 +19,8 @@ Value = float | tuple[list[int], float]
 Values = dict[str, list[tuple[tuple[str, ...], Value]]]
 """The values of a process by metric and labels."""
 
-_LEAST: Final = frozenset({catalogue.READY.name})
-_GREATEST: Final = frozenset(
+_MERGED_BY_MIN: Final = frozenset({catalogue.READY.name})
+_MERGED_BY_MAX: Final = frozenset(
     metric.name
     for metric in (
         catalogue.BUILD,
@@ -86,14 +86,14 @@ def _add(values: Values, families: Mapping[str, AnyFamily]) -> None:
             child = family.child(*labels)
             if isinstance(child, Number):
                 assert isinstance(value, float | int), name
-                child.value = _joined(name, child.value, value) if known else value
+                child.value = _combine(name, child.value, value) if known else value
             else:
                 assert isinstance(value, tuple), name
                 child.counts = [left + right for left, right in zip(child.counts, value[0], strict=True)]
                 child.total += value[1]
 
 
-def _joined(name: str, left: float, right: float) -> float:
-    if name in _LEAST:
+def _combine(name: str, left: float, right: float) -> float:
+    if name in _MERGED_BY_MIN:
         return min(left, right)
-    return max(left, right) if name in _GREATEST else left + right
+    return max(left, right) if name in _MERGED_BY_MAX else left + right

@@ -31,7 +31,7 @@ Read = Callable[[], float]
 AnyFamily = Family[Number] | Family[Histogram]
 
 
-def _attempted(read: Callable[[], T]) -> T | None:
+def _read_or_none(read: Callable[[], T]) -> T | None:
     """Return a reading, or None on an error: while a process stops, the rest of the page must still work."""
     try:
         return read()
@@ -60,11 +60,11 @@ class Readings:
     def refresh(self) -> None:
         """Read all values."""
         for child, read in self._numbers:
-            value = _attempted(read)
+            value = _read_or_none(read)
             if value is not None:
                 child.set(value)
         for family, read_all in self._tables:
-            values = _attempted(read_all)
+            values = _read_or_none(read_all)
             if values is None:
                 continue
             for labels, _ in list(family.items()):
@@ -317,16 +317,16 @@ class Metrics(EngineMetrics):
         self._tick_seconds = histogram(catalogue.TICK_SECONDS).child()
         self._time_corrections = number(catalogue.TIME_CORRECTIONS).child()
         self._ticks_failed = number(catalogue.TICKS_FAILED)
-        self._of_publishing()
-        self._of_notices_and_checks()
-        self._of_money(monotonic_s)
+        self._init_publishing()
+        self._init_notices_and_checks()
+        self._init_money(monotonic_s)
         number(catalogue.BUILD).child(version, platform.python_version(), service).set(1)
-        self._answers: dict[tuple[str, str, int], tuple[Number, Histogram]] = {}
+        self._request_metrics: dict[tuple[str, str, int], tuple[Number, Histogram]] = {}
         self.hot = HotEvents(monotonic_s, decides=self._decides)
         """The busiest events."""
         self._hot_rate = number(catalogue.HOT_RATE)
 
-    def _of_publishing(self) -> None:
+    def _init_publishing(self) -> None:
         number, histogram = self._number, self._histogram
         self._decision_seconds = histogram(catalogue.DECISION_SECONDS).child()
         self._publish_seconds = histogram(catalogue.PUBLISH_SECONDS).child()
@@ -335,7 +335,7 @@ class Metrics(EngineMetrics):
         self._unpublished = number(catalogue.UNPUBLISHED)
         self._erased = number(catalogue.ERASED).child()
 
-    def _of_money(self, monotonic_s: Callable[[], float]) -> None:
+    def _init_money(self, monotonic_s: Callable[[], float]) -> None:
         number = self._number
         self._monotonic_s = monotonic_s
         self._oldest_due = number(catalogue.OLDEST_DUE)
@@ -351,7 +351,7 @@ class Metrics(EngineMetrics):
         self._refunds_unresolved = number(catalogue.REFUNDS_UNRESOLVED)
         self._journal_checks = number(catalogue.JOURNAL_CHECKS)
 
-    def _of_notices_and_checks(self) -> None:
+    def _init_notices_and_checks(self) -> None:
         number, histogram = self._number, self._histogram
         self._planned = number(catalogue.NOTICES_PLANNED)
         self._attempts = number(catalogue.ATTEMPTS)
@@ -374,7 +374,7 @@ class Metrics(EngineMetrics):
     def answered(self, route: str, method: str, status: int, seconds: float) -> None:
         """A request was answered; `route` is the path's template."""
         key = (route, method, status // 100)
-        pair = self._answers.get(key)
+        pair = self._request_metrics.get(key)
         if pair is None:
             self._requests.child(
                 route, method, "5xx"
@@ -383,8 +383,8 @@ class Metrics(EngineMetrics):
                 self._requests.child(route, method, f"{status // 100}xx"),
                 self._request_seconds.child(route, method),
             )
-            if len(self._answers) < 10_000:
-                self._answers[key] = pair
+            if len(self._request_metrics) < 10_000:
+                self._request_metrics[key] = pair
         pair[0].value += 1.0
         pair[1].observe(seconds)
 

@@ -107,7 +107,7 @@ class Tracer:
         self._sink = sink
         self._entropy = entropy
         self._trust = trust_callers and self.enabled
-        self._below = round(sample_ratio * 2**32) if self.enabled else 0
+        self._sample_threshold = round(sample_ratio * 2**32) if self.enabled else 0
         self._clock = clock
         self._epoch_ns = 0
 
@@ -122,11 +122,11 @@ class Tracer:
 
     def samples(self, random: bytes, wished: bool) -> bool:
         """Decide whether to trace a request, by 4 random bytes; `wished` is the flag of its header."""
-        if not self._below:
+        if not self._sample_threshold:
             return wished and self._trust
-        return int.from_bytes(random, "big") < self._below or (wished and self._trust)
+        return int.from_bytes(random, "big") < self._sample_threshold or (wished and self._trust)
 
-    def place(self, header: str) -> Traceparent | None:
+    def sampled_context(self, header: str) -> Traceparent | None:
         """The context of a header if it is sampled, else None."""
         if not self.enabled or not header.endswith("1"):
             return None
@@ -152,10 +152,10 @@ class Tracer:
         """Record a child span of `parent` and return its context. Times are monotonic seconds."""
         assert self._entropy is not None, "tracing must be enabled"
         context = parent.child(self._entropy.token(SPAN_ENTROPY_BYTES))
-        self.own(context, parent.span_id, name, kind, began_s, ended_s, attributes, links, failed)
+        self.record_span(context, parent.span_id, name, kind, began_s, ended_s, attributes, links, failed)
         return context
 
-    def own(
+    def record_span(
         self,
         place: Traceparent,
         parent_id: str,

@@ -107,12 +107,12 @@ async def audit(log: Log, ledger: LedgerRows, step: Step, on_fact: OnFact = lamb
     async with aclosing(
         ledger.rows()
     ) as stored_rows:  # an open generator would fail when the event loop closes
-        with _garbage_left():
-            return await _audited(log, ledger, stored_rows, step, on_fact)
+        with _gc_disabled():
+            return await _replay_and_compare(log, ledger, stored_rows, step, on_fact)
 
 
 @contextmanager
-def _garbage_left() -> Iterator[None]:
+def _gc_disabled() -> Iterator[None]:
     """Disable automatic garbage collection, which would rescan the replayed ledger and take a fifth of the
     time.
 
@@ -127,7 +127,7 @@ def _garbage_left() -> Iterator[None]:
             gc.enable()
 
 
-async def _audited(
+async def _replay_and_compare(
     log: Log, ledger: LedgerRows, stored_rows: AsyncIterator[Row], step: Step, on_fact: OnFact
 ) -> AuditReport:
     report = AuditReport()
@@ -148,7 +148,13 @@ async def _audited(
         quarantined = await ledger.quarantined(partition)
         report.quarantined += sum(offset < end for offset in quarantined)
         await _replay(
-            log, replayed, partition, end, quarantined, _from(step, report.commands - first, total), on_fact
+            log,
+            replayed,
+            partition,
+            end,
+            quarantined,
+            _replay_progress(step, report.commands - first, total),
+            on_fact,
         )
         report.commands += end - first
     report.partitions = len(ends)
@@ -160,7 +166,7 @@ async def _audited(
     return report
 
 
-def _from(step: Step, done: int, total: int) -> Callable[[int], None]:
+def _replay_progress(step: Step, done: int, total: int) -> Callable[[int], None]:
     return lambda count: step("Replaying", done + count, total)
 
 

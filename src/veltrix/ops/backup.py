@@ -36,11 +36,11 @@ FINISHED: Final = "backup.json"
 MASTER_KEY: Final = "master.key"
 VAULT: Final = "vault.db"
 INCOMPLETE: Final = ".incomplete"
-_NAME: Final = "%Y-%m-%dT%H-%M-%SZ"
-_NAMED: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ")
+_NAME_FORMAT: Final = "%Y-%m-%dT%H-%M-%SZ"
+_NAME_PATTERN: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ")
 _LONGEST_S: Final = 24 * 3600.0
-_FIRST: Final = ("journal.db", "ledger.db")
-_LAST: Final = ("log.db", VAULT)
+_COPIED_FIRST: Final = ("journal.db", "ledger.db")
+_COPIED_LAST: Final = ("log.db", VAULT)
 """The copy order, because the files' snapshots may be milliseconds apart.
 
 Extra log records are decided and planned again, whereas anything ahead of the log would be lost. The vault
@@ -112,8 +112,8 @@ async def _back_up(
     created: list[Path] = []
     with ExitStack() as locks:
         try:
-            created.extend(_begun(directory / name, locks) for directory in parents)
-            report = await _made(config, created[-1], created[0], step, audited=audited)
+            created.extend(_create_incomplete(directory / name, locks) for directory in parents)
+            report = await _copy_and_audit(config, created[-1], created[0], step, audited=audited)
             for number, directory in enumerate(parents):  # keys first: the final name means complete
                 created[number] = created[number].rename(directory / name)
                 sync_directory(directory)
@@ -122,7 +122,7 @@ async def _back_up(
                 shutil.rmtree(directory, ignore_errors=True)
             raise
     if report is None or report.passed:
-        remember(config.data.directory, created[-1].absolute())
+        record_latest_backup(config.data.directory, created[-1].absolute())
     removed = 0
     if keep is not None and (report is None or report.passed):
         removed = _remove_old(parents, keep)
@@ -132,7 +132,7 @@ async def _back_up(
     return BackupReport(created[-1], created[0], size, removed, report)
 
 
-def remember(data: Path, backup: Path) -> None:
+def record_latest_backup(data: Path, backup: Path) -> None:
     """Note in the data directory which backup is its latest, and how old it is."""
     write_durably(data / LATEST_BACKUP, f"{backup}\n".encode())
     finished_s = (backup / FINISHED).stat().st_mtime
@@ -143,7 +143,7 @@ def _new_name(parents: list[Path]) -> str:
     """The present time, or the next second that no backup is named after."""
     moment = datetime.now(UTC)
     while True:
-        name = moment.strftime(_NAME)
+        name = moment.strftime(_NAME_FORMAT)
         if not any(
             (parent / f"{name}{ending}").exists() for parent in parents for ending in ("", INCOMPLETE)
         ):
@@ -151,7 +151,7 @@ def _new_name(parents: list[Path]) -> str:
         moment += timedelta(seconds=1)
 
 
-def _begun(directory: Path, locks: ExitStack) -> Path:
+def _create_incomplete(directory: Path, locks: ExitStack) -> Path:
     """The new directory for an unfinished backup, locked so that no other backup removes it."""
     unfinished = directory.with_name(f"{directory.name}{INCOMPLETE}")
     unfinished.mkdir(mode=0o700)
@@ -160,7 +160,7 @@ def _begun(directory: Path, locks: ExitStack) -> Path:
     return unfinished
 
 
-async def _made(
+async def _copy_and_audit(
     config: Config, directory: Path, keys_directory: Path, step: Step, *, audited: bool
 ) -> AuditReport | None:
     """Copy everything, and audit the copy."""
@@ -186,8 +186,8 @@ async def _made(
                 if await is_damaged(source):
                     raise damaged(source)
                 raise Unavailable(f"the copy of {source} is damaged; check the disk of {target.parents[1]}")
-        report = await _audited(directory, step)
-    _finish(directory, targets)
+        report = await _audit_copy(directory, step)
+    _write_manifest(directory, targets)
     return report
 
 
@@ -195,14 +195,14 @@ def in_order(files: Iterable[Path]) -> list[Path]:
     """The files in the order in which they are to be copied."""
 
     def rank(path: Path) -> tuple[int, str]:
-        if path.name in _FIRST:
+        if path.name in _COPIED_FIRST:
             return 0, path.name
-        return (2 + _LAST.index(path.name) if path.name in _LAST else 1), path.name
+        return (2 + _COPIED_LAST.index(path.name) if path.name in _COPIED_LAST else 1), path.name
 
     return sorted(files, key=rank)
 
 
-async def _audited(directory: Path, step: Step) -> AuditReport:
+async def _audit_copy(directory: Path, step: Step) -> AuditReport:
     log = await SqliteLog.open(directory / "log.db", read_only=True)
     try:
         ledger = await SqliteLedger.open(directory / "ledger.db", read_only=True)
@@ -241,7 +241,7 @@ def copy_uploads(source: Path, target: Path, previous: Path | None = None) -> No
             copy_file(original, copy)
 
 
-def _finish(directory: Path, files: Iterable[Path]) -> None:
+def _write_manifest(directory: Path, files: Iterable[Path]) -> None:
     """List the backup's files and their sizes, so that a partial copy can be detected."""
     for ending in ("-wal", "-shm"):  # readers leave them behind, empty
         for file in directory.glob(f"*{ending}"):
@@ -258,7 +258,7 @@ def _backups(parent: Path) -> Iterator[tuple[str, Path]]:
     """The finished and unfinished backups below `parent` with their names, the oldest first."""
     for path in sorted(parent.iterdir()):
         name = path.name.removesuffix(INCOMPLETE)
-        if _NAMED.fullmatch(name) and path.is_dir():
+        if _NAME_PATTERN.fullmatch(name) and path.is_dir():
             yield name, path
 
 

@@ -21,9 +21,9 @@ from veltrix.ops.findings import CheckResult, failed, ok, warning
 ORGANIZER: Final = "veltrix-doctor"
 TIMEOUT_S: Final = 15.0
 DECIDED_WITHIN_S: Final = 5.0
-TOLD_WITHIN_S: Final = 60.0
+NOTIFIED_WITHIN_S: Final = 60.0
 _POLL_S: Final = 0.5
-_ANSWER_MAX_BYTES: Final = 1024 * 1024
+_RESPONSE_MAX_BYTES: Final = 1024 * 1024
 
 Statuses = Callable[[str], Awaitable[list[tuple[str, str, str]]]]
 """Returns (channel, status, detail) of each notice of a registration."""
@@ -40,7 +40,7 @@ class Api:
     url: str
     key: str
 
-    def ask(self, method: str, path: str, body: Any = None, *, public: bool = False) -> tuple[int, Any]:
+    def request(self, method: str, path: str, body: Any = None, *, public: bool = False) -> tuple[int, Any]:
         """Send a request and return (status, document). Raises `Refused` without an answer."""
         data = None if body is None else json.dumps(body).encode()
         data = data or (b"" if method == "POST" else None)
@@ -52,10 +52,10 @@ class Api:
             request.add_header("idempotency-key", secrets.token_hex(16))
         try:
             with build_opener(ProxyHandler({})).open(request, timeout=TIMEOUT_S) as response:
-                return response.status, json.loads(response.read(_ANSWER_MAX_BYTES) or b"null")
+                return response.status, json.loads(response.read(_RESPONSE_MAX_BYTES) or b"null")
         except HTTPError as error:
             with error:
-                text = error.read(_ANSWER_MAX_BYTES)
+                text = error.read(_RESPONSE_MAX_BYTES)
             try:
                 return error.code, json.loads(text)
             except ValueError:
@@ -63,9 +63,9 @@ class Api:
         except (OSError, ValueError) as error:
             raise Refused(f"{self.url} does not answer: {getattr(error, 'reason', None) or error}") from error
 
-    def must(self, step: str, method: str, path: str, body: Any = None, *, public: bool = False) -> Any:
+    def request_ok(self, step: str, method: str, path: str, body: Any = None, *, public: bool = False) -> Any:
         """Send a request and return its JSON body. Raises `Refused` unless it succeeds."""
-        status, document = self.ask(method, path, body, public=public)
+        status, document = self.request(method, path, body, public=public)
         if status == 202:
             raise Refused(f"{step} was accepted, but not decided in time: nobody decides, or too slowly")
         if status not in (200, 201):
@@ -77,12 +77,12 @@ class Api:
 def register(api: Api, address: str) -> tuple[list[CheckResult], str, str]:
     """Create an event and register for it. Returns (results, registration, event). Raises `Refused`."""
     began_s = time.monotonic()
-    event = str(api.must("creating an event", "POST", "/v1/events", _event())["id"])
-    api.must("opening it", "POST", f"/v1/events/{event}/open")
+    event = str(api.request_ok("creating an event", "POST", "/v1/events", _event())["id"])
+    api.request_ok("opening it", "POST", f"/v1/events/{event}/open")
     created_s = time.monotonic() - began_s
     body = {"contact": {"name": "Canary", "email": address, "locale": "en"}, "seats": [{"category": "std"}]}
     began_s = time.monotonic()
-    response = api.must("registering", "POST", f"/v1/events/{event}/registrations", body, public=True)
+    response = api.request_ok("registering", "POST", f"/v1/events/{event}/registrations", body, public=True)
     decided_s = time.monotonic() - began_s
     registration = response.get("registration", {})
     if registration.get("status") != "confirmed":
@@ -100,7 +100,9 @@ def register(api: Api, address: str) -> tuple[list[CheckResult], str, str]:
     return results, str(registration["id"]), event
 
 
-async def told(registration: str, statuses: Statuses, within_s: float = TOLD_WITHIN_S) -> CheckResult:
+async def check_notice(
+    registration: str, statuses: Statuses, within_s: float = NOTIFIED_WITHIN_S
+) -> CheckResult:
     """Wait until the canary's notice is accepted."""
     import asyncio
 
@@ -127,7 +129,7 @@ async def told(registration: str, statuses: Statuses, within_s: float = TOLD_WIT
 def cancel_event(api: Api, event: str) -> CheckResult:
     """Cancel the canary's event."""
     try:
-        api.must("cancelling the event", "POST", f"/v1/events/{event}/cancel")
+        api.request_ok("cancelling the event", "POST", f"/v1/events/{event}/cancel")
     except Refused as refused:
         return warning("canary: its end", str(refused), f"cancel the event {event} by hand")
     return ok("canary: its end", "the event is cancelled")

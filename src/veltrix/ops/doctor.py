@@ -23,7 +23,7 @@ from urllib.request import ProxyHandler, build_opener
 
 from msgspec import convert
 
-from veltrix.adapters.sqlite.faults import whose
+from veltrix.adapters.sqlite.faults import permission_advice
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.disk_check import DiskCheck
@@ -35,7 +35,7 @@ from veltrix.domain import limits
 from veltrix.manual import MANUAL
 from veltrix.observability.checker import RESOURCE as CHECKER
 from veltrix.observability.diagnosis import Diagnosis, diagnosed, of_error, partitions_of
-from veltrix.ops.canary import ORGANIZER, Api, Refused, cancel_event, register, told
+from veltrix.ops.canary import ORGANIZER, Api, Refused, cancel_event, check_notice, register
 from veltrix.ops.findings import (
     SKEW_DANGER_S,
     CheckResult,
@@ -60,7 +60,7 @@ from veltrix.ports.errors import PortError, TermsBehind
 TIMEOUT_S: Final = 5.0
 EXPIRES_SOON_S: Final = 21 * 24 * 3600.0
 _ENGINES: Final = {"kafka": "Kafka", "postgres": "PostgreSQL", "etcd": "etcd"}
-_SILENT: Final = frozenset(
+_UNAVAILABLE_CODES: Final = frozenset(
     f"{name}_{what}" for name in _ENGINES for what in ("unreachable", "version", "primary")
 ) | {"clients_missing"}
 _DAY_S: Final = 24 * 3600.0
@@ -93,18 +93,18 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
         return all(result.state is not State.FAILED for result in new_results)
 
     config = loaded.config
-    add(_files(loaded))
-    add(_certificates(config))
+    add(_check_secret_files(loaded))
+    add(_check_certificates(config))
     if config.clustered:
-        add(_engines(await examine_engines(config, None)))
-        add(await _schemas(config))
+        add(_engine_results(await examine_engines(config, None)))
+        add(await _check_schemas(config))
         add(await examine_owners(config))
         add(await examine_progress(config))
         add(await examine_rules(config))
         add(await examine_problems(config))
     else:
-        disk_ok = not config.data.directory.is_dir() or add(_disk(config.data.directory))
-        if add(_data(config)) and disk_ok:
+        disk_ok = not config.data.directory.is_dir() or add(_check_disk(config.data.directory))
+        if add(_check_data_directory(config)) and disk_ok:
             add(await examine_progress(config))
             add(await examine_rules(config))
             add(await examine_problems(config))
@@ -113,7 +113,9 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
     if is_retired(config):
         return results
     url = options.url or (config.http.url() if config.clustered else config.http.local_url())
-    is_serving = add(await asyncio.to_thread(_service, url, {result.name for result in results}))
+    is_serving = add(
+        await asyncio.to_thread(_check_registration_service, url, {result.name for result in results})
+    )
     if not is_trial(config):
         add(await examine_payment_accounts(config))
     add(await examine_open_work(config))
@@ -124,13 +126,15 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
         remedy = "fix registration first"
         add([skipped("canary", "registration does not answer or is not ready", remedy)])
     else:
-        add(await _canary(config, url, options.mail_to))
+        add(await _run_canary(config, url, options.mail_to))
     return results
 
 
-def _engines(findings: Sequence[Finding]) -> list[CheckResult]:
+def _engine_results(findings: Sequence[Finding]) -> list[CheckResult]:
     """Convert the engines' findings to results, and add one that lists the available engines."""
-    unavailable = {finding.code.partition("_")[0] for finding in findings if finding.code in _SILENT}
+    unavailable = {
+        finding.code.partition("_")[0] for finding in findings if finding.code in _UNAVAILABLE_CODES
+    }
     available = [
         name for code, name in _ENGINES.items() if code not in unavailable and "clients" not in unavailable
     ]
@@ -143,7 +147,7 @@ def _engines(findings: Sequence[Finding]) -> list[CheckResult]:
     return results
 
 
-def _files(loaded: Loaded) -> list[CheckResult]:
+def _check_secret_files(loaded: Loaded) -> list[CheckResult]:
     key_file = loaded.config.secrets.master_key_file
     results = of_findings(judge_files(loaded))
     exists = os.path.exists(key_file)  # noqa: PTH110 - a Path raises an error for what this user may not see
@@ -152,12 +156,16 @@ def _files(loaded: Loaded) -> list[CheckResult]:
         results.append(failed("secrets.master_key_file", f"{key_file} does not exist", remedy))
     elif exists and not os.access(key_file, os.R_OK):
         results.append(
-            failed("secrets.master_key_file", f"{key_file} cannot be read by this user", whose(key_file))
+            failed(
+                "secrets.master_key_file",
+                f"{key_file} cannot be read by this user",
+                permission_advice(key_file),
+            )
         )
     return results or [ok("secret files", "readable by their owner only")]
 
 
-def _certificates(config: Config) -> list[CheckResult]:
+def _check_certificates(config: Config) -> list[CheckResult]:
     """Check the configured certificate files and the certificate of `http.public_url`."""
     results = []
     for key, path in certificate_files(config):
@@ -167,11 +175,11 @@ def _certificates(config: Config) -> list[CheckResult]:
             results.append(failed(key, f"{path} cannot be read: {error}", "correct the path or the file"))
     parts = urlsplit(config.http.public_url or "")
     if parts.scheme == "https" and parts.hostname:
-        results.append(_presented(parts.hostname, parts.port or 443))
+        results.append(_check_server_certificate(parts.hostname, parts.port or 443))
     return results
 
 
-def _presented(host: str, port: int) -> CheckResult:
+def _check_server_certificate(host: str, port: int) -> CheckResult:
     from cryptography import x509
 
     name = f"the certificate of {host}"
@@ -195,7 +203,7 @@ def judge_expiry(name: str, not_after: float, now_s: float | None = None) -> Che
     return ok(name, message)
 
 
-async def _schemas(config: Config) -> list[CheckResult]:
+async def _check_schemas(config: Config) -> list[CheckResult]:
     from veltrix.adapters.postgres.schema import examine_schema
     from veltrix.app.engines import AUDIT_ROLE, REGISTRATION_ROLE, postgres_settings
 
@@ -225,7 +233,7 @@ async def _schemas(config: Config) -> list[CheckResult]:
     return results
 
 
-def _data(config: Config) -> list[CheckResult]:
+def _check_data_directory(config: Config) -> list[CheckResult]:
     """Check the data directory of a single-machine deployment."""
     directory = config.data.directory
     results = []
@@ -236,16 +244,20 @@ def _data(config: Config) -> list[CheckResult]:
             DataDirectory.of(config).refuse_incomplete()
             refuse_retired(DataDirectory.of(config))
         except PortError as error:
-            results.append(_unusable(error))
-        results += _ledger(directory / "ledger.db")
+            results.append(_unusable_data_result(error))
+        results += _check_sqlite_ledger(directory / "ledger.db")
     except PortError as error:
-        return results or [_unusable(error)]
+        return results or [_unusable_data_result(error)]
     except PermissionError as error:
-        return [failed("data", f"{directory} cannot be used by this user", whose(Path(error.filename)))]
+        return [
+            failed(
+                "data", f"{directory} cannot be used by this user", permission_advice(Path(error.filename))
+            )
+        ]
     return results
 
 
-def _ledger(path: Path) -> list[CheckResult]:
+def _check_sqlite_ledger(path: Path) -> list[CheckResult]:
     """Check the ledger's constraints and log time. Raises `PortError` if it cannot be opened."""
     from veltrix.adapters.sqlite.database import Database
     from veltrix.adapters.sqlite.schema import KIND
@@ -268,7 +280,7 @@ def _ledger(path: Path) -> list[CheckResult]:
     ]
 
 
-def _unusable(error: PortError) -> CheckResult:
+def _unusable_data_result(error: PortError) -> CheckResult:
     """Return a failure for an unusable data directory, with the remedy from the error."""
     diagnosis = of_error("data", "cannot be used", str(error), f"see {MANUAL}/operators/backup.md#restore")
     return failed("data", diagnosis.problem, diagnosis.remedy)
@@ -286,7 +298,7 @@ def judge_log_time(log_time_ms: int) -> CheckResult:
     )
 
 
-def _disk(directory: Path) -> list[CheckResult]:
+def _check_disk(directory: Path) -> list[CheckResult]:
     """Check that the disk is writable and has free space."""
     check = DiskCheck(directory)
     check.check()
@@ -295,7 +307,7 @@ def _disk(directory: Path) -> list[CheckResult]:
     return results or [ok("disk", f"{check.free_bytes / 2**30:,.0f} GiB are free for {directory}")]
 
 
-def _service(url: str, checked: Collection[str]) -> list[CheckResult]:
+def _check_registration_service(url: str, checked: Collection[str]) -> list[CheckResult]:
     """Check that the registration service responds, is ready and has the right time.
 
     If it is ready, problems whose check is in `checked` are not reported a second time.
@@ -355,12 +367,14 @@ def judge_service(
     ]
 
 
-async def _canary(config: Config, url: str, mail_to: str) -> list[CheckResult]:
+async def _run_canary(config: Config, url: str, mail_to: str) -> list[CheckResult]:
     try:
-        async with _key(config) as key:
+        async with _canary_api_key(config) as key:
             api = Api(url, key)
-            results, registration, event = await asyncio.to_thread(register, api, mail_to or _address(config))
-            results.append(await _told(config, registration))
+            results, registration, event = await asyncio.to_thread(
+                register, api, mail_to or _sender_address(config)
+            )
+            results.append(await _check_canary_mail(config, registration))
             results.append(await asyncio.to_thread(cancel_event, api, event))
             return results
     except Refused as refused:
@@ -369,13 +383,13 @@ async def _canary(config: Config, url: str, mail_to: str) -> list[CheckResult]:
         return [failed("canary", str(error), f"fix that, or set an API key in {_KEY_VARIABLE}")]
 
 
-def _address(config: Config) -> str:
+def _sender_address(config: Config) -> str:
     """Return the sender's address, which is the default recipient of the canary's mail."""
     return config.notification.sender.rpartition("<")[2].rstrip(">")
 
 
 @asynccontextmanager
-async def _key(config: Config) -> AsyncIterator[str]:
+async def _canary_api_key(config: Config) -> AsyncIterator[str]:
     """Yield the API key from the environment, or else a temporary key."""
     from veltrix.ops.stores import api_keys
     from veltrix.ports.access import Scope
@@ -394,17 +408,17 @@ async def _key(config: Config) -> AsyncIterator[str]:
             await access.revoke(key.id)
 
 
-async def _told(config: Config, registration: str) -> CheckResult:
-    from veltrix.ops.stores import opened_paths
+async def _check_canary_mail(config: Config, registration: str) -> CheckResult:
+    from veltrix.ops.stores import opened_trace_stores
     from veltrix.ports.notification.notices import Wanted
 
-    async with opened_paths(config) as (_, _, deliveries, _):
+    async with opened_trace_stores(config) as (_, _, deliveries, _):
 
         async def statuses(registration_id: str) -> list[tuple[str, str, str]]:
             matches = await deliveries.search(Wanted(registration=registration_id), None, 10)
             return [(delivery.notice.channel, delivery.status.value, delivery.detail) for delivery in matches]
 
-        result = await told(registration, statuses)
+        result = await check_notice(registration, statuses)
     if result.state is State.OK and config.notification.channel == "spool":
         remedy = 'set notification.channel to "smtp", and smtp.host'
         if is_trial(config):
@@ -413,7 +427,7 @@ async def _told(config: Config, registration: str) -> CheckResult:
     return result
 
 
-_START = "start {0}; if it runs, see its log"
+_START_REMEDY = "start {0}; if it runs, see its log"
 
 
 async def examine_owners(config: Config) -> list[CheckResult]:
@@ -441,12 +455,12 @@ async def _examine_terms(config: Config) -> list[CheckResult]:
     """Check that etcd grants terms that the ledger accepts; otherwise no process can own a partition."""
     from veltrix.adapters.etcd.epoch import verify_term
     from veltrix.adapters.postgres import PostgresLedger
-    from veltrix.app.engines import AUDIT_ROLE, opened_etcd, opened_postgres
+    from veltrix.app.engines import AUDIT_ROLE, open_etcd, open_postgres
 
     async with AsyncExitStack() as stack:
         try:
-            etcd = await opened_etcd(config, stack)
-            ledger = PostgresLedger(await opened_postgres(config, "veltrix-doctor", AUDIT_ROLE, stack))
+            etcd = await open_etcd(config, stack)
+            ledger = PostgresLedger(await open_postgres(config, "veltrix-doctor", AUDIT_ROLE, stack))
             heads = [await ledger.head(partition) for partition in range(config.log.partitions)]
             if terms := [head.term for head in heads if head is not None]:
                 await etcd.run(verify_term, etcd, max(terms))
@@ -463,7 +477,7 @@ def judge_owners(partitions: int, owned: Collection[str]) -> list[CheckResult]:
     results = [ok("processing", f"all {partitions} partitions have an owner")]
     if unowned:
         message = f"no process owns {partitions_of(unowned)}: registrations are not decided"
-        results = [failed("processing", message, _START.format("processing"))]
+        results = [failed("processing", message, _START_REMEDY.format("processing"))]
     for name, resource, duty, consequence in (
         ("ticker", "ticker", "process due work", "holds do not expire, events do not end"),
         (
@@ -477,6 +491,6 @@ def judge_owners(partitions: int, owned: Collection[str]) -> list[CheckResult]:
             results.append(ok(name, f"one process is elected to {duty}"))
         else:
             results.append(
-                failed(name, f"no process is elected to {duty}: {consequence}", _START.format(name))
+                failed(name, f"no process is elected to {duty}: {consequence}", _START_REMEDY.format(name))
             )
     return results

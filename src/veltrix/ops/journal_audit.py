@@ -47,7 +47,7 @@ class _Transit(NamedTuple):
     subject: str
 
 
-class _Derived:
+class _DerivedJournal:
     """A journal rebuilt in memory from the ledger's facts."""
 
     def __init__(self, queries: Queries, rebookings: LegacyRebookings) -> None:
@@ -113,9 +113,9 @@ class JournalAudit:
 
     async def run(self, now_ms: int, progress: Callable[[int, int], None]) -> JournalReport:
         cursors = await self.store.cursors()  # first, so that the derived rows include all up to them
-        derived = _Derived(self.queries, self.rebookings)
+        derived = _DerivedJournal(self.queries, self.rebookings)
         await derived.read(self.partitions, progress)
-        stuck = await self._stuck(derived, now_ms, progress)
+        stuck = await self._find_stuck_money(derived, now_ms, progress)
         problems = list(islice(_unbalanced(derived), limits.AUDIT_PROBLEMS_SHOWN))
         problems += stuck[: limits.AUDIT_PROBLEMS_SHOWN]
         if (row := await self._differing_row(derived, cursors)) is not None:
@@ -125,7 +125,9 @@ class JournalAudit:
             )
         return JournalReport(len(derived.registrations), len(derived.rows), problems)
 
-    async def _stuck(self, derived: _Derived, now_ms: int, progress: Callable[[int, int], None]) -> list[str]:
+    async def _find_stuck_money(
+        self, derived: _DerivedJournal, now_ms: int, progress: Callable[[int, int], None]
+    ) -> list[str]:
         """Report money in transit whose event has no active job.
 
         The ledger is read again after the jobs, because a job that just finished has added facts.
@@ -144,7 +146,9 @@ class JournalAudit:
             and (row := derived.last_moves[transit]).event not in busy_events
         ]
 
-    async def _differing_row(self, derived: _Derived, cursors: Mapping[int, Cursor]) -> JournalRow | None:
+    async def _differing_row(
+        self, derived: _DerivedJournal, cursors: Mapping[int, Cursor]
+    ) -> JournalRow | None:
         """Return the first row that differs between the stored and the derived journal.
 
         Partitions that are ahead of a restored ledger are skipped, because the next start rebuilds them.
@@ -163,7 +167,7 @@ class JournalAudit:
         return next(iter(expected.values()), None)
 
 
-def _unbalanced(derived: _Derived) -> Iterator[str]:
+def _unbalanced(derived: _DerivedJournal) -> Iterator[str]:
     rows = defaultdict[str, list[Charge | Entry]](list)
     for row in derived.rows.values():
         rows[row.registration].append(row.row)

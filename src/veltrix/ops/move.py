@@ -32,7 +32,7 @@ from veltrix.adapters.postgres.roles import OWNER
 from veltrix.adapters.sqlite import DataDirectoryLock, SqliteLedger, SqliteLog
 from veltrix.adapters.sqlite.dump import Dump
 from veltrix.app.data_directory import DataDirectory, Moved
-from veltrix.app.engines import kafka_settings, opened_etcd, opened_postgres, postgres_settings
+from veltrix.app.engines import kafka_settings, open_etcd, open_postgres, postgres_settings
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.domain.decider import RULES
@@ -128,7 +128,7 @@ class _Move:
         stack.push_async_callback(log.close)
         ledger = await SqliteLedger.open(source / "ledger.db", read_only=True)
         stack.push_async_callback(ledger.close)
-        etcd = await opened_etcd(config, stack)
+        etcd = await open_etcd(config, stack)
         copy = LogCopy(kafka_settings(config, _NAME))
         target = await KafkaLog.open(
             kafka_settings(config, _NAME),
@@ -141,7 +141,7 @@ class _Move:
         stack.callback(platform.close)
         vault = await DatabaseImport.open(postgres_settings(config, _NAME, OWNER, vault=True), vault=True)
         stack.callback(vault.close)
-        postgres = await opened_postgres(config, _NAME, OWNER, stack)
+        postgres = await open_postgres(config, _NAME, OWNER, stack)
         return cls(
             config, data, command, step, dump, dump.heads(), log, ledger, etcd, copy, target, platform, vault,
             postgres, MoveReport(str(source)),
@@ -162,7 +162,7 @@ class _Move:
         await self._copy_rows()
         if self.report.passed:
             await self._audit(
-                "target", renumbered(self.target), _AsMoved(PostgresLedger(self.postgres), self)
+                "target", renumbered(self.target), _CompletedLedgerView(PostgresLedger(self.postgres), self)
             )
         if self.report.passed:
             self.report.master_key = self._copy_master_key()
@@ -262,13 +262,13 @@ class _Move:
             done += end
         self.report.partitions, self.report.records = len(bounds), total
         decided = {head.partition: head.next_offset for head in self.heads}
-        base = self._base
+        base = self._first_offset
         self.report.undecided = sum(
             end - max(0, decided.get(partition, base) - base) for partition, (_, end) in enumerate(bounds)
         )
 
     @property
-    def _base(self) -> int:
+    def _first_offset(self) -> int:
         from veltrix.domain.identifiers import first_offset
 
         return first_offset(self.log.identity.generation)
@@ -321,7 +321,7 @@ class _Move:
 
 
 @dataclass(slots=True)
-class _AsMoved:
+class _CompletedLedgerView:
     """A view of the target ledger as it will be once the move's mark is removed."""
 
     ledger: PostgresLedger

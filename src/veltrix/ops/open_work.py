@@ -46,7 +46,7 @@ def judge_stalls(stalls: Sequence[Stall], now_ms: int) -> list[CheckResult]:
         failed(
             f"stalled work of {organizer}",
             f"{kind}, for up to {(now_ms - group[0].since_ms) // 60_000} min: "
-            + _listed([f"{stall.id} ({stall.problem})" for stall in group]),
+            + _format_names([f"{stall.id} ({stall.problem})" for stall in group]),
             "search registration's log for the id, and repair the cause; the work then continues",
         )
         for (organizer, kind), group in groups.items()
@@ -60,7 +60,7 @@ def judge_refunds(refunds: Sequence[Document]) -> list[CheckResult]:
     return [
         warning(
             f"failed refunds of {organizer}",
-            f"{len(names)} unresolved: {_listed(names)}",
+            f"{len(names)} unresolved: {_format_names(names)}",
             "ask the organizer to resolve them under “Needs you”; refund_failed in the log has the reasons",
         )
         for organizer, names in groups.items()
@@ -78,6 +78,6 @@ def judge_webhooks(organizers: Sequence[str]) -> list[CheckResult]:
     ]
 
 
-def _listed(names: Sequence[str]) -> str:
+def _format_names(names: Sequence[str]) -> str:
     omitted = len(names) - limits.DOCTOR_ITEMS_SHOWN
     return ", ".join(names[: limits.DOCTOR_ITEMS_SHOWN]) + (f", and {omitted} more" if omitted > 0 else "")

@@ -34,21 +34,21 @@ async def examine_payment_accounts(config: Config) -> list[CheckResult]:
             result
             for record in accounts
             if record.value.provider in providers
-            for result in await _examine(record, providers[record.value.provider], config)
+            for result in await _check_account(record, providers[record.value.provider], config)
         ]
     finally:
         for provider in providers.values():
             await provider.close_connections()
 
 
-async def _examine(
+async def _check_account(
     record: Record[StoredProviderAccount], provider: BookedProvider, config: Config
 ) -> list[CheckResult]:
     """Check the API key and the webhook of one account."""
     organizer, account = record.document.organizer, record.value
     name = f"{account.provider.capitalize()} account of {organizer}"
     try:
-        key_info = await provider.check(account.opened)
+        key_info = await provider.check(account.credentials)
     except Rejected as error:
         return [
             failed(
@@ -66,26 +66,30 @@ async def _examine(
     if not key_info.restricted:
         remedy = f"create a restricted key at the provider, and enter it on {_PAGE}"
         results = [warning(name, f"the API key works, {kind}, but may do everything", remedy)]
-    if not await is_permitted(provider, account.opened, Permission.DISPUTES):
+    if not await is_permitted(provider, account.credentials, Permission.DISPUTES):
         message = "the API key may not read disputes, so chargebacks are missing from the books"
         results.append(
             warning(f"disputes of {organizer}", message, "let the key read Disputes at the provider")
         )
-    if not await is_permitted(provider, account.opened, Permission.BALANCE):
+    if not await is_permitted(provider, account.credentials, Permission.BALANCE):
         message = "the balance cannot be read, so fees and payouts are missing from the books"
         results.append(warning(f"balance of {organizer}", message, f"select Check this account on {_PAGE}"))
     if account.provider == "stripe":
         path = f"/payment-notices/{account.provider}/{organizer}"
-        results += await _webhook(f"webhook of {organizer}", account, provider, config.http.url() + path)
-        results.append(_signing_secret(f"notices for {organizer}", account))
+        results += await _check_webhook(
+            f"webhook of {organizer}", account, provider, config.http.url() + path
+        )
+        results.append(_check_signing_secret(f"notices for {organizer}", account))
     if account.has_payouts_token:
-        results.append(await _payouts_token(f"payouts of {organizer}", account, provider))
+        results.append(await _check_payouts_token(f"payouts of {organizer}", account, provider))
     return results
 
 
-async def _payouts_token(name: str, account: StoredProviderAccount, provider: BookedProvider) -> CheckResult:
+async def _check_payouts_token(
+    name: str, account: StoredProviderAccount, provider: BookedProvider
+) -> CheckResult:
     try:
-        await provider.probe(account.opened, Permission.PAYOUTS)
+        await provider.probe(account.credentials, Permission.PAYOUTS)
     except Rejected as error:
         return warning(name, f"the access token was refused: {error}", f"enter a new one on {_PAGE}")
     except (Unavailable, OutcomeUnknown) as error:
@@ -98,12 +102,12 @@ def judge_unreachable(name: str, error: PortError) -> CheckResult:
     return failed(name, f"the provider does not answer, so nobody can pay: {error}", remedy)
 
 
-async def _webhook(
+async def _check_webhook(
     name: str, account: StoredProviderAccount, provider: BookedProvider, address: str
 ) -> list[CheckResult]:
     """Check that the provider has an enabled webhook for `address`."""
     try:
-        endpoint = await provider.endpoint(account.opened, address)
+        endpoint = await provider.endpoint(account.credentials, address)
     except Rejected:
         remedy = "let the key read Webhook Endpoints, or look at the webhook at Stripe yourself"
         return [skipped(name, "the API key may not read webhooks", remedy)]
@@ -121,7 +125,7 @@ async def _webhook(
     return [ok(name, f"enabled at Stripe, for {address}")]
 
 
-def _signing_secret(name: str, account: StoredProviderAccount) -> CheckResult:
+def _check_signing_secret(name: str, account: StoredProviderAccount) -> CheckResult:
     remedy = f"copy the webhook's signing secret from Stripe to {_PAGE}"
     if not account.notice_secret:
         return failed(name, "there is no signing secret, so all are refused", remedy)

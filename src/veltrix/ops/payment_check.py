@@ -106,11 +106,11 @@ async def read_only_stores(config: Config) -> AsyncIterator[ReadOnlyStores]:
         store = await stack.enter_async_context(documents(config))
         if config.clustered:
             from veltrix.adapters.postgres import PostgresLedger, PostgresVault
-            from veltrix.app.engines import REGISTRATION_ROLE, opened_postgres
+            from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 
             login = config, "veltrix-payments", REGISTRATION_ROLE, stack
-            queries = PostgresLedger(await opened_postgres(*login))
-            vault = PostgresVault(await opened_postgres(*login, vault=True))
+            queries = PostgresLedger(await open_postgres(*login))
+            vault = PostgresVault(await open_postgres(*login, vault=True))
         else:
             queries = ledger = await sqlite.SqliteLedger.open(directory / "ledger.db", read_only=True)
             stack.push_async_callback(ledger.close)

@@ -13,14 +13,14 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.ledger import Ledger
 from veltrix.ports.log import Log
 
-LOOKS: Final = 10
-LOOK_S: Final = 0.5
+POLL_COUNT: Final = 10
+POLL_INTERVAL_S: Final = 0.5
 """A partition with undecided records must decide one between the first poll and the last."""
 _NAME: Final = "decisions"
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class StalledPartition:
     """A partition that is stuck at `offset` with `waiting` undecided records."""
 
     partition: int
@@ -32,19 +32,21 @@ async def examine_progress(config: Config) -> list[CheckResult]:
     """Check the partitions of a deployment."""
     try:
         async with opened_records(config, write=False) as (log, ledger):
-            return judge_progress(await standing(log, ledger))
+            return judge_progress(await find_stalled_partitions(log, ledger))
     except PortError as error:
         return [skipped(_NAME, str(error), "fix log and ledger first")]
 
 
-async def standing(log: Log, ledger: Ledger, look_s: float = LOOK_S) -> list[Standing]:
+async def find_stalled_partitions(
+    log: Log, ledger: Ledger, look_s: float = POLL_INTERVAL_S
+) -> list[StalledPartition]:
     """Return the partitions whose backlog does not advance. Returns at once if there is no backlog."""
-    stalled = await _waiting(log, ledger, range(log.identity.partitions))
-    for _ in range(LOOKS):
+    stalled = await _read_backlogs(log, ledger, range(log.identity.partitions))
+    for _ in range(POLL_COUNT):
         if not stalled:
             break
         await asyncio.sleep(look_s)
-        current = await _waiting(log, ledger, list(stalled))
+        current = await _read_backlogs(log, ledger, list(stalled))
         stalled = {
             partition: stall
             for partition, stall in current.items()
@@ -53,25 +55,27 @@ async def standing(log: Log, ledger: Ledger, look_s: float = LOOK_S) -> list[Sta
     return list(stalled.values())
 
 
-async def _waiting(log: Log, ledger: Ledger, partitions: range | list[int]) -> dict[int, Standing]:
+async def _read_backlogs(
+    log: Log, ledger: Ledger, partitions: range | list[int]
+) -> dict[int, StalledPartition]:
     backlogs = {}
     for partition in partitions:
         head = await ledger.head(partition)
         first, end = await log.bounds(partition)
         offset = first if head is None else head.next_offset
         if offset < end:
-            backlogs[partition] = Standing(partition, offset, end - offset)
+            backlogs[partition] = StalledPartition(partition, offset, end - offset)
     return backlogs
 
 
-def judge_progress(stalled: list[Standing]) -> list[CheckResult]:
+def judge_progress(stalled: list[StalledPartition]) -> list[CheckResult]:
     """Return a failure for each stalled partition, or a single success."""
     if not stalled:
         return [ok(_NAME, "every partition decides what is in the log")]
     return [
         failed(
             f"{_NAME} of partition {stall.partition}",
-            f"none for {LOOKS * LOOK_S:g} s, and {stall.waiting:,} records wait "
+            f"none for {POLL_COUNT * POLL_INTERVAL_S:g} s, and {stall.waiting:,} records wait "
             f"from offset {stall.offset} on",
             "see processing's log: partition_stuck and partition_interrupted name the error. If the record "
             f"itself is the cause, run: veltrix record skip {stall.partition} {stall.offset}",

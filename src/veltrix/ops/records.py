@@ -34,7 +34,7 @@ class RecordLedger(Ledger, LedgerRows, Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class SetAside:
+class QuarantinedRecord:
     """A record that was quarantined or skipped, and why."""
 
     partition: int
@@ -42,11 +42,11 @@ class SetAside:
     reason: str
 
 
-async def set_aside(config: Config) -> list[SetAside]:
+async def list_quarantined(config: Config) -> list[QuarantinedRecord]:
     """Return all quarantined or skipped records, ordered by partition and offset."""
     async with opened_records(config, write=False) as (log, ledger):
         return [
-            SetAside(partition, offset, reason)
+            QuarantinedRecord(partition, offset, reason)
             for partition in range(log.identity.partitions)
             for offset, reason in sorted((await ledger.quarantined(partition)).items())
         ]
@@ -116,16 +116,16 @@ async def opened_records(config: Config, *, write: bool) -> AsyncIterator[tuple[
             from veltrix.app.engines import (
                 ROLES,
                 Kind,
-                opened_for_audit,
-                opened_log,
-                opened_postgres,
+                open_for_audit,
+                open_log,
+                open_postgres,
             )
 
             if not write:
-                yield await opened_for_audit(config, stack)
+                yield await open_for_audit(config, stack)
                 return
-            postgres = await opened_postgres(config, "veltrix-record", ROLES[Kind.PROCESSING], stack)
-            log, _ = await opened_log(config, "veltrix-record", postgres, stack, write=False)
+            postgres = await open_postgres(config, "veltrix-record", ROLES[Kind.PROCESSING], stack)
+            log, _ = await open_log(config, "veltrix-record", postgres, stack, write=False)
             yield log, PostgresLedger(postgres)
             return
         DataDirectory.of(config).refuse_unusable()

@@ -11,7 +11,7 @@ from veltrix.ops.payment_check import read_only_stores, read_open_items
 from veltrix.ops.restoring.losses import unreadable_data
 from veltrix.ops.restoring.orders import later_orders
 from veltrix.ops.restoring.repair import RestoreReport
-from veltrix.ops.restoring.restore import unfinished
+from veltrix.ops.restoring.restore import is_restore_unfinished
 
 
 async def check_restore(config: Config) -> RestoreReport:
@@ -20,6 +20,6 @@ async def check_restore(config: Config) -> RestoreReport:
             orders = await later_orders(stores, retirement.until_ms)
         reason = f"a restored server has replaced this one, and may lack {len(orders):,} of its orders"
         return RestoreReport(reason=reason, open_items=orders)
-    if unfinished(config):
+    if is_restore_unfinished(config):
         return RestoreReport(reason="the restore is not complete; run veltrix restore")
     return RestoreReport(open_items=await unreadable_data(config) + await read_open_items(config))

@@ -9,7 +9,7 @@ from veltrix.adapters.sqlite import SqliteLedger, SqliteVault
 from veltrix.adapters.system import SystemClock
 from veltrix.app.cluster_extra import require_extra
 from veltrix.app.data_directory import DataDirectory
-from veltrix.app.notification_ports import opened_notification_ports
+from veltrix.app.notification_ports import open_notification_ports
 from veltrix.config import Config
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.messaging.bounces import BounceHandler
@@ -20,17 +20,17 @@ from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.vault import Vault
 
 
-def suppression_book(config: Config, notification_ports: NotificationPorts) -> SuppressionService:
+def create_suppression_service(config: Config, notification_ports: NotificationPorts) -> SuppressionService:
     return SuppressionService(
         notification_ports, AddressHashes.from_secret(links_signer(config).secret), SystemClock()
     )
 
 
 @asynccontextmanager
-async def opened_returns(config: Config) -> AsyncIterator[BounceHandler]:
+async def opened_bounce_handler(config: Config) -> AsyncIterator[BounceHandler]:
     async with AsyncExitStack() as stack:
-        notification_ports = await stack.enter_async_context(opened_notification_ports(config))
-        queries, vault = await _sources(config, stack)
+        notification_ports = await stack.enter_async_context(open_notification_ports(config))
+        queries, vault = await _open_ledger_and_vault(config, stack)
         signer = links_signer(config)
         yield BounceHandler(
             notification_ports.notification_settings,
@@ -43,16 +43,16 @@ async def opened_returns(config: Config) -> AsyncIterator[BounceHandler]:
         )
 
 
-async def _sources(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault]:
+async def _open_ledger_and_vault(config: Config, stack: AsyncExitStack) -> tuple[Queries, Vault]:
     if config.clustered:
         require_extra()
         from veltrix.adapters.postgres import PostgresLedger, PostgresVault
-        from veltrix.app.engines import REGISTRATION_ROLE, opened_postgres
+        from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 
         name = "veltrix-bounce"
-        postgres = await opened_postgres(config, name, REGISTRATION_ROLE, stack)
+        postgres = await open_postgres(config, name, REGISTRATION_ROLE, stack)
         return PostgresLedger(postgres), PostgresVault(
-            await opened_postgres(config, name, REGISTRATION_ROLE, stack, vault=True)
+            await open_postgres(config, name, REGISTRATION_ROLE, stack, vault=True)
         )
     DataDirectory.of(config).refuse_unusable()
     directory = config.data.directory

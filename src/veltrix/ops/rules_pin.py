@@ -6,7 +6,7 @@ from contextlib import AsyncExitStack
 from typing import Final
 
 from veltrix.config import Config
-from veltrix.config.runtime import overlaid
+from veltrix.config.runtime import apply_valid
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.rules_versions import Fix, Since
 from veltrix.ops.findings import CheckResult, ok, skipped, warning
@@ -58,10 +58,10 @@ async def pinned_version(config: Config) -> int:
     if not config.clustered:
         return config.processing.rules_version
     from veltrix.adapters.etcd import EtcdClusterSettings
-    from veltrix.app.engines import opened_etcd
+    from veltrix.app.engines import open_etcd
 
     async with AsyncExitStack() as stack:
-        settings = EtcdClusterSettings(await opened_etcd(config, stack))
+        settings = EtcdClusterSettings(await open_etcd(config, stack))
         stack.push_async_callback(settings.close)
-        in_force, _ = overlaid(config, (await settings.get()).values)
+        in_force, _ = apply_valid(config, (await settings.get()).values)
     return in_force.processing.rules_version

@@ -45,9 +45,9 @@ async def audit(config: Config, step: Step) -> AuditReport:
     async with AsyncExitStack() as stack:
         if config.clustered:
             require_extra()
-            from veltrix.app.engines import opened_for_audit
+            from veltrix.app.engines import open_for_audit
 
-            log, postgres = await opened_for_audit(config, stack)
+            log, postgres = await open_for_audit(config, stack)
             report, queries = await run_audit(log, postgres, step, draws.read), postgres
         else:
             DataDirectory.of(config).refuse_half_copied()
@@ -107,9 +107,9 @@ async def _journal_and_documents(config: Config, stack: AsyncExitStack) -> tuple
 
     if config.clustered:
         from veltrix.adapters.postgres.tables import PostgresTables
-        from veltrix.app.engines import AUDIT_ROLE, opened_postgres
+        from veltrix.app.engines import AUDIT_ROLE, open_postgres
 
-        tables = PostgresTables(await opened_postgres(config, "veltrix-audit", AUDIT_ROLE, stack))
+        tables = PostgresTables(await open_postgres(config, "veltrix-audit", AUDIT_ROLE, stack))
         return SqlJournal(tables), SqlDocuments(tables)
     store: JournalStore = MemoryJournal()
     documents: Documents = MemoryDocuments()
@@ -123,16 +123,16 @@ async def _journal_and_documents(config: Config, stack: AsyncExitStack) -> tuple
 
 
 @asynccontextmanager
-async def opened_paths(config: Config) -> AsyncIterator[tuple[Log, Queries, Deliveries, Signer]]:
+async def opened_trace_stores(config: Config) -> AsyncIterator[tuple[Log, Queries, Deliveries, Signer]]:
     """The log, ledger and deliveries for `veltrix trace`, and the signer that reads links and tokens."""
     async with AsyncExitStack() as stack:
         if config.clustered:
             require_extra()
             from veltrix.adapters.postgres import PostgresNotices
-            from veltrix.app.engines import AUDIT_ROLE, opened_for_audit, opened_postgres, shared_signer
+            from veltrix.app.engines import AUDIT_ROLE, open_for_audit, open_postgres, shared_signer
 
-            log, ledger = await opened_for_audit(config, stack)
-            postgres = await opened_postgres(config, "veltrix-trace", AUDIT_ROLE, stack)
+            log, ledger = await open_for_audit(config, stack)
+            postgres = await open_postgres(config, "veltrix-trace", AUDIT_ROLE, stack)
             yield log, ledger, PostgresNotices(postgres), shared_signer(config)
             return
         DataDirectory.of(config).refuse_half_copied()

@@ -151,9 +151,9 @@ class VaultAudit:
             for event in events
             if event.hash_key not in hash_keys
         ]
-        payloads, parts = await self._unreadable(self._payloads(events), report), list[_RecordPart]()
+        payloads, parts = await self._find_unreadable(self._payloads(events), report), list[_RecordPart]()
         try:
-            parts = await self._unreadable(self._record_parts(), report)
+            parts = await self._find_unreadable(self._record_parts(), report)
         except DecryptionError as error:
             report.records_skipped = str(error)
         erased_keys = await self._erased_keys(events, payloads)
@@ -168,7 +168,7 @@ class VaultAudit:
         """The keys in a backup that decrypt lost invoices which must still be retained on the ISO date
         `today`. No other key is read from the backup."""
         events = await self.events()
-        unreadable = await self._unreadable(self._payloads(events), VaultReport())
+        unreadable = await self._find_unreadable(self._payloads(events), VaultReport())
         erased_keys = await self._erased_keys(events, unreadable)
         wanted = [
             payload
@@ -179,7 +179,7 @@ class VaultAudit:
         valid_ids = (payload.box.key_id for payload in wanted if _is_readable(payload, keys))
         return {key_id: keys[key_id] for key_id in valid_ids}
 
-    async def _unreadable(self, pages: AsyncIterator[list[_Item]], report: VaultReport) -> list[_Item]:
+    async def _find_unreadable(self, pages: AsyncIterator[list[_Item]], report: VaultReport) -> list[_Item]:
         """Return the items that cannot be decrypted, and count the others in `report`."""
         unreadable: list[_Item] = []
         async for page in pages:

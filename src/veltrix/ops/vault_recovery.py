@@ -66,9 +66,9 @@ async def _open_audit(config: Config, stack: AsyncExitStack, vault: Vault) -> Va
     documents: Documents = MemoryDocuments()  # early releases have no file for them
     if config.clustered:
         from veltrix.adapters import postgres
-        from veltrix.app.engines import REGISTRATION_ROLE, opened_postgres
+        from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 
-        pool = await opened_postgres(config, "veltrix-vault", REGISTRATION_ROLE, stack)
+        pool = await open_postgres(config, "veltrix-vault", REGISTRATION_ROLE, stack)
         ledger, documents = postgres.PostgresLedger(pool), SqlDocuments(postgres.PostgresTables(pool))
     else:
         ledger = await SqliteLedger.open(config.data.directory / "ledger.db", read_only=True)
@@ -89,10 +89,10 @@ async def _open_vault(
     if config.clustered:
         require_extra()
         from veltrix.adapters.postgres import PostgresVault
-        from veltrix.app.engines import REGISTRATION_ROLE, opened_postgres
+        from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 
         return PostgresVault(
-            await opened_postgres(config, "veltrix-vault", REGISTRATION_ROLE, stack, vault=True)
+            await open_postgres(config, "veltrix-vault", REGISTRATION_ROLE, stack, vault=True)
         )
     directory = DataDirectory.of(config)
     directory.refuse_half_copied()

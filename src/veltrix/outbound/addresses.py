@@ -65,16 +65,16 @@ _GLOBAL_UNICAST: Final = ipaddress.IPv6Network("2000::/3")
 _NAT64: Final = ipaddress.IPv6Network("64:ff9b::/96")
 
 
-class Allowed:
+class AddressPolicy:
     """Allows public addresses, and those in `networks`. With `NOWHERE`, allows no address."""
 
     def __init__(self, networks: Iterable[str] = ()) -> None:
         self._is_isolated = networks == NOWHERE
         self._networks: list[Network] = [] if self._is_isolated else [*map(ipaddress.ip_network, networks)]
 
-    def listed(self, host: str) -> bool:
+    def is_listed(self, host: str) -> bool:
         """Whether the address is in `networks`."""
-        return self._listed(_unwrapped(_parsed(host)))
+        return self._is_in_networks(_unwrap_ipv4(_parse_address(host)))
 
     def refusal(self, host: str) -> str | None:
         """Why nothing may be sent to the IP address `host`, in a few words; None if it is allowed.
@@ -84,16 +84,16 @@ class Allowed:
         """
         if self._is_isolated:
             return "out of reach for a trial copy"
-        address = _unwrapped(_parsed(host))
+        address = _unwrap_ipv4(_parse_address(host))
         if isinstance(address, ipaddress.IPv6Address) and address in _NAT64:
             # An operator with DNS64 allows the translator's prefix. That must not allow the addresses behind
             # it.
             translated = ipaddress.IPv4Address(int(address) & 0xFFFF_FFFF)
-            if not self._listed(translated) and special_use(translated) is not None:
+            if not self._is_in_networks(translated) and special_use(translated) is not None:
                 return f"translated to {special_use(translated)} (NAT64)"
-        return None if self._listed(address) else special_use(address)
+        return None if self._is_in_networks(address) else special_use(address)
 
-    def _listed(self, address: Address) -> bool:
+    def _is_in_networks(self, address: Address) -> bool:
         return any(address.version == network.version and address in network for network in self._networks)
 
 
@@ -107,14 +107,14 @@ def special_use(address: Address) -> str | None:
     return reserved_for or (None if address in _GLOBAL_UNICAST else "reserved")
 
 
-def literal(host: str) -> str | None:
+def parse_ip_literal(host: str) -> str | None:
     """The IP address of a URL's host in any notation; None for a host name.
 
     Resolvers accept `0x7f.1`, `0177.1`, `127.1` and `2130706433` as 127.0.0.1, so these are addresses too.
     """
     bare = host.strip("[]")
     try:
-        return str(_parsed(bare))
+        return str(_parse_address(bare))
     except ValueError:
         pass
     if not bare or not all(part and part[0].isdigit() for part in bare.rstrip(".").split(".")):
@@ -125,11 +125,11 @@ def literal(host: str) -> str | None:
         return None
 
 
-def _parsed(host: str) -> Address:
+def _parse_address(host: str) -> Address:
     return ipaddress.ip_address(host.partition("%")[0])
 
 
-def _unwrapped(address: Address) -> Address:
+def _unwrap_ipv4(address: Address) -> Address:
     """The IPv4 address of an IPv4-mapped IPv6 address, which is what the kernel connects to."""
     mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
     return address if mapped is None else mapped

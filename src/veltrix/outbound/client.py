@@ -20,13 +20,13 @@ import aiohappyeyeballs
 from yarl import URL
 
 from veltrix.domain import limits
-from veltrix.outbound.addresses import Allowed
-from veltrix.outbound.exchange import Answered, Exchange, Unanswered
-from veltrix.outbound.guard import HAPPY_EYEBALLS_S, AddrInfo, Forbidden, Guard, Names
+from veltrix.outbound.addresses import AddressPolicy
+from veltrix.outbound.exchange import ClientResponse, Exchange, NoResponse
+from veltrix.outbound.guard import HAPPY_EYEBALLS_S, AddrInfo, Forbidden, Guard, HostResolver
 from veltrix.outbound.route import DIRECT, Route, default_tls, open_tunnel
 from veltrix.ports.tls_errors import ca_remedy
 
-__all__ = ["Answered", "HttpClient", "NotSent", "Unanswered"]
+__all__ = ["ClientResponse", "HttpClient", "NoResponse", "NotSent"]
 
 
 class NotSent(Exception):
@@ -51,10 +51,10 @@ class HttpClient:
 
     def __init__(
         self,
-        allowed: Allowed | None,
+        allowed: AddressPolicy | None,
         route: Route = DIRECT,
         *,
-        names: Names | None = None,
+        names: HostResolver | None = None,
         tls_context: ssl.SSLContext | None = None,
         timeout_s: float = limits.OUTBOUND_TIMEOUT_S,
         silence_s: float | None = None,
@@ -70,13 +70,13 @@ class HttpClient:
         self._connect_s = min(silence_s or limits.OUTBOUND_CONNECT_S, timeout_s)
         self._idle: dict[tuple[bool, str, int], list[Exchange]] = {}
         self._slots: WeakValueDictionary[tuple[str, int], asyncio.Semaphore] = WeakValueDictionary()
-        self._sweeping: asyncio.TimerHandle | None = None
+        self._sweep_timer: asyncio.TimerHandle | None = None
 
-    async def request(self, method: str, url: str, headers: Mapping[str, str], body: bytes) -> Answered:
+    async def request(self, method: str, url: str, headers: Mapping[str, str], body: bytes) -> ClientResponse:
         """Send a request and return the response. Raises only `NotSent` or `NoResponse`."""
         deadline_s = asyncio.get_running_loop().time() + self._timeout_s
         try:
-            target = _target(url)
+            target = _parse_target(url)
         except ValueError as error:
             raise NotSent(f"the URL cannot be used: {error}") from None
         lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
@@ -85,21 +85,21 @@ class HttpClient:
         if body or method == "POST":
             lines += f"content-length: {len(body)}\r\n"
         request = b"%s %s%s\r\n%s" % (method.encode(), target.head, lines.encode(), body)
-        slot = await self._slot(target.host, target.port)
+        slot = await self._acquire_slot(target.host, target.port)
         try:
-            exchange = self._kept(target) or await self._connected(target, deadline_s)
+            exchange = self._take_from_pool(target) or await self._open_connection(target, deadline_s)
             response = await exchange.send(request, deadline_s - asyncio.get_running_loop().time())
             if exchange.reusable:
-                self._keep(target, exchange)
+                self._return_to_pool(target, exchange)
             return response
         finally:
             slot.release()
 
     async def close(self) -> None:
         """Close the idle connections; safe to call twice."""
-        if self._sweeping is not None:
-            self._sweeping.cancel()
-            self._sweeping = None
+        if self._sweep_timer is not None:
+            self._sweep_timer.cancel()
+            self._sweep_timer = None
         for idle in self._idle.values():
             for exchange in idle:
                 exchange.close()
@@ -108,7 +108,7 @@ class HttpClient:
             await self._names.close()
             self._names = None
 
-    async def _slot(self, host: str, port: int) -> asyncio.Semaphore:
+    async def _acquire_slot(self, host: str, port: int) -> asyncio.Semaphore:
         """Wait for one of the host's connection slots, first come first served."""
         slot = self._slots.get((host, port))
         if slot is None:
@@ -123,7 +123,7 @@ class HttpClient:
             raise NotSent("every connection to its host stayed busy") from None
         return slot
 
-    def _kept(self, target: Target) -> Exchange | None:
+    def _take_from_pool(self, target: Target) -> Exchange | None:
         """Take the most recently used idle connection, if there is one."""
         idle = self._idle.get((target.secure, target.host, target.port))
         oldest_s = asyncio.get_running_loop().time() - limits.OUTBOUND_CONNECTION_IDLE_S
@@ -134,12 +134,12 @@ class HttpClient:
             exchange.close()
         return None
 
-    def _keep(self, target: Target, exchange: Exchange) -> None:
+    def _return_to_pool(self, target: Target, exchange: Exchange) -> None:
         loop = asyncio.get_running_loop()
         exchange.idle_since_s = loop.time()
         self._idle.setdefault((target.secure, target.host, target.port), []).append(exchange)
-        if self._sweeping is None:
-            self._sweeping = loop.call_later(limits.OUTBOUND_CONNECTION_IDLE_S, self._sweep)
+        if self._sweep_timer is None:
+            self._sweep_timer = loop.call_later(limits.OUTBOUND_CONNECTION_IDLE_S, self._sweep)
 
     def _sweep(self) -> None:
         """Close connections that were idle too long, and schedule the next sweep if any are left."""
@@ -156,11 +156,11 @@ class HttpClient:
             idle[:] = [connection for connection in idle if connection not in stale]
             if not idle:
                 del self._idle[key]
-        self._sweeping = (
+        self._sweep_timer = (
             loop.call_later(limits.OUTBOUND_CONNECTION_IDLE_S, self._sweep) if self._idle else None
         )
 
-    async def _connected(self, target: Target, deadline_s: float) -> Exchange:
+    async def _open_connection(self, target: Target, deadline_s: float) -> Exchange:
         """Open a connection to an allowed address. Raises `NotSent`."""
         latest_s = asyncio.get_running_loop().time() + self._connect_s
         try:
@@ -180,9 +180,9 @@ class HttpClient:
 
     async def _addresses(self, host: str, port: int, guard: Guard | None) -> list[AddrInfo]:
         """The host's present addresses that the guard allows. Raises `Forbidden` if there are none."""
-        self._names = self._names or Names()
+        self._names = self._names or HostResolver()
         try:
-            infos = await self._names.look(host, port)
+            infos = await self._names.resolve(host, port)
         except (OSError, UnicodeError):
             raise NotSent("the name does not resolve") from None
         return infos if guard is None else guard.select(infos)
@@ -236,7 +236,7 @@ class HttpClient:
 
 
 @lru_cache(maxsize=1_024)
-def _target(text: str) -> Target:
+def _parse_target(text: str) -> Target:
     """Parse a URL. Raises `ValueError` if it cannot be used."""
     url = URL(text)
     host, port = url.raw_host, url.port

@@ -14,17 +14,17 @@ _INFORMATIONAL: Final = range(100, 200)
 _SWITCHING: Final = 101
 
 
-class Unanswered(Exception):
+class NoResponse(Exception):
     """The request was sent, at least in part, but no valid response arrived."""
 
 
 @dataclass(frozen=True, slots=True)
-class Answered:
+class ClientResponse:
     """An HTTP response: its status, `Retry-After`, and its body, which may be only an excerpt."""
 
     status: int
     retry_after: str | None
-    beginning: bytes
+    body: bytes
 
 
 class Exchange(asyncio.Protocol):
@@ -42,43 +42,43 @@ class Exchange(asyncio.Protocol):
         self.idle_since_s = 0.0
         self._transport: asyncio.Transport | None = None
         self._parser: httptools.HttpResponseParser | None = None
-        self._answer: asyncio.Future[Answered] | None = None
+        self._response: asyncio.Future[ClientResponse] | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._reusable = True
-        self._begin()
+        self._reset()
 
-    def _begin(self) -> None:
+    def _reset(self) -> None:
         self._status = 0
         self._retry_after: str | None = None
-        self._beginning = bytearray()
+        self._body = bytearray()
         self._ends_at_close = True
         self._head_bytes = 0
-        self._hurried = False
+        self._awaits_excerpt = False
 
     @property
     def reusable(self) -> bool:
         """Whether another request may be sent."""
         return self._reusable and self._transport is not None and not self._transport.is_closing()
 
-    async def send(self, request: bytes, timeout_s: float) -> Answered:
+    async def send(self, request: bytes, timeout_s: float) -> ClientResponse:
         """Send a request and wait for its response. Raises `NoResponse`."""
-        assert self.reusable and self._answer is None, "one request at a time"
+        assert self.reusable and self._response is None, "one request at a time"
         assert self._transport is not None
         loop = asyncio.get_running_loop()
-        self._begin()
+        self._reset()
         self._parser = httptools.HttpResponseParser(self)
-        self._answer = loop.create_future()
+        self._response = loop.create_future()
         self._deadline_s = loop.time() + timeout_s
         self._timer = self._restart_timer(self._silence_s or timeout_s)
         try:
             self._transport.write(request)
-            return await self._answer
+            return await self._response
         except BaseException:
             self._reusable = False  # a late response must not be taken for the next request's
             raise
         finally:
             self._timer.cancel()
-            self._answer = None
+            self._response = None
             if not self._reusable:
                 self.close()
 
@@ -87,7 +87,9 @@ class Exchange(asyncio.Protocol):
         if self._timer is not None:
             self._timer.cancel()
         loop = asyncio.get_running_loop()
-        return loop.call_at(min(self._deadline_s, loop.time() + wait_s), self._cut_off, "no answer in time")
+        return loop.call_at(
+            min(self._deadline_s, loop.time() + wait_s), self._stop_reading, "no answer in time"
+        )
 
     def close(self) -> None:
         """Close the connection at once."""
@@ -102,7 +104,7 @@ class Exchange(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         """Parse part of a response. Unsolicited data closes the connection."""
-        if self._answer is None or self._answer.done() or self._parser is None:
+        if self._response is None or self._response.done() or self._parser is None:
             self.close()
             return
         if not self._status:
@@ -115,10 +117,10 @@ class Exchange(asyncio.Protocol):
         if not self._status:
             if self._head_bytes > limits.OUTBOUND_HEAD_MAX_BYTES:
                 self._fail("no answer: its headers are too long")
-        elif not (self._answer.done() or self._hurried or self._needs_body):
-            self._hurried = True  # the outcome is known, so wait only briefly for the body
+        elif not (self._response.done() or self._awaits_excerpt or self._needs_body):
+            self._awaits_excerpt = True  # the outcome is known, so wait only briefly for the body
             self._timer = self._restart_timer(limits.WEBHOOK_EXCERPT_S)
-        if self._silence_s and not (self._answer.done() or self._hurried):
+        if self._silence_s and not (self._response.done() or self._awaits_excerpt):
             self._timer = self._restart_timer(self._silence_s)
 
     def eof_received(self) -> bool:
@@ -127,12 +129,12 @@ class Exchange(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._reusable = False
-        if self._answer is None or self._answer.done():
+        if self._response is None or self._response.done():
             return
         if self._status and self._ends_at_close and not exc:
             self._finish()
         else:
-            self._cut_off(
+            self._stop_reading(
                 "no answer: the connection broke" if exc else "no answer: the connection was closed"
             )
 
@@ -140,7 +142,7 @@ class Exchange(asyncio.Protocol):
 
     def on_message_begin(self) -> None:
         """Prevent reuse of the connection if the response is unsolicited."""
-        if self._answer is None or self._answer.done():
+        if self._response is None or self._response.done():
             self._reusable = False
 
     def on_header(self, name: bytes, value: bytes) -> None:
@@ -163,10 +165,10 @@ class Exchange(asyncio.Protocol):
 
     def on_body(self, body: bytes) -> None:
         """Keep the beginning of the body. If there is more, the connection is closed."""
-        free = self._body_max_bytes - len(self._beginning)
-        self._beginning += body[:free]
+        free = self._body_max_bytes - len(self._body)
+        self._body += body[:free]
         if len(body) > free:
-            self._cut_off("no answer: its body is too long")
+            self._stop_reading("no answer: its body is too long")
 
     def on_message_complete(self) -> None:
         """Complete the request, unless the response was informational (1xx)."""
@@ -179,7 +181,7 @@ class Exchange(asyncio.Protocol):
 
     # -- completion----------------------------------------------------------------------------------
 
-    def _cut_off(self, reason: str) -> None:
+    def _stop_reading(self, reason: str) -> None:
         self._reusable = False
         if self._status and not self._needs_body:
             self._finish()
@@ -187,11 +189,11 @@ class Exchange(asyncio.Protocol):
             self._fail(reason)
 
     def _finish(self) -> None:
-        if self._answer is not None and not self._answer.done():
-            self._answer.set_result(Answered(self._status, self._retry_after, bytes(self._beginning)))
+        if self._response is not None and not self._response.done():
+            self._response.set_result(ClientResponse(self._status, self._retry_after, bytes(self._body)))
 
     def _fail(self, reason: str) -> None:
         self._reusable = False
-        if self._answer is not None and not self._answer.done():
-            self._answer.set_exception(Unanswered(reason))
+        if self._response is not None and not self._response.done():
+            self._response.set_exception(NoResponse(reason))
         self.close()

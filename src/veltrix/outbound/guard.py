@@ -16,12 +16,12 @@ from typing import Any, Final
 import aiohappyeyeballs
 
 from veltrix.domain import limits
-from veltrix.outbound.addresses import Allowed
+from veltrix.outbound.addresses import AddressPolicy
 
 HAPPY_EYEBALLS_S: Final = 0.25
 
 AddrInfo = tuple[Any, Any, int, str, tuple[Any, ...]]
-Look = Callable[[str, int], Awaitable[list[AddrInfo]]]
+ResolveFunction = Callable[[str, int], Awaitable[list[AddrInfo]]]
 
 
 class Forbidden(OSError):
@@ -35,7 +35,7 @@ class Forbidden(OSError):
 class Guard:
     """Selects allowed addresses; with `listed_only` only those in the operator's networks."""
 
-    def __init__(self, allowed: Allowed, *, listed_only: bool = False) -> None:
+    def __init__(self, allowed: AddressPolicy, *, listed_only: bool = False) -> None:
         self._allowed = allowed
         self._listed_only = listed_only
 
@@ -49,62 +49,62 @@ class Guard:
     def refusal(self, host: str) -> str | None:
         """Why an address is not allowed; None if it is."""
         reason = self._allowed.refusal(host)
-        if reason is None and self._listed_only and not self._allowed.listed(host):
+        if reason is None and self._listed_only and not self._allowed.is_listed(host):
             return "reached without TLS, which is for networks in webhooks.allow_networks only"
         return reason
 
 
-class Names:
+class HostResolver:
     """Resolves host names on its own threads, so that a slow name server does not block others.
 
     Results are cached for `limits.OUTBOUND_NAMES_KEPT_S`, and simultaneous requests for a name share one
     lookup. Tests pass `lookup` to replace the operating system's resolver.
     """
 
-    def __init__(self, lookup: Look | None = None) -> None:
+    def __init__(self, lookup: ResolveFunction | None = None) -> None:
         self._threads = ThreadPoolExecutor(limits.OUTBOUND_LOOKUPS_MAX, "webhook-names")
-        self._ask = lookup or self._ask_system
-        self._asked: dict[tuple[str, int], tuple[float, asyncio.Task[list[AddrInfo]]]] = {}
+        self._lookup = lookup or self._system_lookup
+        self._cache: dict[tuple[str, int], tuple[float, asyncio.Task[list[AddrInfo]]]] = {}
 
-    async def look(self, host: str, port: int) -> list[AddrInfo]:
+    async def resolve(self, host: str, port: int) -> list[AddrInfo]:
         """Resolve a host name or IP address, using the cache. Raises `OSError` on failure."""
         loop = asyncio.get_running_loop()
         now_s = loop.time()
-        cached = self._asked.get((host, port))
+        cached = self._cache.get((host, port))
         if cached is None or cached[0] < now_s:
-            self._forget(now_s)
-            task = loop.create_task(self._looked(host, port), name=f"webhook-name/{host}")
-            task.add_done_callback(_seen)
-            cached = self._asked[host, port] = (now_s + limits.OUTBOUND_NAMES_KEPT_S, task)
+            self._evict_expired(now_s)
+            task = loop.create_task(self._resolve_uncached(host, port), name=f"webhook-name/{host}")
+            task.add_done_callback(_retrieve_exception)
+            cached = self._cache[host, port] = (now_s + limits.OUTBOUND_NAMES_KEPT_S, task)
         try:
             return await asyncio.shield(cached[1])
         except (OSError, UnicodeError):
-            self._asked.pop((host, port), None)
+            self._cache.pop((host, port), None)
             raise
 
     async def addresses(self, host: str) -> list[str]:
         """The addresses of a name as text, without the cache. Raises `OSError` if it has none."""
-        return [info[4][0] for info in await self._looked(host, 0)]
+        return [info[4][0] for info in await self._resolve_uncached(host, 0)]
 
     async def close(self) -> None:
         """Stop resolving, without waiting for lookups that hang."""
         self._threads.shutdown(wait=False, cancel_futures=True)
-        for _, task in self._asked.values():
+        for _, task in self._cache.values():
             task.cancel()
-        self._asked.clear()
+        self._cache.clear()
 
-    async def _looked(self, host: str, port: int) -> list[AddrInfo]:
-        infos = await self._ask(host, port)
+    async def _resolve_uncached(self, host: str, port: int) -> list[AddrInfo]:
+        infos = await self._lookup(host, port)
         if not infos:
             raise socket.gaierror(socket.EAI_NONAME, "the name has no address")
         return infos
 
-    def _forget(self, now_s: float) -> None:
-        for key, (until_s, task) in list(self._asked.items()):
+    def _evict_expired(self, now_s: float) -> None:
+        for key, (until_s, task) in list(self._cache.items()):
             if until_s < now_s and task.done():
-                del self._asked[key]
+                del self._cache[key]
 
-    async def _ask_system(self, host: str, port: int) -> list[AddrInfo]:
+    async def _system_lookup(self, host: str, port: int) -> list[AddrInfo]:
         return await asyncio.get_running_loop().run_in_executor(
             self._threads,
             lambda: socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_ADDRCONFIG),
@@ -114,21 +114,21 @@ class Names:
 class GuardedSockets:
     """Opens sockets for other clients, with the same address restrictions as for webhooks."""
 
-    def __init__(self, networks: Iterable[str] = (), *, names: Names | None = None) -> None:
-        self._allowed = Allowed(networks)
-        self._names = names or Names()
+    def __init__(self, networks: Iterable[str] = (), *, names: HostResolver | None = None) -> None:
+        self._allowed = AddressPolicy(networks)
+        self._names = names or HostResolver()
 
     async def connect(self, host: str, port: int, encrypted: bool) -> socket.socket:
         """Connect to an allowed address of the host. Raises `Forbidden` or another `OSError`."""
         guard = Guard(self._allowed, listed_only=not encrypted)
-        infos = guard.select(await self._names.look(host, port))
+        infos = guard.select(await self._names.resolve(host, port))
         return await aiohappyeyeballs.start_connection(infos, happy_eyeballs_delay=HAPPY_EYEBALLS_S)
 
     async def close(self) -> None:
         await self._names.close()
 
 
-def _seen(task: asyncio.Task[list[AddrInfo]]) -> None:
+def _retrieve_exception(task: asyncio.Task[list[AddrInfo]]) -> None:
     """Mark an error as handled: callers that still wait get it anyway."""
     if not task.cancelled():
         task.exception()

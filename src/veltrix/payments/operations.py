@@ -101,7 +101,7 @@ def validate_payment(body: PaymentBody) -> None:
         raise invalid_body(*faults)
 
 
-async def check_refunded_seat(gateway: CommandGateway, subject: RegistrationAccess, number: int) -> None:
+async def check_refunded_ticket(gateway: CommandGateway, subject: RegistrationAccess, number: int) -> None:
     """Raise `Problem` unless a refund can refer to this ticket."""
     if all(ticket.number != number for ticket in subject.registration.seats):
         raise Problem(Refusal.UNKNOWN_SEAT.value)
@@ -239,7 +239,7 @@ class ManualPaymentOperations:
         subject = await self._registrations.resolve(request)
         day = "" if body.day is None else earlier_day(self._clock, subject, body.day)
         if body.seat:
-            await check_refunded_seat(self._submitter.gateway, subject, body.seat)
+            await check_refunded_ticket(self._submitter.gateway, subject, body.seat)
         command = _command_for(subject.registration, body, day)
         identity = self._registrations.build_request(request, "POST", "payments", subject)
         if isinstance(command, ReversePayment):

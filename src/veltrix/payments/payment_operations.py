@@ -13,7 +13,7 @@ from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import PaymentLine, Statement, statement_of
 from veltrix.payments.online.operations import OnlinePaymentOperations, PaymentShown, RefundBody, RefundOut
 from veltrix.payments.online.records import RefundReason, Stage
-from veltrix.payments.operations import check_refunded_seat
+from veltrix.payments.operations import check_refunded_ticket
 from veltrix.ports.access import Scope
 from veltrix.ports.payment_provider import RefundState
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
@@ -107,7 +107,7 @@ class PaymentOperations:
             return await self._online.refund(request, body)
         await self._gateway.require_rules(subject.entry.partition, Since.JOURNAL)
         if body.seat:
-            await check_refunded_seat(self._gateway, subject, body.seat)
+            await check_refunded_ticket(self._gateway, subject, body.seat)
         left_minor = line.held_minor - line.sending_minor
         amount_minor = body.amount_minor or left_minor
         # An interrupted attempt may have made the refund. The log then recognizes the repeated command.

@@ -52,7 +52,7 @@ class PaymentData(PersonalDataStore):
             KeptReference(payment.registration, payment.reference)
             for presence in subject.presences
             for payment in _payments(presence)
-            if _is_typed(payment)
+            if _has_manual_reference(payment)
         ]
         references += [
             KeptReference(registration.id, registration.external_ref)
@@ -95,17 +95,19 @@ class BankAccountData(PersonalDataStore):
         ]
         for order in sorted({order for presence in presences for order in presence.orders}):
             accounts += [
-                _kept(AccountOrigin.ENTERED, entered.account)
+                _exported_account(AccountOrigin.ENTERED, entered.account)
                 for entered in await self._accounts.all_entered(organizer, order)
                 if same_email(entered.email, subject.email or "")  # others may be a stranger's
             ]
             returned = await self._accounts.returned_of(organizer, order)
-            accounts += [_kept(AccountOrigin.RETURNED, account) for account in returned.values()]
+            accounts += [_exported_account(AccountOrigin.RETURNED, account) for account in returned.values()]
         known = {account.iban for account in accounts}
         accounts += [
             account for account in await self._of_registrations(subject) if account.iban not in known
         ]
-        accounts += [_kept(AccountOrigin.REFUND_FILE, account) for account in await self._in_files(subject)]
+        accounts += [
+            _exported_account(AccountOrigin.REFUND_FILE, account) for account in await self._in_files(subject)
+        ]
         return list(dict.fromkeys(accounts))
 
     async def _of_registrations(self, subject: DataSubject) -> list[KeptBankAccount]:
@@ -117,7 +119,7 @@ class BankAccountData(PersonalDataStore):
             for holder in presence.holder_versions(registration)
         ]
         return [
-            _kept(origin, account)
+            _exported_account(origin, account)
             for entered, paid_from in await self._accounts.of_registrations(subject.organizer, holders)
             for origin, account in ((AccountOrigin.PAYMENT, paid_from), (AccountOrigin.ENTERED, entered))
             if account is not None
@@ -239,7 +241,7 @@ def _payments(presence: Presence) -> Iterator[KeptPayment]:
             )
 
 
-def _is_typed(payment: KeptPayment) -> bool:
+def _has_manual_reference(payment: KeptPayment) -> bool:
     """Return whether an organizer entered the reference, which may then contain a name."""
     reference = payment.reference
     is_generated = is_imported_reference(reference) or _GENERATED_ID.fullmatch(reference)
@@ -255,7 +257,7 @@ def _is_for(subject: DataSubject, question: UnmatchedPayment) -> bool:
     return any(not presence.keys.isdisjoint(question.keys) for presence in subject.presences)
 
 
-def _kept(origin: AccountOrigin, account: BankAccount) -> KeptBankAccount:
+def _exported_account(origin: AccountOrigin, account: BankAccount) -> KeptBankAccount:
     return KeptBankAccount(origin, account.holder, account.iban)
 
 

@@ -16,9 +16,9 @@ from veltrix.domain.mail.budget import UNLIMITED, MailBudget
 CLUSTER_PARTITIONS: Final = 12
 
 
-def _require(name: str, value: float, minimum: float, most: float = math.inf) -> None:
-    if not minimum <= value <= most or not math.isfinite(value):
-        allowed = f"{minimum:,} or more" if most == math.inf else f"{minimum:,} to {most:,}"
+def _require(name: str, value: float, minimum: float, maximum: float = math.inf) -> None:
+    if not minimum <= value <= maximum or not math.isfinite(value):
+        allowed = f"{minimum:,} or more" if maximum == math.inf else f"{minimum:,} to {maximum:,}"
         raise ValueError(f"{name} is {value:,}; use {allowed}")
 
 

@@ -25,11 +25,11 @@ _POLL_EVERY_S: Final = 25.0  # an open form asks for the free seats: checkout_ba
 _TICKS: Final = 400
 _TICKS_PER_S_MAX: Final = 20
 _PEOPLE_FOR_ALL_FORMS: Final = 250  # visitors needed to request a form in all languages and quantities
-_ORDERS_TOGETHER: Final = 50  # started together by one HTTP process: commands/intake.py
+_ORDERS_PER_BATCH: Final = 50  # started together by one HTTP process: commands/intake.py
 _MAILS_SHARE: Final = 0.5  # of the time, when mails and requests compete
 PROVIDER_LATENCY_S: Final = 0.3
 _PAYMENT_FSYNCS: Final = 10  # a worker waits for seven commits, and for about half of the one before each
-_NOBODY: Final = 1e-6
+_EPSILON: Final = 1e-6
 
 Load = dict[Resource, float]
 """The seconds for which something occupies each resource's whole capacity."""
@@ -122,7 +122,7 @@ def request_costs(situation: Situation, setup: Setup, costs: Costs) -> dict[Requ
         caches / situation.people, 1 / _PEOPLE_FOR_ALL_FORMS
     )
     # The measured orders include one batch. Each further partition splits it.
-    batches = costs.batch * ((min(situation.events, setup.partitions) - 1) / _ORDERS_TOGETHER)
+    batches = costs.batch * ((min(situation.events, setup.partitions) - 1) / _ORDERS_PER_BATCH)
     reload, command = public(costs.reload), costs.question * situation.questions + batches
     accepting = costs.free_order if situation.payment is Payment.FREE else costs.paid_order
     order = accepting + costs.stored_order + command
@@ -233,12 +233,12 @@ class _Backlog:
     def work(self, used: Load, tick_s: float) -> None:
         """Process one tick of the backlog, and add its resource use to `used`."""
         if self._open and self._each_s:
-            count = min(self._open, tick_s / self._each_s, _room(self._load, used, tick_s))
+            count = min(self._open, tick_s / self._each_s, _remaining_capacity(self._load, used, tick_s))
             _spend(used, self._load, count)
             self._open -= count
 
 
-def _room(load: Load, used: Load, tick_s: float) -> float:
+def _remaining_capacity(load: Load, used: Load, tick_s: float) -> float:
     fitting = [(tick_s - used[resource]) / seconds for resource, seconds in load.items() if seconds]
     return max(0.0, min(fitting, default=math.inf))
 
@@ -262,7 +262,7 @@ class _Run:
         self._payments = _Backlog(load(costs.online_payment), payments_per_s, situation.hold_s)
         mail = load(Cost(decider_s=costs.mail_s))
         if setup.has_notice_process:
-            mails_per_s = min(mails_per_s, 1 / max(_NOBODY, mail.pop(Resource.DECIDER)))
+            mails_per_s = min(mails_per_s, 1 / max(_EPSILON, mail.pop(Resource.DECIDER)))
         self._mails = _Backlog(mail, mails_per_s, limits.PLAN_MAIL_WAIT_S, setup.mail_budget)
         self._mail_delay_s = 0.0 if setup.is_cluster else setup.mail_delay_s
         self._delayed_mails: list[tuple[Group, float]] = []
@@ -338,8 +338,8 @@ class _Run:
         blocked: set[Request] = set()
         while group := self._queue.first(blocked):
             request, max_people = self._decide(group.request)
-            room = _room(self._loads[request], used, self._tick_s)
-            if room < _NOBODY:
+            room = _remaining_capacity(self._loads[request], used, self._tick_s)
+            if room < _EPSILON:
                 blocked.add(group.request)
                 continue
             served = min(group.people, max_people, room)
@@ -420,12 +420,12 @@ class _Run:
         self._outcome.seated += people
         if self._situation.payment is Payment.ONLINE:
             self._payments.add(group, self._start_s, now_s)
-        if self._free_orders <= _NOBODY:
+        if self._free_orders <= _EPSILON:
             self._free_orders, self._outcome.sold_out_s = 0.0, now_s
 
     def _answer(self, group: Group, now_s: float) -> None:
         outcome = self._outcome
-        if outcome.answered < self._situation.people / 2 - _NOBODY:
+        if outcome.answered < self._situation.people / 2 - _EPSILON:
             outcome.half_answered_s = max(outcome.half_answered_s, now_s)
         outcome.answered += group.people
         outcome.all_answered_s = max(outcome.all_answered_s, now_s)

@@ -29,15 +29,15 @@ from veltrix.planning.results import (
 # How long measured sales took, as multiples of their prediction: `python -m benchmarks.plan` prints both.
 FASTEST: Final = 0.75
 SLOWEST: Final = 1.4
-_EXTRAPOLATED: Final = 0.05
+_EXTRAPOLATION_MARGIN: Final = 0.05
 _MEMORY_ERROR: Final = 0.2
-_WIDE: Final = SLOWEST - 1 + _EXTRAPOLATED
+_WIDE: Final = SLOWEST - 1 + _EXTRAPOLATION_MARGIN
 _RESOLUTION_S: Final = 0.5
-_NOTICED_S: Final = 1.0
+_NOTICEABLE_S: Final = 1.0
 _CHANGES_MAX: Final = 3
-_WORTH_SHARE: Final = 0.1
-_WORTH_S: Final = 2.0
-_MAILS_WORTH_S: Final = 60.0
+_MIN_GAIN_SHARE: Final = 0.1
+_MIN_GAIN_S: Final = 2.0
+_MIN_MAIL_GAIN_S: Final = 60.0
 _GIB: Final = 2**30
 _OVER_A_DAY: Final = Arrival(limits.DAY_MS / 1000)
 _REMEDIES: Final = {
@@ -83,9 +83,9 @@ def predict(situation: Situation, calibration: Calibration, setup: Setup | None 
         longest_wait_s=wait_s,
         total_wait_s=_range(fast.total_wait_s, likely.total_wait_s, slow.total_wait_s),
         waits_for=next(
-            stage for stage in WaitKind if likely.waits_s[stage] + _NOTICED_S > likely.total_wait_s
+            stage for stage in WaitKind if likely.waits_s[stage] + _NOTICEABLE_S > likely.total_wait_s
         ),
-        bottleneck=busiest(likely.busy) if likely.has_queue and wait_s.likely >= _NOTICED_S else None,
+        bottleneck=busiest(likely.busy) if likely.has_queue and wait_s.likely >= _NOTICEABLE_S else None,
         busy=likely.busy,
         memory_bytes=runs.memory_bytes,
         turned_away=_turned_away(likely, setup) or _turned_away(slow, setup),
@@ -128,7 +128,7 @@ def _is_extrapolated(setup: Setup, measured: Setup) -> bool:
 
 def _run(situation: Situation, setup: Setup, calibration: Calibration) -> _Runs:
     costs = calibration.costs
-    margin = _EXTRAPOLATED if _is_extrapolated(setup, calibration.setup) else 0.0
+    margin = _EXTRAPOLATION_MARGIN if _is_extrapolated(setup, calibration.setup) else 0.0
     slowdowns, error = (FASTEST - margin, 1, SLOWEST + margin), _MEMORY_ERROR + margin
     fast, likely, slow = outcomes = [simulate(situation, setup, costs, factor) for factor in slowdowns]
     runs = list(zip(outcomes, (1 - error, 1, 1 + error), strict=True))
@@ -150,7 +150,9 @@ def _range(fast_s: float, likely_s: float, slow_s: float) -> Range:
 def _is_wide(time_s: Range | None) -> bool:
     if time_s is None:
         return False
-    return max(time_s.high - time_s.likely, time_s.likely - time_s.low) > _WIDE * time_s.likely + _NOTICED_S
+    return (
+        max(time_s.high - time_s.likely, time_s.likely - time_s.low) > _WIDE * time_s.likely + _NOTICEABLE_S
+    )
 
 
 def _optional_range(fast_s: float | None, likely_s: float | None, slow_s: float | None) -> Range | None:
@@ -213,13 +215,13 @@ def _changes(
         before_s, after_s, worth_s = (
             baseline.likely.longest_wait_s,
             alternative.likely.longest_wait_s,
-            _WORTH_S,
+            _MIN_GAIN_S,
         )
         if kind is ChangeKind.MAIL_LIMIT:
             before_s, after_s = baseline.likely.mailed_s or 0.0, alternative.likely.mailed_s or 0.0
-            worth_s = _MAILS_WORTH_S
+            worth_s = _MIN_MAIL_GAIN_S
         helps = kind in (remedy, ChangeKind.PAY_LATER) or before_s - after_s >= max(
-            worth_s, _WORTH_SHARE * before_s
+            worth_s, _MIN_GAIN_SHARE * before_s
         )
         if alternative.verdict.rank < baseline.verdict.rank or (
             helps and alternative.verdict is baseline.verdict

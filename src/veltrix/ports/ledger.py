@@ -146,7 +146,7 @@ class Due:
     remind: bool = False
 
 
-SEAT_STATUSES: Final = {status: status.value for status in RegistrationStatus} | {
+TICKET_ROW_STATUSES: Final = {status: status.value for status in RegistrationStatus} | {
     RegistrationStatus.ENTERED: RegistrationStatus.WAITLISTED.value
 }
 """The status of a ticket's row, by registration status.
@@ -156,7 +156,7 @@ write a database page for each.
 """
 
 
-def seat_status(registration: Registration, ticket: Ticket) -> str:
+def ticket_row_status(registration: Registration, ticket: Ticket) -> str:
     """Return the status of a ticket's row. Only `held` and `confirmed` tickets use capacity.
 
     The status is the registration's, unless the ticket has its own: `passed_on`, `cancelled`,
@@ -172,7 +172,7 @@ def seat_status(registration: Registration, ticket: Ticket) -> str:
             return ADDON_WAITING
         if addon.status is AddOnStatus.HELD:
             return "held"
-    return SEAT_STATUSES[registration.status]
+    return TICKET_ROW_STATUSES[registration.status]
 
 
 def guests_of(registrations: Iterable[Registration]) -> list[tuple[str, str, str]]:
@@ -185,7 +185,7 @@ def guests_of(registrations: Iterable[Registration]) -> list[tuple[str, str, str
     ]
 
 
-def spots_of(changes: Changes) -> list[tuple[str, str | None, int]]:
+def occupied_seat_rows(changes: Changes) -> list[tuple[str, str | None, int]]:
     """Return (event, occupied seat, ticket number) for the batch's tickets in events with a seating plan.
 
     A ledger deletes the rows of all these tickets, then inserts those with a seat. The rows are derived from
@@ -193,7 +193,7 @@ def spots_of(changes: Changes) -> list[tuple[str, str | None, int]]:
     """
     events = {row.event.id for row in changes.events if row.event.spec.hall is not None}
     return [
-        (registration.event, registration.spot_of(ticket), ticket.number)
+        (registration.event, registration.seat_of(ticket), ticket.number)
         for registration in (changes.registrations if events else ())
         if registration.event in events
         for ticket in registration.seats

@@ -17,7 +17,7 @@ from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus
-from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
+from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.slots.schedule import tickets_without_slot
 from veltrix.ports.queries import Filter
 
@@ -39,7 +39,7 @@ class Pending(StrEnum):
             )
         if self is Pending.CANCELLED_DAY:
             has_tickets = registration.status in SEATED and event.status is not EventStatus.CANCELLED
-            return has_tickets and bool(seats_on_cancelled_days(event.spec, registration))
+            return has_tickets and bool(tickets_on_cancelled_days(event.spec, registration))
         if self is Pending.TRANSFER:
             return registration.overdue_since_ms is not None
         if self is Pending.SHORTFALL:

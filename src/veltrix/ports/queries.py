@@ -89,7 +89,7 @@ class Filter:
     checked_in: bool | None = None
 
     @property
-    def reads_seats(self) -> bool:
+    def reads_tickets(self) -> bool:
         """Whether there are conditions on more than the status and the contact."""
         conditions = (self.guest, self.payments, self.category, self.addon, self.checked_in)
         return self.waiting_addons or any(condition is not None for condition in conditions)
@@ -104,11 +104,11 @@ class Filter:
             and (self.payments is None or not self.payments.isdisjoint(registration.payment_states()))
             and (
                 self.category is None
-                or self.category in [ticket.category for ticket in registration.active_seats()]
+                or self.category in [ticket.category for ticket in registration.active_tickets()]
             )
             and (
                 self.addon is None
-                or self.addon in [ticket.category for ticket in registration.active_seats()]
+                or self.addon in [ticket.category for ticket in registration.active_tickets()]
             )
             and (self.checked_in is None or self.checked_in == registration.checked_in())
             and (not self.waiting_addons or (registration.status in SEATED and registration.waits()))
@@ -160,7 +160,7 @@ class Queries(Protocol):
         tasks run meanwhile. It has no pages, because a running draw changes the arrival numbers."""
         ...
 
-    async def taken_spots(self, event: str) -> dict[str, int]:
+    async def taken_seats(self, event: str) -> dict[str, int]:
         """Return the ticket number for each occupied seat of the event's seating plan."""
         ...
 

@@ -17,6 +17,6 @@ def ca_remedy(error: BaseException) -> str:
     return "Python 3.13 and later require it: make the CA with keyUsage=critical,keyCertSign,cRLSign"
 
 
-def explained(error: Exception) -> str:
+def explain_tls_error(error: Exception) -> str:
     """The error's own text, and the remedy if there is one."""
     return "; ".join(filter(None, (str(error), ca_remedy(error))))

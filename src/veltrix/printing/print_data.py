@@ -21,8 +21,8 @@ from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.name_matching import last_name_sort_key
 from veltrix.formatting.sanitizing import sanitize_multiline
-from veltrix.formatting.seat_labels import spots_label
-from veltrix.formatting.slot_labels import seat_label
+from veltrix.formatting.seat_labels import reserved_seats_label
+from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.jobs.runner import Throttle
 from veltrix.organizers.bulk.actions import read_registrations
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
@@ -57,7 +57,7 @@ class AttendeePrintData:
         self._people = people
         self._rows = rows
 
-    async def group(
+    async def load_selected(
         self,
         cached_event: CachedEvent,
         query: dict[str, str],
@@ -125,7 +125,8 @@ def printed_tickets(
     """The template data of each ticket that is not cancelled."""
     fmt = Formatter(language, event.spec.starts_ms())
     titles = {
-        kind: sanitize_multiline(seat_label(event.spec, kind, fmt)) for kind in {row.kind for row in rows}
+        kind: sanitize_multiline(ticket_kind_label(event.spec, kind, fmt))
+        for kind in {row.kind for row in rows}
     }
     question = next(
         (candidate for candidate in event.spec.form.questions if candidate.key == fields.question), None
@@ -139,7 +140,8 @@ def printed_tickets(
     return [
         {
             "name": sanitize_multiline(row.name or ""),
-            "ticket": titles[row.kind] + (f" · {spots_label([row.spot], language)}" if row.spot else ""),
+            "ticket": titles[row.kind]
+            + (f" · {reserved_seats_label([row.spot], language)}" if row.spot else ""),
             "more": ", ".join(addons[row.registration, row.number]),
             "line": sanitize_multiline(
                 str(format_answer(row.answers.get(fields.question), answer_labels) or "")

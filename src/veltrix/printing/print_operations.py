@@ -148,7 +148,7 @@ class PrintOperations:
         design = (await self._designs.find(cached_event.event)).certificates
         data = await self._layouts.certificates(cached_event.event, design, paper, language)
         give_way = self._courtesy()
-        people = await self._people.group(cached_event, query, PrintedFields(), language, give_way)
+        people = await self._people.load_selected(cached_event, query, PrintedFields(), language, give_way)
         if query["checked_in"] == "true":  # others of the same registration may not have come
             people = [person for person in people if person["present"]]
         return await self._render_response(
@@ -177,7 +177,7 @@ class PrintOperations:
         design = (await self._designs.find(cached_event.event)).lists
         data = self._layouts.lists(cached_event.event, design, paper, language)
         give_way = self._courtesy()
-        people = await self._people.group(
+        people = await self._people.load_selected(
             cached_event, query, PrintedFields(design.question), language, give_way
         )
         return await self._render_response(
@@ -199,7 +199,7 @@ class PrintOperations:
         assert sheet is not None, "the design was checked"
         fields = PrintedFields(design.question, design.codes or bool(ticket), design.colours)
         give_way = self._courtesy()
-        people = await self._people.group(cached_event, query, fields, language, give_way)
+        people = await self._people.load_selected(cached_event, query, fields, language, give_way)
         if ticket:
             people = [person for person in people if person.get("code") == ticket]
             if not people:

@@ -38,7 +38,7 @@ WITHOUT_TEXTS: Final = "stored without its long texts: "
 """The prefix of the quarantine reason for a record whose texts the ledger rejects."""
 
 _CONTINUE: Final = KIND_OF[ContinuePromotions]
-_OF_THE_MACHINE: Final = (MemoryError, OSError, ZoneInfoNotFoundError)
+_ENVIRONMENT_ERRORS: Final = (MemoryError, OSError, ZoneInfoNotFoundError)
 """Errors of a decision that do not come from its record: no memory, no open files, no time zones."""
 
 
@@ -56,7 +56,7 @@ class Entry:
     """A decoded record: a command, or the reason why it is not a valid one."""
 
     record: LogRecord
-    said: Envelope | WireError
+    decoded: Envelope | WireError
 
 
 @dataclass(slots=True)
@@ -105,11 +105,11 @@ def needs_of(state: PartitionState, entries: Sequence[Entry], quarantined: Colle
     needs = Needs()
     for entry in entries:
         if entry.record.offset in quarantined:
-            if isinstance(entry.said, Envelope):
-                needs.commands.add(entry.said.id)
-        elif isinstance(entry.said, Envelope):
-            collect_needs(entry.said, needs)
-    may_change = entries[0].said.event if entries and isinstance(entries[0].said, Envelope) else ""
+            if isinstance(entry.decoded, Envelope):
+                needs.commands.add(entry.decoded.id)
+        elif isinstance(entry.decoded, Envelope):
+            collect_needs(entry.decoded, needs)
+    may_change = entries[0].decoded.event if entries and isinstance(entries[0].decoded, Envelope) else ""
     unlimited: set[str] = set()
     for event_id in needs.events & state.events.keys():
         event = state.events[event_id]
@@ -133,7 +133,7 @@ def merge(state: PartitionState, entries: Sequence[Entry], loaded: Loaded) -> No
     for event_id, event in loaded.events.items():
         is_owned = event is not None and partition_of(event_id) == state.partition
         state.events[event_id] = event if is_owned else None
-    state.touched.update(entry.said.event for entry in entries if isinstance(entry.said, Envelope))
+    state.touched.update(entry.decoded.event for entry in entries if isinstance(entry.decoded, Envelope))
     state.decided.update(loaded.decided)
     state.slugs.update(loaded.slugs)
     for (event_id, person), person_state in loaded.people.items():
@@ -171,9 +171,9 @@ def decide_batch(
     for entry in entries:
         record = entry.record
         try:
-            judgement = _judge(state, entry, quarantined)
+            judgement = _decide_entry(state, entry, quarantined)
         except Exception as error:
-            classified = _cause(error, state, entry, len(decisions))
+            classified = _classify_error(error, state, entry, len(decisions))
             if classified is error:
                 raise
             raise classified from error
@@ -224,7 +224,7 @@ def collect_changes(
         decisions=decisions,
         facts=facts,
     )
-    _gather(changes, state.changed)
+    _collect_changed_rows(changes, state.changed)
     return changes
 
 
@@ -264,23 +264,23 @@ def record_hash(value: bytes) -> str:
     return hashlib.blake2b(value, digest_size=16).hexdigest()
 
 
-def _judge(state: PartitionState, entry: Entry, quarantined: Mapping[int, str]) -> Judgement:
-    record, decoded = entry.record, entry.said
+def _decide_entry(state: PartitionState, entry: Entry, quarantined: Mapping[int, str]) -> Judgement:
+    record, decoded = entry.record, entry.decoded
     envelope = decoded if isinstance(decoded, Envelope) else None
     if record.offset in quarantined:
         reason = quarantined[record.offset]
         judgement = refuse_record(state, record.offset, Refusal.QUARANTINED, reason, envelope)
-        return _shortened(judgement) if reason.startswith(WITHOUT_TEXTS) else judgement
+        return _drop_long_texts(judgement) if reason.startswith(WITHOUT_TEXTS) else judgement
     if isinstance(decoded, WireError):
         return refuse_record(state, record.offset, decoded.refusal, str(decoded))
     if state.rules_version >= Since.VALUE_CHECKS and (
-        fault := describe_invalid_value(decoded) or _goes_back(state, decoded)
+        fault := describe_invalid_value(decoded) or _describe_rules_downgrade(state, decoded)
     ):
-        return _shortened(refuse_record(state, record.offset, Refusal.MALFORMED, fault, decoded))
+        return _drop_long_texts(refuse_record(state, record.offset, Refusal.MALFORMED, fault, decoded))
     return judge(state, decoded, record.offset, record.append_ms)
 
 
-def _goes_back(state: PartitionState, envelope: Envelope) -> str:
+def _describe_rules_downgrade(state: PartitionState, envelope: Envelope) -> str:
     """Return an error text if the command asks for older rules, else "".
 
     The ticker never sends such a command.
@@ -291,7 +291,7 @@ def _goes_back(state: PartitionState, envelope: Envelope) -> str:
     return ""
 
 
-def _shortened(judgement: Judgement) -> Judgement:
+def _drop_long_texts(judgement: Judgement) -> Judgement:
     """Clear the decision's fields that are too long for the ledger.
 
     The others stay, because they are needed to find people's keys.
@@ -310,11 +310,11 @@ def _shortened(judgement: Judgement) -> Judgement:
     return judgement
 
 
-def _cause(error: Exception, state: PartitionState, entry: Entry, index: int) -> Exception:
+def _classify_error(error: Exception, state: PartitionState, entry: Entry, index: int) -> Exception:
     """Return the exception to raise, depending on whether the record, this machine or this release caused
     the error.
     """
-    if isinstance(error, _OF_THE_MACHINE):
+    if isinstance(error, _ENVIRONMENT_ERRORS):
         return Unavailable(f"this machine cannot decide now: {type(error).__name__}: {error}")
     if isinstance(error, RulesUnknown) and not _asks_for_rules(state, entry):
         return error
@@ -323,11 +323,11 @@ def _cause(error: Exception, state: PartitionState, entry: Entry, index: int) ->
 
 def _asks_for_rules(state: PartitionState, entry: Entry) -> bool:
     """Whether only the record asks for unknown rules. Then the partition keeps those that it has."""
-    adopts = isinstance(entry.said, Envelope) and isinstance(entry.said.body, AdoptRules)
+    adopts = isinstance(entry.decoded, Envelope) and isinstance(entry.decoded.body, AdoptRules)
     return adopts and state.rules_version in RULES
 
 
-def _gather(changes: Changes, changed: dict[str, EventState]) -> None:
+def _collect_changed_rows(changes: Changes, changed: dict[str, EventState]) -> None:
     """Add the final state of everything that changed to the ledger's changes."""
     for event_id, event in changed.items():
         changes.events.append(EventRow(event.event, event.next_seat, dict(event.code_uses)))

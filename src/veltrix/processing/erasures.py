@@ -38,23 +38,23 @@ async def all_erasures(ledger: Ledger, partitions: Iterable[int]) -> AsyncIterat
             yield erasure
 
 
-async def forget_again(ledger: Ledger, vault: Vault, partitions: Iterable[int]) -> int:
+async def repeat_erasures(ledger: Ledger, vault: Vault, partitions: Iterable[int]) -> int:
     """Destroy keys of erased people that exist again; returns how many there were."""
     count = 0
     keys: list[str] = []
     async for person_keys in erased_keys(ledger, partitions):
         keys += person_keys
         if len(keys) >= _PAGE:
-            count += await _forget(vault, keys)
+            count += await _destroy_existing(vault, keys)
             keys = []
-    return count + await _forget(vault, keys)
+    return count + await _destroy_existing(vault, keys)
 
 
-async def remembered(ledger: Ledger, vault: Vault, partitions: Iterable[int]) -> int:
+async def count_restored_erased_keys(ledger: Ledger, vault: Vault, partitions: Iterable[int]) -> int:
     """Count the keys of erased people that still exist; 0 unless an older vault was restored."""
     count = 0
     for partition in partitions:
-        end_offset = await _carried_out(ledger, partition)
+        end_offset = await _published_offset(ledger, partition)
         keys: list[str] = []
         async for person_keys in erased_keys(ledger, [partition], end_offset):
             keys += person_keys
@@ -65,7 +65,7 @@ async def remembered(ledger: Ledger, vault: Vault, partitions: Iterable[int]) ->
     return count
 
 
-async def _carried_out(ledger: Ledger, partition: int) -> int:
+async def _published_offset(ledger: Ledger, partition: int) -> int:
     """The offset below which all facts are published, and so all erasures done."""
     head = await ledger.head(partition)
     if head is None:
@@ -97,7 +97,7 @@ async def undecided_erasures(log: Log, ledger: Ledger, partition: int) -> dict[i
     return erasures
 
 
-async def _forget(vault: Vault, keys: list[str]) -> int:
+async def _destroy_existing(vault: Vault, keys: list[str]) -> int:
     existing = await vault.existing(keys) if keys else set()
     if existing:
         await vault.destroy(sorted(existing))

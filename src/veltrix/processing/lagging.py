@@ -30,7 +30,7 @@ class LagMetrics(Protocol):
 
 
 @dataclass(slots=True)
-class _Owned:
+class _PartitionProgress:
     """The last known values of a partition; -1: unknown."""
 
     lag: Lag = field(default_factory=Lag)
@@ -46,11 +46,11 @@ class LagWatch:
     clock: Clock
     metrics: LagMetrics
     processors: Mapping[int, Processor]
-    _owned: dict[int, _Owned] = field(default_factory=dict)
+    _owned: dict[int, _PartitionProgress] = field(default_factory=dict)
 
     def take(self, partition: int) -> None:
         """Start watching a partition that this process now owns."""
-        self._owned[partition] = _Owned()
+        self._owned[partition] = _PartitionProgress()
 
     def drop(self, partition: int) -> None:
         """Stop watching a partition."""
@@ -61,9 +61,9 @@ class LagWatch:
         while True:
             await asyncio.sleep(limits.LAG_LOOK_S)
             for partition in list(self._owned):
-                await self._look(partition)
+                await self._report_lag(partition)
 
-    async def _look(self, partition: int) -> None:
+    async def _report_lag(self, partition: int) -> None:
         owned = self._owned.get(partition)
         if owned is None:
             return

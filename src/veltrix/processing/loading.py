@@ -22,18 +22,18 @@ async def load_state(
     """
     merge(state, entries, await ledger.load(state.partition, needs_of(state, entries, quarantined)))
     payments = [
-        entry.said
+        entry.decoded
         for entry in entries
-        if isinstance(entry.said, Envelope) and type(entry.said.body) is RecordPayment
+        if isinstance(entry.decoded, Envelope) and type(entry.decoded.body) is RecordPayment
     ]
     for _ in range(limits.PASSED_ON_FOLLOWED + 1 if payments else 0):
-        needs = _needs_of_passed_on(state, payments)
+        needs = _needs_of_transfers(state, payments)
         if not (needs.registrations or needs.people):
             return
         merge(state, entries, await ledger.load(state.partition, needs))
 
 
-def _needs_of_passed_on(state: PartitionState, payments: Sequence[Envelope]) -> Needs:
+def _needs_of_transfers(state: PartitionState, payments: Sequence[Envelope]) -> Needs:
     """Return the registrations and people that received transferred tickets and are not loaded yet."""
     needs = Needs()
     for envelope in payments:

@@ -149,7 +149,7 @@ class Processor:
             head.next_seq,
         )
         self.relay.resume(head)
-        if self._is_news("partition_taken", head.next_offset):
+        if self._should_log("partition_taken", head.next_offset):
             _log.info(
                 "partition_taken",
                 partition=self.partition,
@@ -224,7 +224,7 @@ class Processor:
             self.metrics.commit_failed(self.partition, "unknown")
             sometimes("processor.commit_unknown")
             offset = entries[0].record.offset
-            if self._is_news("commit_unknown", offset):
+            if self._should_log("commit_unknown", offset):
                 _log.warning("commit_unknown", partition=self.partition, offset=offset)
             if self._unknown_at == offset:  # twice for the same record: pause, and count as a failure
                 raise Unavailable(f"the commit of record {offset} fails: {unknown}") from unknown
@@ -233,7 +233,7 @@ class Processor:
         except Poisoned as poisoned:
             self.metrics.commit_failed(self.partition, "raised")
             record = entries[poisoned.index].record
-            if self._is_news("decision_raised", record.offset):
+            if self._should_log("decision_raised", record.offset):
                 _log.warning(
                     "decision_raised",
                     partition=self.partition,
@@ -245,7 +245,7 @@ class Processor:
         except Rejected as rejected:
             self.metrics.commit_failed(self.partition, "rejected")
             offset = entries[0].record.offset
-            if self._is_news("commit_rejected", offset):
+            if self._should_log("commit_rejected", offset):
                 _log.warning(
                     "commit_rejected",
                     partition=self.partition,
@@ -255,7 +255,7 @@ class Processor:
                 )
             await self._isolate(entries, 0 if len(entries) == 1 else len(entries) // 2)
 
-    def _is_news(self, message: str, offset: int) -> bool:
+    def _should_log(self, message: str, offset: int) -> bool:
         """Return True only the first time for a message, term and offset.
 
         A record may fail several times a second.
@@ -303,7 +303,7 @@ class Processor:
         outcome = decide_batch(state, entries, self.grant.term, quarantined)
         decided_s = self.clock.monotonic_s()
         for continuation in outcome.continuations:
-            await self._continue(continuation)
+            await self._append_continuation(continuation)
         if buggify("processor.late_commit"):
             await asyncio.sleep(LATE_S)
         before_s = self.clock.monotonic_s()
@@ -312,7 +312,7 @@ class Processor:
         if self.tracer.enabled:
             times = Times(started_s, loaded_s, decided_s, before_s, committed_s)
             trace_batch(self.tracer, self.partition, entries, outcome, times)
-        self._follow(entries, outcome)
+        self._publish_and_reply(entries, outcome)
         forget_touched(state, 0 if buggify("processor.forget") else limits.EVENTS_CACHED)
         self.metrics.batch(
             self.partition,
@@ -322,19 +322,19 @@ class Processor:
             committed_s - before_s,
         )
 
-    def _follow(self, entries: Sequence[Entry], outcome: Outcome) -> None:
+    def _publish_and_reply(self, entries: Sequence[Entry], outcome: Outcome) -> None:
         changes = outcome.changes
         self.relay.committed(changes.facts, changes.new_offset, [entry.record.append_ms for entry in entries])
         for reply_to, replies in outcome.replies.items():
             self.replies.send(reply_to, replies)
         if _log.enabled(DEBUG):
-            self._tell_refused(entries, outcome)
+            self._log_refusals(entries, outcome)
         for decision in changes.decisions:
             self.metrics.decided(decision.kind, decision.outcome, decision.refusal or "", decision.event)
             if decision.refusal is Refusal.VERSION_CONFLICT:
                 self.relay.outdated(decision)
 
-    def _tell_refused(self, entries: Sequence[Entry], outcome: Outcome) -> None:
+    def _log_refusals(self, entries: Sequence[Entry], outcome: Outcome) -> None:
         for entry, decision in zip(entries, outcome.changes.decisions, strict=True):
             if decision.refusal is not None:
                 _log.debug(
@@ -347,7 +347,7 @@ class Processor:
                     trace_id=trace_id_of(entry.record.trace),
                 )
 
-    async def _continue(self, continuation: Continuation) -> None:
+    async def _append_continuation(self, continuation: Continuation) -> None:
         """Append the continuation before the commit. If the commit fails, the continuation does nothing. If
         it were appended afterwards and this process died in between, it would be missing."""
         sometimes("processor.continued")

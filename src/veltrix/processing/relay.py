@@ -69,7 +69,7 @@ class Relay:
     _marked_s: float = 0.0
     _committed_seq: int = 0
     _next_offset: int = 0
-    _told_offset: int = 0
+    _published_offset: int = 0
     _buffer: deque[NumberedFact] = field(default_factory=deque)
     _appended_ms: list[int] = field(default_factory=list)
     _times: list[tuple[int, int]] = field(default_factory=list)
@@ -136,17 +136,17 @@ class Relay:
         while True:
             try:
                 await self._publish_all()
-                await self._mark(force=self._stopping)
+                await self._save_position(force=self._stopping)
                 if self._stopping and self._published_seq >= self._committed_seq:
                     return
-                trouble.over()
+                trouble.record_success()
                 failing_since_s = None
                 await self._wait()
             except Fenced:
                 raise
             except PortError as error:
                 self.metrics.publish_failed(self.partition)
-                delay_s = trouble.again(error, partition=self.partition)
+                delay_s = trouble.record_failure(error, partition=self.partition)
                 self._buffer.clear()
                 now_s = self.clock.monotonic_s()
                 failing_since_s = now_s if failing_since_s is None else failing_since_s
@@ -173,7 +173,7 @@ class Relay:
             facts = await self._next_facts()
             appended_ms, self._appended_ms = self._appended_ms, []
             next_offset = self._next_offset
-            if not facts and next_offset == self._told_offset:
+            if not facts and next_offset == self._published_offset:
                 return
             for numbered in facts:
                 if numbered.fact.kind is FactKind.PERSON_ERASED:
@@ -182,11 +182,11 @@ class Relay:
                     await self._erase_late(numbered)
             began_s, began_ms = self.clock.monotonic_s(), self.clock.now_ms()
             await self.feed.publish(self.partition, facts, next_offset)
-            self._told_offset = next_offset
+            self._published_offset = next_offset
             if facts:
                 ended_s = self.clock.monotonic_s()
                 self._published_seq = facts[-1].seq
-                self._remember(self._published_seq, began_ms)
+                self._record_publish_time(self._published_seq, began_ms)
                 self.metrics.published(len(facts), ended_s - began_s)
                 if self.tracer.enabled:
                     self._trace(facts, began_s, ended_s)
@@ -194,7 +194,7 @@ class Relay:
             for append_ms in appended_ms:
                 self.metrics.decision_latency(max(0, now_ms - append_ms) / 1000)
 
-    def _remember(self, seq: int, at_ms: int) -> None:
+    def _record_publish_time(self, seq: int, at_ms: int) -> None:
         """Remember when facts were published, until the next position is recorded. The first time counts."""
         if self._times and self._times[-1][0] >= seq:
             return
@@ -204,7 +204,7 @@ class Relay:
 
     def _trace(self, facts: Sequence[NumberedFact], began_s: float, ended_s: float) -> None:
         for numbered in facts:
-            if (parent := self.tracer.place(numbered.trace)) is not None:
+            if (parent := self.tracer.sampled_context(numbered.trace)) is not None:
                 attributes = {"veltrix.fact": numbered.fact.kind.value, "veltrix.seq": numbered.seq}
                 self.tracer.span("publish", SpanKind.PRODUCER, parent, began_s, ended_s, attributes)
 
@@ -255,7 +255,7 @@ class Relay:
                     return True
         return False
 
-    async def _mark(self, *, force: bool) -> None:
+    async def _save_position(self, *, force: bool) -> None:
         """Store the published position periodically. After a crash, later facts are published again."""
         now_s = self.clock.monotonic_s()
         if self._marked_seq == self._published_seq:

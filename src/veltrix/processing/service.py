@@ -100,7 +100,9 @@ class ProcessingService:
             asyncio.create_task(self._standstill.run(), name="processing/standstill"),
         ]
         for partition in range(self.log.identity.partitions):
-            self._tasks.append(asyncio.create_task(self._own(partition), name=f"partition/{partition}"))
+            self._tasks.append(
+                asyncio.create_task(self._ownership_loop(partition), name=f"partition/{partition}")
+            )
         if not self.ticks:
             return
         self._ticker = Ticker(
@@ -153,7 +155,7 @@ class ProcessingService:
     @property
     def stuck(self) -> dict[int, str]:
         """Partitions that cannot get past a record, and why."""
-        return self._standstill.found
+        return self._standstill.stuck
 
     @property
     def campaigning(self) -> bool:
@@ -191,7 +193,7 @@ class ProcessingService:
                     break
                 await asyncio.sleep(limits.BACKOFF_MIN_S)
 
-    async def _own(self, partition: int) -> None:
+    async def _ownership_loop(self, partition: int) -> None:
         """Acquire and decide the partition in a loop.
 
         Back off after errors, and stop if an operator is needed.
@@ -210,18 +212,18 @@ class ProcessingService:
                 self._problems.pop(partition, None)
                 _log.warning("fenced", partition=partition, error=str(error))
             except (Mismatch, RulesUnknown) as error:
-                self._fail(partition, error)
+                self._mark_failed(partition, error)
                 # Raising the epoch solves the first; the second may be a leader that was cut off.
                 if not isinstance(error, (TermsBehind, LogBehind)):
                     return
             except PortError as error:
                 self._unable.add(partition)
                 deciding = partition in self._processors
-                self._tell_interrupted(
-                    partition, error, deciding and self._standstill.failed(partition, error)
+                self._log_interruption(
+                    partition, error, deciding and self._standstill.record_failure(partition, error)
                 )
             except Exception as error:  # a bug; nothing is decided while it lasts, but it may be temporary
-                self._standstill.failed(partition, error)
+                self._standstill.record_failure(partition, error)
                 _log.exception("deciding_failed", partition=partition)
             finally:
                 if partition in self._processors:
@@ -248,11 +250,11 @@ class ProcessingService:
         work. Otherwise this process would get its share back each time and block it for
         `limits.KEEP_GRANT_S`."""
         if partition in self._unable or partition in self.failed:
-            await self._see_usable(partition)
+            await self._check_recovered(partition)
         self._problems.pop(partition, None)  # another process may own it by now
         return await self.coordinator.acquire(f"partition/{partition}")
 
-    async def _see_usable(self, partition: int) -> None:
+    async def _check_recovered(self, partition: int) -> None:
         """Raise if the partition's earlier error persists.
 
         Waiting for a grant would not reveal a recovery, because another process may own the partition by now.
@@ -264,9 +266,9 @@ class ProcessingService:
             if head.next_offset > high:
                 raise LogBehind(self.failed[partition])
         self._unable.discard(partition)
-        self._mended(partition)
+        self._clear_failure(partition)
 
-    def _fail(self, partition: int, error: Exception) -> None:
+    def _mark_failed(self, partition: int, error: Exception) -> None:
         """Record that the partition needs an operator, and log that once across retries."""
         self.failed[partition] = str(error)
         if self._reported.get(partition) is type(error):
@@ -277,7 +279,7 @@ class ProcessingService:
         else:
             _log.error("partition_stopped", partition=partition, error=str(error))
 
-    def _mended(self, partition: int) -> None:
+    def _clear_failure(self, partition: int) -> None:
         self._reported.pop(partition, None)
         if self.failed.pop(partition, None) is not None:
             self._count_failed()
@@ -309,7 +311,7 @@ class ProcessingService:
                     interrupted_s, delay_s = now_s, limits.BACKOFF_MIN_S
                 if now_s - interrupted_s > limits.KEEP_GRANT_S:
                     raise
-                self._tell_interrupted(partition, error, self._standstill.failed(partition, error))
+                self._log_interruption(partition, error, self._standstill.record_failure(partition, error))
                 self._processors.pop(partition, None)
                 sometimes("processing.kept_grant")
             else:
@@ -317,7 +319,7 @@ class ProcessingService:
             await self._unless_stopping(asyncio.sleep(delay_s))
             delay_s = min(delay_s * 2, limits.BACKOFF_OWNED_S)
 
-    def _tell_interrupted(self, partition: int, error: PortError, first: bool) -> None:
+    def _log_interruption(self, partition: int, error: PortError, first: bool) -> None:
         """Log a warning only for the first failure since the last progress; there are several attempts a
         second.
         """
@@ -356,7 +358,7 @@ class ProcessingService:
         if head is not None and head.term > grant.term:
             await self.coordinator.verify(head.term)
             raise Fenced(f"partition {partition} was taken under term {head.term}, after {grant.term}")
-        self._mended(partition)
+        self._clear_failure(partition)
 
     async def _decide(self, partition: int, grant: Grant, granted_s: float) -> None:
         """Run a processor and its relay; if one ends, the other ends too."""

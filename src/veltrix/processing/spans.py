@@ -27,7 +27,7 @@ def trace_batch(
     traced = [
         (parent, decision)
         for entry, decision in zip(entries, outcome.changes.decisions, strict=True)
-        if (parent := tracer.place(entry.record.trace)) is not None
+        if (parent := tracer.sampled_context(entry.record.trace)) is not None
     ]
     if not traced:
         return
@@ -48,7 +48,7 @@ def trace_batch(
         tracer.span("commit", SpanKind.CLIENT, command_span, times.committing_s, times.committed_s, {})
         command_spans.append(command_span)
     batch_attributes = {"veltrix.partition": partition, "veltrix.commands": len(entries)}
-    tracer.own(
+    tracer.record_span(
         batch,
         "",
         "batch",

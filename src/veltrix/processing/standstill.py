@@ -17,7 +17,7 @@ _log = get_logger("processing")
 
 
 @dataclass(slots=True)
-class _Failing:
+class _FailureState:
     """A failing partition, which has been at `next_offset` (-1: not read yet) since `since_s`.
 
     It counts as stuck only if it has `failed_again` since then: after a single failure, it may just have
@@ -41,16 +41,16 @@ class StandstillWatch:
     ledger: Ledger
     clock: Clock
     changed: Callable[[], None]
-    found: dict[int, str] = field(default_factory=dict)
-    _failing: dict[int, _Failing] = field(default_factory=dict)
+    stuck: dict[int, str] = field(default_factory=dict)
+    _failing: dict[int, _FailureState] = field(default_factory=dict)
 
-    def failed(self, partition: int, error: Exception) -> bool:
+    def record_failure(self, partition: int, error: Exception) -> bool:
         """Record a failed attempt, and return whether it is the first since the partition last made
         progress.
         """
         message = str(error) or type(error).__name__
         is_first = partition not in self._failing
-        failing = self._failing.setdefault(partition, _Failing(message))
+        failing = self._failing.setdefault(partition, _FailureState(message))
         failing.error, failing.failed_again = message, True
         return is_first
 
@@ -58,9 +58,9 @@ class StandstillWatch:
         """Check every second until cancelled."""
         while True:
             await asyncio.sleep(limits.LAG_LOOK_S)
-            await self.look()
+            await self.check()
 
-    async def look(self) -> None:
+    async def check(self) -> None:
         """Check the partitions that failed."""
         for partition, failing in list(self._failing.items()):
             try:
@@ -72,21 +72,21 @@ class StandstillWatch:
             offset = 0 if head is None else head.next_offset
             if offset >= end or failing.next_offset not in (-1, offset):
                 del self._failing[partition]
-                if self.found.pop(partition, None) is not None:
+                if self.stuck.pop(partition, None) is not None:
                     _log.info("partition_moves_again", partition=partition, next_offset=offset)
                     self.changed()
             elif failing.next_offset < 0:
                 failing.next_offset, failing.since_s = offset, self.clock.monotonic_s()
                 failing.failed_again = False
-            elif failing.failed_again and partition not in self.found:
-                self._judge(partition, failing)
+            elif failing.failed_again and partition not in self.stuck:
+                self._report_if_stuck(partition, failing)
 
-    def _judge(self, partition: int, failing: _Failing) -> None:
+    def _report_if_stuck(self, partition: int, failing: _FailureState) -> None:
         if self.clock.monotonic_s() - failing.since_s < limits.STANDSTILL_S:
             return
-        self.found[partition] = (
+        self.stuck[partition] = (
             f"record {failing.next_offset} cannot be decided: {failing.error}. Repair what this names. If "
             f"the record itself is the cause, run: veltrix record skip {partition} {failing.next_offset}"
         )
-        _log.error("partition_stuck", partition=partition, error=self.found[partition])
+        _log.error("partition_stuck", partition=partition, error=self.stuck[partition])
         self.changed()

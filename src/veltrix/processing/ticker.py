@@ -120,11 +120,11 @@ class Ticker:
         while not grant.lost.is_set():
             try:
                 await self.tick()
-                trouble.over()
+                trouble.record_success()
                 failing_since_s = None
             except PortError as error:
-                self.metrics.tick_failed(_why(error))
-                trouble.again(error)
+                self.metrics.tick_failed(_failure_label(error))
+                trouble.record_failure(error)
                 now_s = self.clock.monotonic_s()
                 failing_since_s = now_s if failing_since_s is None else failing_since_s
                 if now_s - failing_since_s > limits.KEEP_GRANT_S:
@@ -138,7 +138,7 @@ class Ticker:
         """One round; returns how many commands were appended."""
         appended, failed = 0, None
         began_s, now_ms = self.clock.monotonic_s(), self.clock.now_ms()
-        self._time.look()
+        self._time.detect_clock_jump()
         newest = min(self.rules_version, await self.coordinator.rules_known())
         for partition in range(self.log.identity.partitions):
             try:
@@ -215,7 +215,7 @@ class Ticker:
                 offset = self._swept[partition] = page[-1].offset
 
 
-def _why(error: PortError) -> str:
+def _failure_label(error: PortError) -> str:
     if isinstance(error, OutcomeUnknown):
         return "unknown"
     return "rejected" if isinstance(error, Rejected) else "unavailable"

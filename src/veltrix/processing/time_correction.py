@@ -34,7 +34,7 @@ class TimeMetrics(Protocol):
 
 
 @dataclass(slots=True)
-class _Known:
+class _CorrectionState:
     """The correction state of one partition.
 
     `asked_offset` is the offset of the last appended command, and `asked_ms` the time that a pending
@@ -59,12 +59,12 @@ class TimeCorrection:
     ledger: Ledger
     clock: Clock
     metrics: TimeMetrics
-    _partitions: dict[int, _Known] = field(default_factory=dict)
+    _partitions: dict[int, _CorrectionState] = field(default_factory=dict)
     _offset_ms: int | None = None
     _set_back: tuple[float, int] = (0.0, 0)
     _last: tuple[float, int] | None = None  # the last correction: when, and by how much
 
-    def look(self) -> None:
+    def detect_clock_jump(self) -> None:
         """Detect that the wall clock was set back.
 
         The jump gives the exact error, which log time only approximates.
@@ -88,7 +88,7 @@ class TimeCorrection:
 
     async def check(self, partition: int) -> int:
         """Correct a partition's log time and holds if they are wrong; returns how many commands that took."""
-        state, now_s = self._partitions.setdefault(partition, _Known()), self.clock.monotonic_s()
+        state, now_s = self._partitions.setdefault(partition, _CorrectionState()), self.clock.monotonic_s()
         if now_s < state.next_s:
             return 0
         state.next_s = now_s + limits.CLOCK_CHECK_S
@@ -115,7 +115,7 @@ class TimeCorrection:
                 state.ahead_ms = None
         return appended
 
-    def _was_overruled(self, state: _Known, head: Head) -> bool:
+    def _was_overruled(self, state: _CorrectionState, head: Head) -> bool:
         """Whether the last correction set another time than this process's, because the other two clocks
         agree: then this one is wrong."""
         asked_ms, state.asked_ms = state.asked_ms, None
@@ -128,7 +128,7 @@ class TimeCorrection:
         _log.warning("clock_wrong", partition=head.partition, ahead_s=ahead_s)
         return True
 
-    async def _is_stuck(self, state: _Known, head: Head) -> bool:
+    async def _is_stuck(self, state: _CorrectionState, head: Head) -> bool:
         """Whether log time stands still although commands are decided: the log's clock is behind, or the
         sender's."""
         if state.log_behind:
@@ -144,7 +144,7 @@ class TimeCorrection:
             return stamp_ms is None or abs(stamp_ms - record.append_ms) > limits.TIME_BACK_MIN_MS
         return False
 
-    async def _correct(self, partition: int, state: _Known, ahead_ms: int) -> None:
+    async def _correct(self, partition: int, state: _CorrectionState, ahead_ms: int) -> None:
         state.asked_ms = self.clock.now_ms()
         appended = await self._append(partition, state.asked_ms)
         if not state.log_behind:  # log once: corrections repeat until the log's clock is fixed
@@ -164,7 +164,7 @@ class TimeCorrection:
         self.metrics.time_corrected()
         return appended
 
-    async def _correct_holds(self, partition: int, state: _Known, ahead_ms: int) -> int:
+    async def _correct_holds(self, partition: int, state: _CorrectionState, ahead_ms: int) -> int:
         """Append corrections for holds whose creation time now lies in the future, and return their
         number.
         """

@@ -107,7 +107,7 @@ class InvitationStore:
         if link is not None and link.event == event.id:
             block = await self.block_of(event.organizer, event.id, link.number)
             invitation = None if block is None else block.get(link.number)
-            if block and invitation and self._signer.invitation_holds(link, invitation.person):
+            if block and invitation and self._signer.verify_invitation(link, invitation.person):
                 return LinkedInvitation(invitation, block.messages[invitation.message])
         raise Problem("unknown_invitation")
 

@@ -22,7 +22,7 @@ from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
 
 _log = get_logger("registration")
-_LOOK_AGAIN_S: Final = 0.1
+_POLL_INTERVAL_S: Final = 0.1
 _LEASE_MS: Final = round(limits.JOB_LEASE_S * 1000)
 
 
@@ -81,7 +81,7 @@ class Locks:
                 if acquired is not None:
                     return acquired
             else:
-                await asyncio.sleep(_LOOK_AGAIN_S)
+                await asyncio.sleep(_POLL_INTERVAL_S)
 
     async def _renew_lease(self, record: Record[bytes], lock: HeldLock, released: asyncio.Event) -> None:
         """Renew the lease until `released` is set, then release the lock."""

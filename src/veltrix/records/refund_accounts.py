@@ -133,7 +133,9 @@ class RefundAccountStore:
 
     async def transfers(self, organizer: str, references: Collection[str]) -> dict[str, ImportedTransfer]:
         """The bank transfers behind these payments, where known."""
-        return await self._open(await self._paying.latest(organizer, list(references)), ImportedTransfer)
+        return await self._decrypt_records(
+            await self._paying.latest(organizer, list(references)), ImportedTransfer
+        )
 
     async def save_entered(
         self, organizer: str, order: str, key_id: str, entered: EnteredAccount, now_ms: int
@@ -157,12 +159,12 @@ class RefundAccountStore:
     async def entered(self, organizer: str, orders: Collection[str]) -> dict[str, EnteredAccount]:
         """The account that was entered last for each of these orders."""
         records = await self._entered.latest(organizer, list(orders))
-        accounts = await self._open(records, EnteredAccount)
+        accounts = await self._decrypt_records(records, EnteredAccount)
         return {record.document.about: accounts[record.id] for record in records if record.id in accounts}
 
     async def all_entered(self, organizer: str, order: str) -> list[EnteredAccount]:
         records = await self._entered.page(organizer, limits.ENTERED_ACCOUNTS_KEPT, about=order)
-        return list((await self._open(records, EnteredAccount)).values())
+        return list((await self._decrypt_records(records, EnteredAccount)).values())
 
     async def save_returned(
         self, organizer: str, order: str, refund: str, key_id: str, account: BankAccount, now_ms: int
@@ -188,7 +190,7 @@ class RefundAccountStore:
 
     async def returned_of(self, organizer: str, order: str) -> dict[str, BankAccount]:
         records = await self._returned.page(organizer, limits.PAGE_MAX_ROWS, about=order)
-        return await self._open(records, BankAccount)
+        return await self._decrypt_records(records, BankAccount)
 
     async def history(self, organizer: str, registration: Registration) -> list[tuple[int, EnteredAccount]]:
         """Return (time, account) for each account entered for the registration's holders, except erased
@@ -203,7 +205,7 @@ class RefundAccountStore:
             if key_id in keys
             for record in await self._entered.page(organizer, limits.ENTERED_ACCOUNTS_KEPT, about=order)
         ]
-        accounts = await self._open(records, EnteredAccount)
+        accounts = await self._decrypt_records(records, EnteredAccount)
         return [
             (record.document.created_ms, accounts[record.id]) for record in records if record.id in accounts
         ]
@@ -291,7 +293,9 @@ class RefundAccountStore:
             return None
         return encrypt_secret(msgspec.json.encode(value), key, self._entropy.token(NONCE_BYTES), owner, name)
 
-    async def _open(self, records: Sequence[Record[_Encrypted]], type_: type[_Value]) -> dict[str, _Value]:
+    async def _decrypt_records(
+        self, records: Sequence[Record[_Encrypted]], type_: type[_Value]
+    ) -> dict[str, _Value]:
         encrypted = {record.id: (record.document.organizer, record.id, record.value) for record in records}
         return await self._decrypt(encrypted, type_)
 

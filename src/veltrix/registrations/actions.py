@@ -38,7 +38,7 @@ from veltrix.domain.commands import (
     Transfer,
     VerifyEntry,
 )
-from veltrix.domain.credentials import SEAT_LINK_PREFIX, Link
+from veltrix.domain.credentials import TICKET_LINK_PREFIX, Link
 from veltrix.domain.identifiers import REGISTRATION, created_ms_of, is_id
 from veltrix.domain.languages import tag_of
 from veltrix.domain.money.orders import order_of
@@ -68,7 +68,7 @@ from veltrix.schemas.registration_requests import (
     check_line,
     check_texts,
     check_transferred_answers,
-    move_answers_to_seat,
+    move_answers_to_ticket,
 )
 from veltrix.schemas.registration_responses import (
     Changed,
@@ -80,7 +80,7 @@ from veltrix.schemas.registration_responses import (
     add_holder_balance,
     add_organizer_balance,
     add_payments,
-    hide_former_seats,
+    hide_former_tickets,
     hide_other_attendees,
     is_missing_details,
     registration_out,
@@ -488,7 +488,7 @@ class RegistrationOperations:
         if body.seat is not None and await self.transfer_splits_off(
             registration, body.seat, subject.entry.partition
         ):
-            move_answers_to_seat(person, event.spec.form)
+            move_answers_to_ticket(person, event.spec.form)
         command_id = self._submitter.command_id(request, subject.entry)
         form_version = event.spec.form.version
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
@@ -594,10 +594,10 @@ class RegistrationOperations:
                 if decrypted.person and is_missing_details(
                     registration, index, decrypted.person, subject.entry.event.spec
                 ):
-                    out.seats[index].claim_link = self._links.signer.seat_link(
+                    out.seats[index].claim_link = self._links.signer.ticket_link(
                         registration.id, ticket.number, ticket.holder
                     )
-            hide_former_seats(out, registration)
+            hide_former_tickets(out, registration)
             view.link, view.url = subject.link, self._links.page(subject.link)
         return view
 
@@ -634,7 +634,7 @@ class RegistrationOperations:
         async def find() -> tuple[Registration, FormerHolder] | None:
             registration = await self._ports.queries.registration(link.registration)
             for former in (registration and registration.former_holders) or ():
-                if registration is not None and self._links.signer.order_link_holds(link, former.holder):
+                if registration is not None and self._links.signer.verify_order_link(link, former.holder):
                     return registration, former
             return None
 
@@ -666,9 +666,9 @@ class RegistrationOperations:
         request.use_event_languages(subject.entry.event.spec)
         return subject
 
-    async def _resolve_seat_link(self, text: str) -> RegistrationAccess:
+    async def _resolve_ticket_link(self, text: str) -> RegistrationAccess:
         """Resolve the link of a single ticket. Raises `Problem` unknown_registration or link_replaced."""
-        link = self._links.signer.read_seat_link(text)
+        link = self._links.signer.read_ticket_link(text)
         registration = None if link is None else await self._find(link.registration)
         ticket = (
             None
@@ -677,9 +677,11 @@ class RegistrationOperations:
         )
         if link is None or registration is None or ticket is None:
             raise Problem("unknown_registration")
-        if not any(self._links.signer.seat_link_holds(link, holder) for holder in ticket.link_holders()):
+        if not any(self._links.signer.verify_ticket_link(link, holder) for holder in ticket.link_holders()):
             earlier = earlier_versions(ticket.holder, ticket.holder_skips)
-            is_previous_holder = any(self._links.signer.seat_link_holds(link, holder) for holder in earlier)
+            is_previous_holder = any(
+                self._links.signer.verify_ticket_link(link, holder) for holder in earlier
+            )
             raise Problem("link_replaced" if is_previous_holder else "unknown_registration")
         if ticket.passed_on is not UNSET:
             raise Problem("link_replaced")
@@ -717,8 +719,8 @@ class RegistrationOperations:
         still has the command and it will be decided again, so the response is 503, not 404. It is 404 if the
         registration was deleted, as those from test mode are, or lost with a restore.
         """
-        if text[: len(SEAT_LINK_PREFIX)].lower() == SEAT_LINK_PREFIX:
-            return await self._resolve_seat_link(text)
+        if text[: len(TICKET_LINK_PREFIX)].lower() == TICKET_LINK_PREFIX:
+            return await self._resolve_ticket_link(text)
         link = self._links.signer.read_link(text)
         registration = None if link is None else await self._find(link.registration)
         genuine = link is not None and registration is None and self._links.verify_link(link) is not None
@@ -728,7 +730,7 @@ class RegistrationOperations:
             is_lost = link and genuine and await self._find(link.registration, deleted=True) is None
             raise Problem("unknown_registration", params={"is_lost": is_lost})
         holder = registration.holder
-        if not self._links.signer.link_holds(link, holder):
+        if not self._links.signer.verify_link(link, holder):
             proof = self._links.verify_link(link, earlier_versions(holder, registration.holder_skips))
             if proof is None or not former:
                 raise Problem("unknown_registration" if proof is None else "link_replaced")

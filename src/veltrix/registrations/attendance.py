@@ -46,7 +46,7 @@ class AttendanceOperations:
         page, rows = registrations[:limit], []
         for registration, decrypted in zip(page, await decrypt_registrations(self._vault, page), strict=True):
             for index, ticket in enumerate(registration.seats):
-                if not ticket.admits or ticket.passed_on or registration.is_practice:
+                if not ticket.admits or ticket.passed_on or registration.is_test_mode:
                     continue
                 days = days_attended(event.spec, ticket)
                 cancelled = not ticket.active or registration.status is RegistrationStatus.CANCELLED

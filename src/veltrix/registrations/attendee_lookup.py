@@ -39,7 +39,9 @@ def email_matcher(email: str) -> EmailMatcher:
     return matches
 
 
-def seats_of_person(registration: Registration, decrypted: PersonalData, matches: EmailMatcher) -> list[int]:
+def ticket_numbers_of_person(
+    registration: Registration, decrypted: PersonalData, matches: EmailMatcher
+) -> list[int]:
     """The numbers of a person's tickets in a registration.
 
     Attendees have the tickets that name them or were transferred to them; the contact has the remaining ones.
@@ -73,7 +75,7 @@ async def find_registrations(
     async for page in scan_registrations(queries, row_filter, limits.PAGE_MAX_ROWS, after_arrival):
         for batch in small_batches(page):
             for registration, decrypted in zip(batch, await decrypt_registrations(vault, batch), strict=True):
-                ticket_numbers = seats_of_person(registration, decrypted, matches)
+                ticket_numbers = ticket_numbers_of_person(registration, decrypted, matches)
                 if ticket_numbers or (decrypted.person is not None and matches(decrypted.person.email)):
                     yield registration, decrypted, ticket_numbers
             await asyncio.sleep(0)

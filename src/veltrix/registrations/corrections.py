@@ -350,7 +350,7 @@ class CorrectionOperations:
         record_permissions(new_person, form, form.version, self._now())
         faults += check_texts("/answers", new_person.answers)
         if body.answers or is_claiming:
-            ticket_types = subject.registration.categories_of(ticket_number)
+            ticket_types = subject.registration.ticket_types_of(ticket_number)
             form_with_old_choices = form.with_choices(chosen_keys([old_person.answers]))
             answers = _answers_to_validate(
                 form, QuestionScope.SEAT, new_person.answers, old_person.answers, ticket_types
@@ -428,7 +428,7 @@ class CorrectionOperations:
         attendees = _padded(old_person.attendees, ticket_count)
         ticket_answers = _padded(old_person.seat_answers, ticket_count)
         for index, change in enumerate(body.seats):
-            faults += self._change_seat(f"/seats/{index}", change, subject, attendees, ticket_answers)
+            faults += self._change_ticket(f"/seats/{index}", change, subject, attendees, ticket_answers)
         new_person.attendees = attendees if any(attendees) else []
         new_person.seat_answers = ticket_answers if any(ticket_answers) else []
         record_permissions(new_person, form, version or form.version, self._now())
@@ -442,7 +442,7 @@ class CorrectionOperations:
             raise invalid_body(*faults)
         return new_person
 
-    def _change_seat(
+    def _change_ticket(
         self,
         pointer: str,
         change: SeatChange,
@@ -581,7 +581,7 @@ def _check_form(
                 key for change in body.seats if change.number == ticket.number for key in change.answers
             ]
             new_and_old = (seat_answers[index] or {}, old_seat_answers[index] or {})
-            categories.append(registration.categories_of(ticket.number))
+            categories.append(registration.ticket_types_of(ticket.number))
             ticket_answers.append(
                 _answers_to_validate(form, QuestionScope.SEAT, *new_and_old, categories[-1])
             )

@@ -49,7 +49,7 @@ class EventTotals:
         if statement is not None:
             counts["money"]["priced"] += times * (seated and registration.has_price())
             self._add_money(statement, times)
-            if registration.is_practice:
+            if registration.is_test_mode:
                 counts["practice"]["tickets"] += times * seated * len(registration.tickets())
                 counts["practice"]["paid"] += times * sum(line.held_minor for line in statement.payments)
 

@@ -12,8 +12,8 @@ from veltrix.domain.events.event import Day, EventSpec, Question, QuestionKind, 
 from veltrix.formatting.formats import amount
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.sanitizing import sanitize_multiline
-from veltrix.formatting.seat_labels import spots_label
-from veltrix.formatting.slot_labels import seat_label
+from veltrix.formatting.seat_labels import reserved_seats_label
+from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.schemas.answer_labels import format_answer, labels_for_answers
 from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
 from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
@@ -33,13 +33,13 @@ class _Row(NamedTuple):
     """The source of one row: a registration with all its tickets and add-ons, or with one ticket and
     its add-ons. `called_off`: the event is cancelled."""
 
-    of: RegistrationOut
-    seats: Sequence[SeatRow]
+    registration: RegistrationOut
+    tickets: Sequence[SeatRow]
     called_off: bool
 
     @property
     def ticket(self) -> SeatRow:
-        return self.seats[0]
+        return self.tickets[0]
 
 
 _CellGetter = Callable[[_Row], Any]
@@ -70,7 +70,7 @@ class ReadableRows:
         self._spec, self._by_ticket, self._language = spec, by == "seat", language
         self._texts = texts(language, "console")
         fmt = Formatter(language, spec.starts_ms())
-        self._title = cache(lambda kind: sanitize_multiline(seat_label(spec, kind, fmt)))
+        self._title = cache(lambda kind: sanitize_multiline(ticket_kind_label(spec, kind, fmt)))
         standard_columns = self._ticket_columns() if self._by_ticket else self._registration_columns()
         headings = self._texts["export"]
         cells = [
@@ -123,11 +123,11 @@ class ReadableRows:
         ]
 
     def _registration_columns(self) -> Iterator[tuple[str, _CellGetter]]:
-        yield "name", lambda row: row.of.contact.name if row.of.contact else None
-        yield "email", lambda row: row.of.contact.email if row.of.contact else None
-        yield "tickets", lambda row: self._format_tickets(row.seats)
+        yield "name", lambda row: row.registration.contact.name if row.registration.contact else None
+        yield "email", lambda row: row.registration.contact.email if row.registration.contact else None
+        yield "tickets", lambda row: self._format_tickets(row.tickets)
         if self._spec.hall:
-            yield "spots", self._format_spots
+            yield "spots", self._format_seats
         yield "status", self._format_status
         if self._spec.payment is not None:
             yield "total", _balance_cell(lambda payment: payment.total_minor)
@@ -141,10 +141,10 @@ class ReadableRows:
         yield "email", lambda row: row.ticket.email
         yield "ticket", lambda row: self._title(row.ticket.kind)
         if self._spec.hall:
-            yield "spot", self._format_spots
-        yield "extras", lambda row: self._format_tickets(row.seats[1:])
+            yield "spot", self._format_seats
+        yield "extras", lambda row: self._format_tickets(row.tickets[1:])
         yield "status", self._format_status
-        yield "price", lambda row: sum(ticket.amount_minor for ticket in row.seats)
+        yield "price", lambda row: sum(ticket.amount_minor for ticket in row.tickets)
         if self._spec.payment is not None:
             yield "reference", _balance_cell(lambda payment: payment.reference)
         yield "checked_in", lambda row: row.ticket.checked_in_at
@@ -154,10 +154,14 @@ class ReadableRows:
 
     def _format_status(self, row: _Row) -> str:
         """The status in words, with a remark if an amount is still due."""
-        if row.called_off and row.of.status not in _ENDED_STATUSES:
+        if row.called_off and row.registration.status not in _ENDED_STATUSES:
             return str(self._texts["export"]["called_off"])
-        status = str(self._texts["person_status"][row.of.status])
-        is_unpaid = row.of.payment and row.of.payment.due_minor > 0 and row.of.status == "confirmed"
+        status = str(self._texts["person_status"][row.registration.status])
+        is_unpaid = (
+            row.registration.payment
+            and row.registration.payment.due_minor > 0
+            and row.registration.status == "confirmed"
+        )
         return f"{status}, {self._texts['export']['not_paid']}" if is_unpaid else status
 
     def _format_tickets(self, tickets: Iterable[SeatRow]) -> str:
@@ -165,8 +169,8 @@ class ReadableRows:
         counts = Counter(self._title(ticket.kind) for ticket in tickets)
         return ", ".join(title if count == 1 else f"{count} × {title}" for title, count in counts.items())
 
-    def _format_spots(self, row: _Row) -> str:
-        return spots_label([ticket.spot for ticket in row.seats if ticket.spot], self._language)
+    def _format_seats(self, row: _Row) -> str:
+        return reserved_seats_label([ticket.spot for ticket in row.tickets if ticket.spot], self._language)
 
     def _format_payments(self, payment: BalanceOut) -> str:
         """The amount and source of each payment."""
@@ -181,16 +185,16 @@ class ReadableRows:
         kind = ColumnType.NUMBER if question.kind is QuestionKind.NUMBER else ColumnType.TEXT
 
         def cell(row: _Row) -> Any:
-            answers = row.ticket.answers if self._by_ticket else row.of.answers or {}
+            answers = row.ticket.answers if self._by_ticket else row.registration.answers or {}
             return format_answer(answers.get(key), labels)
 
         return Column(f"answers.{key}", kind, sanitize_multiline(question.label.best(self._language))), cell
 
 
 _TRAILING_COLUMNS: Final[dict[str, _CellGetter]] = {
-    "note": lambda row: row.of.note or None,
-    "tags": lambda row: ", ".join(row.of.tags or []),
-    "registered": lambda row: row.of.decided_at,
+    "note": lambda row: row.registration.note or None,
+    "tags": lambda row: ", ".join(row.registration.tags or []),
+    "registered": lambda row: row.registration.decided_at,
 }
 
 
@@ -200,12 +204,12 @@ def _day_column(day: Day) -> tuple[Column, _CellGetter]:
 
 
 def _key_column(heading: str, name: str) -> tuple[Column, _CellGetter]:
-    return Column(f"keys.{name}", ColumnType.TEXT, heading), lambda row: place_cell(name, row.seats)
+    return Column(f"keys.{name}", ColumnType.TEXT, heading), lambda row: place_cell(name, row.tickets)
 
 
 def _metadata_cell(key: str) -> _CellGetter:
-    return lambda row: (row.of.metadata or {}).get(key)
+    return lambda row: (row.registration.metadata or {}).get(key)
 
 
 def _balance_cell(value: Callable[[BalanceOut], Any]) -> _CellGetter:
-    return lambda row: value(row.of.payment) if row.of.payment else None
+    return lambda row: value(row.registration.payment) if row.registration.payment else None

@@ -37,7 +37,7 @@ from veltrix.spreadsheets.exported_columns import (
     DRAW_COLUMNS,
     MONEY_COLUMNS,
     REGISTRATION_COLUMNS,
-    SEAT_COLUMNS,
+    TICKET_COLUMNS,
 )
 from veltrix.web.disconnects import cancel_on_disconnect
 from veltrix.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
@@ -215,7 +215,7 @@ class RegistrationExports:
                 for registration, (row, decrypted) in zip(page, rows, strict=True)
                 for cells in readable.rows(
                     row,
-                    self.rows.seat_rows(cached_event.event.spec, registration, row, decrypted),
+                    self.rows.ticket_rows(cached_event.event.spec, registration, row, decrypted),
                     called_off=event_cancelled,
                 )
             ]
@@ -269,7 +269,7 @@ def _columns(cached_event: CachedEvent, by: str, metadata_keys: list[str]) -> tu
         for question in cached_event.event.spec.form.questions
         if by == "seat" or question.scope is QuestionScope.REGISTRATION
     ]
-    standard = REGISTRATION_COLUMNS if by == "registration" else SEAT_COLUMNS
+    standard = REGISTRATION_COLUMNS if by == "registration" else TICKET_COLUMNS
     extra = (*(f"answers.{key}" for key in questions), *(f"metadata.{key}" for key in metadata_keys))
     days = (f"{DAY_PREFIX}{day.key}" for day in cached_event.event.spec.scheduled_days())
     draw = () if cached_event.event.spec.draw is None else DRAW_COLUMNS
@@ -299,7 +299,7 @@ def _draw_cells(row: RegistrationOut | SeatRow, spec: EventSpec) -> list[Any]:
 
 def _standard_cells(row: RegistrationOut | SeatRow) -> list[Any]:
     if isinstance(row, SeatRow):
-        return [getattr(row, column) for column in SEAT_COLUMNS]
+        return [getattr(row, column) for column in TICKET_COLUMNS]
     contact = row.contact or None
     return [
         row.id, row.arrival, row.status,

@@ -83,7 +83,9 @@ _AUTOMATIC_FACTS: Final = frozenset(
 )
 _PAYMENT_FACTS: Final = frozenset({FactKind.REGISTRATION_PAYMENT_RECORDED, FactKind.REGISTRATION_CONFIRMED})
 _SCAN_FACTS: Final = {CHECK_IN: FactKind.SEAT_CHECKED_IN, UNDO: FactKind.SEAT_CHECK_IN_UNDONE}
-_FACTS_WITH_CATEGORY: Final = frozenset({FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_SEAT_CANCELLED})
+_FACTS_WITH_TICKET_TYPE: Final = frozenset(
+    {FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_SEAT_CANCELLED}
+)
 _NAMED_BY_REASON: Final = frozenset(
     {
         ADDRESS_CORRECTED,
@@ -261,7 +263,7 @@ class HistoryOperations:
             if fact.seat is not None:
                 entry.seat = fact.seat
                 tickets = {ticket.number: ticket for ticket in registration.seats}
-                if fact.kind in _FACTS_WITH_CATEGORY and fact.seat in tickets:
+                if fact.kind in _FACTS_WITH_TICKET_TYPE and fact.seat in tickets:
                     entry.category = tickets[fact.seat].category
             if amount_minor:
                 entry.amount_minor, entry.currency = amount_minor, registration.seats[0].currency
@@ -304,7 +306,7 @@ def _amount_minor(fact: Fact, paid_change_minor: int) -> int:
     Facts of old rules and of test mode have no journal entries, so the change in the amount paid is used.
     """
     assert fact.registration is not None, "only facts about a registration are loaded"
-    if fact.registration.account is UNSET or fact.registration.is_practice:
+    if fact.registration.account is UNSET or fact.registration.is_test_mode:
         return paid_change_minor if fact.kind in _PAYMENT_FACTS else 0
     reason = _money_reason(fact)
     if reason in (MONEY_KEPT, MONEY_RETURNS):

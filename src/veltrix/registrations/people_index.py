@@ -73,7 +73,7 @@ class _IndexEntry:
     codes: str
     answers: tuple[tuple[str, str], ...] = ()
     metadata: tuple[tuple[str, str], ...] = ()
-    given: ReportAnswers | None = None
+    report_answers: ReportAnswers | None = None
     mailbox: str = ""
     statement: Statement | None = None
     payment_states: tuple[PaymentState, ...] = ()
@@ -331,10 +331,10 @@ class PeopleIndex:
         for entry in index.entries.values():
             registration = entry.registration
             if person == registration.person or any(ticket.person == person for ticket in registration.seats):
-                if entry.given is not None:
-                    index.report.add(registration, entry.given, -1)
+                if entry.report_answers is not None:
+                    index.report.add(registration, entry.report_answers, -1)
                     index.report.add(registration, ())
-                    entry.given = ()
+                    entry.report_answers = ()
                 entry.text, entry.codes, entry.answers, entry.metadata = "", "", (), ()
                 entry.mailbox = ""
                 self._clear_note(index, registration.id)
@@ -355,8 +355,8 @@ class PeopleIndex:
             if previous is None or previous.registration.version <= registration.version:
                 if previous is not None:
                     index.totals.add(previous.registration, previous.statement, -1)
-                    if previous.given is not None:
-                        index.report.add(previous.registration, previous.given, -1)
+                    if previous.report_answers is not None:
+                        index.report.add(previous.registration, previous.report_answers, -1)
                 if registration.status is RegistrationStatus.DELETED:
                     index.entries.pop(registration.id, None)
                     index.movements = None

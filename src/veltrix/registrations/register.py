@@ -123,7 +123,7 @@ def validate_registration(
     return email, version
 
 
-def add_seat_choices(body: RegisterBody, register: Register) -> None:
+def add_ticket_choices(body: RegisterBody, register: Register) -> None:
     """Copy the add-ons, time slots, requested seats and chosen prices to the command."""
     if any(ticket.addons or ticket.timed_addons or ticket.slot for ticket in body.seats):
         addons = [(index, *addon) for index, ticket in enumerate(body.seats) for addon in ticket.all_addons()]
@@ -138,7 +138,7 @@ def add_seat_choices(body: RegisterBody, register: Register) -> None:
         )
 
 
-def _check_wishes(event: Event, body: RegisterBody) -> None:
+def _check_requested_seats(event: Event, body: RegisterBody) -> None:
     hall = hall_of(event.spec)
     unknown = [
         index
@@ -302,7 +302,7 @@ class RegisterHandler:
             standing.email = body.contact.email
             standing.command, standing.fingerprint = envelope.id, envelope.fingerprint
         return await self._submitter.submit(
-            request, identity, envelope, cached_event.partition, standing=standing
+            request, identity, envelope, cached_event.partition, queue_entry=standing
         )
 
     async def _check_may_arrange(
@@ -391,7 +391,7 @@ class RegisterHandler:
         body = body if is_clean_json(canonical_body) else sanitize_body(body)
         form, email, form_version = self._validate(event, body, source, incomplete, instead_of is not None)
         if dates == 1 and instead_of is None:  # other dates may have other seating plans
-            _check_wishes(event, body)
+            _check_requested_seats(event, body)
         command_id = command_id or self._submitter.command_id(request, cached_event)
         if form.questions and form.file_keys:
             body = await self._files.attach(event, command_id, body)
@@ -468,7 +468,7 @@ class RegisterHandler:
             register.arrangement, register.paid = Arrangement.PAY_LATER, True
         if body.payment:
             register.payment = body.payment
-        add_seat_choices(body, register)
+        add_ticket_choices(body, register)
         if register.source is Source.PUBLIC:
             await self._check_payable(cached_event.event, register)
 

@@ -83,7 +83,7 @@ class ReportTotals:
         quarter = registration.decided_ms // 1000 // _QUARTER_S
         tickets: dict[int, list[tuple[str, int]]] = {}
         for item in registration.seats:
-            state = _seat_state(registration, item)
+            state = _ticket_state(registration, item)
             if state is None:
                 continue
             is_ticket = item.admits
@@ -203,7 +203,7 @@ def _number(answer: AnswerValue) -> float:
     return int(number) if number == int(number) else float(number)
 
 
-def _seat_state(registration: Registration, ticket: Ticket) -> int | None:
+def _ticket_state(registration: Registration, ticket: Ticket) -> int | None:
     """The state of a ticket or add-on; None if it does not count, because it expired, was refused, left the
     waitlist or was transferred."""
     status = registration.status

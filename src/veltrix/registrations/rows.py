@@ -108,11 +108,11 @@ class RegistrationRows:
             rows = await self.build(cached_event, page)
             if by == "seat":
                 yield [ticket_row for registration, (row, decrypted) in zip(page, rows, strict=True)
-                       for ticket_row in self.seat_rows(spec, registration, row, decrypted)]  # fmt: skip
+                       for ticket_row in self.ticket_rows(spec, registration, row, decrypted)]  # fmt: skip
             else:
                 yield [row for row, _ in rows]
 
-    def seat_rows(
+    def ticket_rows(
         self, spec: EventSpec, registration: Registration, row: RegistrationOut, decrypted: PersonalData
     ) -> list[SeatRow]:
         contact = row.contact or None

@@ -207,7 +207,7 @@ def _parse_registration_ids(text: str | None) -> frozenset[str] | None:
 def _search_text(signer: Signer, event: Event, text: str) -> str:
     """A pasted ticket code or payment reference as the index has it. Other texts are unchanged."""
     for code in map(compact_code, (find_ticket_code(text) or "", *bare_codes(text))):
-        if (ticket_number := signer.seat_of(code)) is not None:
+        if (ticket_number := signer.ticket_number_of(code)) is not None:
             return f"#{ticket_number}#"
         if read_payment_reference(code, event.id) is not None:
             return code

@@ -35,27 +35,27 @@ def suspicious_groups(spec: EventSpec, orders: Iterable[tuple[Registration, str]
     ticket_threshold = paid_capacity(spec) * limits.SUSPICIOUS_PERCENT / 100
     groups = []
     for group_orders in by_mailbox.values():
-        if _are_many(group_orders, min(ticket_threshold, limits.SUSPICIOUS_MAILBOX_SEATS)):
+        if _reaches_threshold(group_orders, min(ticket_threshold, limits.SUSPICIOUS_MAILBOX_SEATS)):
             groups.append(_group("mailbox", group_orders))
             continue
         for registration in group_orders:
             if registration.origin is not UNSET and can_be_asked_to_confirm(registration):
                 by_network[registration.origin.network].append(registration)
     for network, group_orders in by_network.items():
-        if _are_many(group_orders, ticket_threshold) and len(group_orders) > len(verified[network]):
+        if _reaches_threshold(group_orders, ticket_threshold) and len(group_orders) > len(verified[network]):
             groups.append(_group("network", group_orders))
     return sorted(groups, key=lambda group: -group.seats)
 
 
-def _seats(orders: list[Registration]) -> int:
+def _ticket_count(orders: list[Registration]) -> int:
     return sum(len(order.tickets()) for order in orders)
 
 
-def _are_many(orders: list[Registration], min_tickets: float) -> bool:
+def _reaches_threshold(orders: list[Registration], min_tickets: float) -> bool:
     min_tickets = max(min_tickets, limits.SUSPICIOUS_SEATS_MIN)
-    return len(orders) >= limits.SUSPICIOUS_ORDERS and _seats(orders) >= min_tickets
+    return len(orders) >= limits.SUSPICIOUS_ORDERS and _ticket_count(orders) >= min_tickets
 
 
 def _group(reason: str, orders: list[Registration]) -> SuspiciousGroup:
     ids = frozenset(order.id for order in orders)
-    return SuspiciousGroup(f"{reason}-{min(ids)}", reason, ids, _seats(orders))
+    return SuspiciousGroup(f"{reason}-{min(ids)}", reason, ids, _ticket_count(orders))

@@ -140,7 +140,7 @@ class TransferOfferOperations:
         registration = subject.registration
         if subject.link is not None and not may_transfer(subject.entry.event.spec, registration, number):
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-        ticket = transferable_seat(registration, number)
+        ticket = transferable_ticket(registration, number)
         if subject.seat not in (None, number):
             raise Problem(Refusal.UNKNOWN_SEAT.value)
         until_h = self._clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
@@ -215,7 +215,7 @@ class TransferOfferOperations:
             received = received_id(registration.id, ticket.number)
             return signer.link(received, await following(received, None, 0))
         holder = await following(registration.id, ticket.number, ticket.holder)
-        return signer.seat_link(registration.id, ticket.number, holder)
+        return signer.ticket_link(registration.id, ticket.number, holder)
 
     async def describe_offer(self, token: str, language: str) -> OfferOut:
         """The offer as its recipient sees it. Raises `Problem` offer_over."""
@@ -227,7 +227,7 @@ class TransferOfferOperations:
             decrypted.person if offered_by_contact else decrypted.seats[ticket.number]
         )  # the same name as in the mail
         offered_tickets = []
-        for candidate in registration.active_seats():
+        for candidate in registration.active_tickets():
             if candidate is ticket or (candidate.addon and candidate.addon.ticket == ticket.number):
                 ticket_type = spec.category(candidate.category)
                 title = candidate.category if ticket_type is None else ticket_type.title.best(language)
@@ -274,7 +274,7 @@ class TransferOfferOperations:
             raise Problem("offer_over")
         if taken and ticket.active:  # not split off: the ticket stayed and has its next holder
             ticket = replace(ticket, holder=version_before(ticket.holder, ticket.holder_skips))
-        if not self._links.signer.offer_holds(offer, (registration.holder, ticket.holder)):
+        if not self._links.signer.verify_offer(offer, (registration.holder, ticket.holder)):
             raise Problem("offer_over")
         if not taken and (not ticket.active or registration.status not in ACTIVE):
             raise Problem("offer_over")
@@ -291,7 +291,7 @@ class TransferOfferOperations:
         ), ticket
 
 
-def transferable_seat(registration: Registration, number: int) -> Ticket:
+def transferable_ticket(registration: Registration, number: int) -> Ticket:
     """The ticket with this number. Raises `Problem` if it is unknown or checked in."""
     ticket = next((ticket for ticket in registration.tickets() if ticket.number == number), None)
     if ticket is None:

@@ -80,7 +80,7 @@ def parse_event_spec(
         ends_local=body.ends_at or "",
         pools=tuple(PoolSpec(pool.key, pool.capacity) for pool in body.pools),
         categories=tuple(
-            _parse_category(f"/categories/{index}", ticket_type, body, faults)
+            _parse_ticket_type(f"/categories/{index}", ticket_type, body, faults)
             for index, ticket_type in enumerate(body.categories)
         ),
         description=_parse_optional_text("/description", body.description, faults),
@@ -238,7 +238,9 @@ def _parse_optional_text(pointer: str, text: TextOrString | None, faults: list[F
     return None if text is None else _parse_text(pointer, text, faults)
 
 
-def _parse_category(pointer: str, body: CategoryIn, event: EventIn, faults: list[FieldFault]) -> TicketType:
+def _parse_ticket_type(
+    pointer: str, body: CategoryIn, event: EventIn, faults: list[FieldFault]
+) -> TicketType:
     pools = tuple(body.pools)
     if not pools and body.admits and len(event.pools) == 1:
         pools = (event.pools[0].key,)

@@ -13,7 +13,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.codes import locked_categories
+from veltrix.domain.codes import locked_ticket_types
 from veltrix.domain.events.change_aspects import ChangeAspect
 from veltrix.domain.events.event import (
     SETTINGS,
@@ -594,13 +594,13 @@ def event_out(
         end_time=format_iso_local(spec.ends_ms(), spec.time_zone),
         pools=[PoolOut(pool.key, pool.capacity) for pool in spec.pools if pool.key not in hidden],
         categories=[
-            _category_out(ticket_type) for ticket_type in spec.categories if full or not ticket_type.hidden
+            _ticket_type_out(ticket_type) for ticket_type in spec.categories if full or not ticket_type.hidden
         ],
         windows=[WindowOut(format_opens_at(window), format_closes_at(window)) for window in spec.windows],
         waitlist=_waitlist_out(spec),
         holds=None if spec.holds is None else HoldsOut(spec.holds.ttl_s, spec.holds.registrant_may_confirm),
         form=_form_out(spec),
-        needs_access_code="" in locked_categories(spec),
+        needs_access_code="" in locked_ticket_types(spec),
         reminders=None if spec.reminders is None else list(spec.reminders),
         payment=payment_out(spec.payment),
         check_in_lists=_check_in_lists_out(spec),
@@ -649,7 +649,7 @@ def _with_private_fields(
     return body
 
 
-def _category_out(ticket_type: TicketType) -> CategoryOut:
+def _ticket_type_out(ticket_type: TicketType) -> CategoryOut:
     return CategoryOut(
         ticket_type.key,
         _text_out(ticket_type.title),

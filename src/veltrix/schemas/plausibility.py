@@ -39,7 +39,7 @@ def _implausible(spec: EventSpec, now_ms: int) -> Iterator[FieldFault]:
     if spec.draw is not None and spec.draw.closes_ms <= now_ms:
         yield FieldFault("/draw/closes_at", "past")
     is_online = (
-        spec.join_url is not None and attendance_of(spec) is Attendance.ONLINE and not spec.sells_cards
+        spec.join_url is not None and attendance_of(spec) is Attendance.ONLINE and not spec.sells_passes
     )
     if is_online and spec.payment and spec.payment.at_door and any(item.may_cost for item in spec.categories):
         yield FieldFault("/payment/at_door", "no_door")

@@ -489,7 +489,7 @@ def escape_pointer(key: str) -> str:
     return key.replace("~", "~0").replace("/", "~1")
 
 
-def move_answers_to_seat(person: Person, form: Form) -> None:
+def move_answers_to_ticket(person: Person, form: Form) -> None:
     """Move the answers to per-ticket questions to the first ticket, because a transferred ticket becomes
     the first of a new registration.
     """

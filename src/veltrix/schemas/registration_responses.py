@@ -30,7 +30,7 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.passes import cards_of, valid_until_ms, visits_left, visits_of
+from veltrix.domain.passes import pass_terms_of, valid_until_ms, visits_left, visits_of
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.statement import (
     PaymentLine,
@@ -385,14 +385,14 @@ def registration_out(
         status=registration.status,
         arrival=arrival_text(registration.arrival),
         seats=[
-            _seat_out(registration, ticket, signer if confirmed else None) for ticket in registration.seats
+            _ticket_out(registration, ticket, signer if confirmed else None) for ticket in registration.seats
         ],
         hold_deadline=None if deadline is None else format_timestamp(deadline),
         overdue_since=format_timestamp(missed_ms) if (missed_ms := registration.overdue_since_ms) else UNSET,
         waitlist_ahead=waitlist_ahead,
         version=registration.version,
         decided_at=format_timestamp(registration.decided_ms),
-        practice=registration.is_practice or UNSET,
+        practice=registration.is_test_mode or UNSET,
         needs_mail_code=needs_mail_code(registration) or UNSET,
         entry=UNSET
         if entry is UNSET
@@ -400,7 +400,7 @@ def registration_out(
     )
 
 
-def _seat_out(registration: Registration, ticket: Ticket, signer: Signer | None) -> SeatOut:
+def _ticket_out(registration: Registration, ticket: Ticket, signer: Signer | None) -> SeatOut:
     body = SeatOut(
         ticket.number,
         ticket.category,
@@ -410,7 +410,7 @@ def _seat_out(registration: Registration, ticket: Ticket, signer: Signer | None)
         part_of=ticket.part_of,
         donation=ticket.donation,
     )
-    if ticket.spot is not UNSET and registration.spot_of(ticket):
+    if ticket.spot is not UNSET and registration.seat_of(ticket):
         body.spot, body.wished_spot = ticket.spot, ticket.wished_spot
     if ticket.arranged is not UNSET:
         body.arrangement = ticket.arranged.kind
@@ -546,7 +546,7 @@ def add_details(
     """
     if spec is not None and registration.hold_deadline_ms is not None:
         body.hold_deadline = format_timestamp(min(registration.hold_deadline_ms, spec.ends_ms()))
-    if spec is not None and cards_of(spec, registration):
+    if spec is not None and pass_terms_of(spec, registration):
         until = format_timestamp(valid_until_ms(spec, registration))
         body.card = CardLeft(visits_of(spec, registration), visits_left(spec, registration), until)
     if spec is not None and (hall := hall_of(spec)):
@@ -615,7 +615,7 @@ def is_missing_details(registration: Registration, index: int, person: Person, s
     if (spec.attendee_names or registration.invitation) and not has_name and len(tickets) > 1:
         return True
     answers = (person.seat_answers[index] if index < len(person.seat_answers) else None) or {}
-    categories = registration.categories_of(ticket.number)
+    categories = registration.ticket_types_of(ticket.number)
     skipped = skipped_questions(spec.form.questions, answers)
     return any(
         question.required and question.key not in answers and question.scope is QuestionScope.SEAT
@@ -637,7 +637,7 @@ def hide_other_attendees(
                 ticket_body.attendee.email = None
 
 
-def hide_former_seats(body: RegistrationOut, registration: Registration) -> None:
+def hide_former_tickets(body: RegistrationOut, registration: Registration) -> None:
     """Remove the tickets that had ended before the present holder received the registration."""
     former = {ticket.number for ticket in registration.seats if ticket.is_of_former_holder}
     body.seats = [ticket for ticket in body.seats if ticket.number not in former]

@@ -22,7 +22,7 @@ from veltrix.formatting.pasted_text import Labels, plain_text, unwrapped
 _SEPARATORS: Final = re.compile(r"[\W_]+")
 _WORD: Final = re.compile(r"[^\W_]+")
 _EUROPEAN: Final = frozenset(country.upper() for country in european.MEMBER_STATES) | {"EL", "EU"}
-_CHECKED: Final = _EUROPEAN | {"GB", "CH", "NO"}
+_VALIDATED_COUNTRIES: Final = _EUROPEAN | {"GB", "CH", "NO"}
 _COUNTRY_PREFIXES: Final = frozenset({*COUNTRIES, "EL", "XI"})
 """What a VAT ID in an electronic invoice may begin with (BR-CO-09)."""
 _LABELS: Final = Labels(
@@ -82,13 +82,17 @@ def parse_vat_id(text: str, country: str) -> str | None:
         return None
     for candidate in _with_fewer_words(candidates):
         number = _compact(candidate)
-        if vat_id := _checked(number, candidate) or _checked(_prefix_of(country) + number, candidate):
+        if vat_id := _format_if_valid(number, candidate) or _format_if_valid(
+            _prefix_of(country) + number, candidate
+        ):
             return vat_id
-        if country not in _CHECKED and _is_national_vat_id(number, country):
+        if country not in _VALIDATED_COUNTRIES and _is_national_vat_id(number, country):
             return candidate.upper()
     number = _compact(candidates[0])
-    is_foreign = number[:2] in COUNTRIES and number[:2] not in _CHECKED
-    is_checked = country in _CHECKED or (number[:2] in _CHECKED and not number[:4].isalpha())
+    is_foreign = number[:2] in COUNTRIES and number[:2] not in _VALIDATED_COUNTRIES
+    is_checked = country in _VALIDATED_COUNTRIES or (
+        number[:2] in _VALIDATED_COUNTRIES and not number[:4].isalpha()
+    )
     return candidates[0] if is_foreign or not is_checked else None
 
 
@@ -97,9 +101,9 @@ def international_vat_id(vat_id: str, country: str) -> str:
     of the USA."""
     number, written = _compact(vat_id), "".join(vat_id.split()).upper()
     prefix = number[:2]
-    if prefix in _COUNTRY_PREFIXES and _checked(number, vat_id):
+    if prefix in _COUNTRY_PREFIXES and _format_if_valid(number, vat_id):
         return number
-    if _checked(_prefix_of(country) + number, vat_id) or _is_national_vat_id(number, country):
+    if _format_if_valid(_prefix_of(country) + number, vat_id) or _is_national_vat_id(number, country):
         return number if prefix == country else _prefix_of(country) + number
     has_country = prefix in _COUNTRY_PREFIXES and (prefix == country or not number[:4].isalpha())
     return written if has_country and written.startswith(prefix) else ""
@@ -126,9 +130,9 @@ def _candidates(text: str, country: str) -> list[str]:
 def _is_label(word: str, number: str, country: str) -> bool:
     """Whether the last of several words before a number belongs to the label, though it may be a country."""
     if word == "NO":
-        is_local = country != "NO" and _checked(_prefix_of(country) + number, number)
-        return bool(is_local or not _checked(word + number, number))
-    return not word.isupper() or word in _ALSO_LABELS or number[:2] in _CHECKED
+        is_local = country != "NO" and _format_if_valid(_prefix_of(country) + number, number)
+        return bool(is_local or not _format_if_valid(word + number, number))
+    return not word.isupper() or word in _ALSO_LABELS or number[:2] in _VALIDATED_COUNTRIES
 
 
 def _with_fewer_words(candidates: list[str]) -> Iterator[str]:
@@ -137,7 +141,7 @@ def _with_fewer_words(candidates: list[str]) -> Iterator[str]:
         yield unwrapped(_LAST_WORD.sub("", candidate))
 
 
-def _checked(number: str, typed: str) -> str:
+def _format_if_valid(number: str, typed: str) -> str:
     """Return the printed form of a number whose country prefix has check rules, or "" if it is invalid."""
     prefix = _prefix_of(number[:2])
     if prefix in _EUROPEAN and european.is_valid(prefix + number[2:]):

@@ -48,7 +48,7 @@ def _limited_by_entry_times(view: EventView, ticket_types: Sequence[TicketType],
     return min(free, sum(map(view.free_in, slots)))
 
 
-def categories_at(view: EventView, tickets: Iterable[str]) -> tuple[str, ...]:
+def ticket_types_at(view: EventView, tickets: Iterable[str]) -> tuple[str, ...]:
     """Return the key of the price step (a successive ticket type, such as early bird) that each ticket
     would get now.
     """

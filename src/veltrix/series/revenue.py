@@ -69,7 +69,7 @@ class SeriesRevenueOperations:
 
 def _add_to_totals(sums: dict[str, SeriesSum], booked: BookedOccurrence) -> None:
     registration = booked.registration
-    if registration.payment is UNSET or registration.is_practice:
+    if registration.payment is UNSET or registration.is_test_mode:
         return
     statement = without_test_money(booked.event, registration, booked.statement)
     total = sums.setdefault(statement.currency, SeriesSum(statement.currency))

@@ -57,7 +57,7 @@ class SeriesSlugs:
         """Reserve the slug that an organizer chose. Raises `Problem` invalid_body."""
         if not _SLUG.fullmatch(slug):
             raise invalid_body(FieldFault("/slug", "no_slug", {"given": slug}))
-        used = await self._of_series(organizer, series_id)
+        used = await self._slugs_of_series(organizer, series_id)
         if slug not in used and len(used) == limits.SHORT_ADDRESSES_PER_EVENT_MAX:
             raise invalid_body(
                 FieldFault("/slug", "many_entries", {"count": len(used) + 1, "most": len(used)})
@@ -67,11 +67,11 @@ class SeriesSlugs:
 
     async def release(self, organizer: str, series_id: str) -> None:
         """Free the slugs of a dissolved series."""
-        for slug in await self._of_series(organizer, series_id):
+        for slug in await self._slugs_of_series(organizer, series_id):
             await self._records.remove(organizer, slug)
             self._cache.invalidate(organizer, slug)
 
-    async def _of_series(self, organizer: str, series_id: str) -> list[str]:
+    async def _slugs_of_series(self, organizer: str, series_id: str) -> list[str]:
         records = await self._records.page(organizer, limits.SHORT_ADDRESSES_PER_EVENT_MAX, about=series_id)
         return [record.id for record in records]
 

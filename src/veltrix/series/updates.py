@@ -29,7 +29,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
-from veltrix.domain.events.event import Event, EventSpec, EventStatus, OfSeries, Told
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, OfSeries, SeriesAnnouncement
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.notices import paying_previous_holders
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
@@ -311,7 +311,7 @@ class SeriesUpdates:
             self.job_kind.name, {}, key.id, sorted(key.scopes), key.label, language, events=sorted(key.events)
         )
         context = JobContext(key.organizer, once, event, job, None, None, self._jobs.create_throttle())
-        of_series = OfSeries(series_id, Told.CHANGE)
+        of_series = OfSeries(series_id, SeriesAnnouncement.CHANGE)
         await self._requests.send(context, "PATCH", f"/v1/events/{event}", patch, once=once, series=of_series)
         updated_event = (await self._event_cache.latest(event)).event
         await self._generator.date_changed(updated_event)
@@ -490,7 +490,9 @@ class SeriesUpdates:
             return False
         progress.previous_starts = progress.previous_starts or {}
         progress.previous_starts.setdefault(occurrence.event, view.event.spec.starts_local)
-        of_series = OfSeries(params.series, _cancellation_kind(params) if cancels else Told.CHANGE)
+        of_series = OfSeries(
+            params.series, _cancellation_kind(params) if cancels else SeriesAnnouncement.CHANGE
+        )
         offset = datetime.fromisoformat(occurrence.at) - datetime.fromisoformat(progress.source_at)
         patch = {} if cancels else shifted_fields(progress.source_fields, params.fields, offset)
         patch |= params.announcement or {}
@@ -622,9 +624,9 @@ class SeriesUpdates:
                     booked._replace(link=link, holds_pass=has_pass, calendar_entry=entry(None)),
                 )
             )
-        for ticket in registration.active_seats():
+        for ticket in registration.active_tickets():
             if (guest := decrypted.seats.get(ticket.number)) is not None:
-                link = page(signer.seat_link(registration.id, ticket.number, ticket.holder))
+                link = page(signer.ticket_link(registration.id, ticket.number, ticket.holder))
                 people.append(
                     (
                         guest,
@@ -676,10 +678,13 @@ def _ended_before(series: Series, occurrence: Occurrence) -> Series:
 def _cancelled_by_series(view: EventView) -> bool:
     """Whether an occurrence was cancelled by an update of its series."""
     series = view.event.spec.series
-    by_series = series is not None and series.told in (Told.CANCELLATION, Told.REFUNDS)
+    by_series = series is not None and series.told in (
+        SeriesAnnouncement.CANCELLATION,
+        SeriesAnnouncement.REFUNDS,
+    )
     return by_series and view.event.status is EventStatus.CANCELLED
 
 
-def _cancellation_kind(params: SeriesUpdateParams) -> Told:
+def _cancellation_kind(params: SeriesUpdateParams) -> SeriesAnnouncement:
     """What the combined mail announces."""
-    return Told.REFUNDS if params.refund else Told.CANCELLATION
+    return SeriesAnnouncement.REFUNDS if params.refund else SeriesAnnouncement.CANCELLATION

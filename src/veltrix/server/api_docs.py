@@ -82,7 +82,7 @@ class ApiDocs:
             groups = [
                 (tag, matches)
                 for tag, operations in self._groups
-                if (matches := _with_words(operations, words))
+                if (matches := _filter_by_words(operations, words))
             ]
             return self._pages.page(request, "docs.html", query=query, hits=search(words), groups=groups)
         for _, operations in self._groups:
@@ -92,7 +92,7 @@ class ApiDocs:
         raise Problem("not_found")
 
 
-def _with_words(operations: Sequence[dict[str, Any]], words: Sequence[str]) -> list[dict[str, Any]]:
+def _filter_by_words(operations: Sequence[dict[str, Any]], words: Sequence[str]) -> list[dict[str, Any]]:
     def matches(operation: dict[str, Any]) -> bool:
         text = " ".join(operation[key] for key in ("id", "method", "path", "summary")).lower()
         return all(word in text for word in words)

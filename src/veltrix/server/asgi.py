@@ -219,12 +219,12 @@ class App:
     ) -> None:
         """Record the request's span, as a child of the caller's span if there is one."""
         tracer = self._tracer
-        span = tracer.place(request.trace)
+        span = tracer.sampled_context(request.trace)
         if span is None:
             return
         caller = parse(request.headers.get(b"traceparent", b"").decode("latin-1"))
         method, _, route = name.partition(" ")
-        tracer.own(
+        tracer.record_span(
             span,
             "" if caller is None else caller.span_id,
             name,

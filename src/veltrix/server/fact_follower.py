@@ -33,7 +33,7 @@ class FactFollower:
         self._gateway = gateway
         self._on_fact = on_fact
         self._on_loss = on_loss
-        self._following: dict[int, int] = {}
+        self._next_expected: dict[int, int] = {}
         """The number of the next expected fact, by partition."""
         self._missing: dict[int, int] = {}
         """The last fact that was published but had not arrived at the previous poll, by partition."""
@@ -56,10 +56,10 @@ class FactFollower:
         """Apply new facts. After a partition changes its owner, some come twice."""
         if not batch.facts:
             return
-        expected = self._following.get(batch.partition, 0)
+        expected = self._next_expected.get(batch.partition, 0)
         if expected and batch.facts[0].seq > expected:
             self._forget(batch.partition)
-        self._following[batch.partition] = max(expected, batch.facts[-1].seq + 1)
+        self._next_expected[batch.partition] = max(expected, batch.facts[-1].seq + 1)
         for fact in batch.facts:
             if fact.seq >= expected:
                 for apply in self._on_fact:
@@ -74,13 +74,13 @@ class FactFollower:
         self._gateway.advanced(head.partition, head.next_offset)
         self._gateway.progress[head.partition].adopted(head.rules_version)  # orders need it during an outage
         missing = self._missing.get(head.partition, 0)
-        if missing and self._following.get(head.partition, 0) <= missing:
+        if missing and self._next_expected.get(head.partition, 0) <= missing:
             self._forget(head.partition)
-            self._following[head.partition] = missing + 1
-        behind = head.relayed_seq >= self._following.get(head.partition, 0)
+            self._next_expected[head.partition] = missing + 1
+        behind = head.relayed_seq >= self._next_expected.get(head.partition, 0)
         self._missing[head.partition] = head.relayed_seq if behind else 0
 
     def _forget(self, partition: int) -> None:
-        self._following.pop(partition, None)
+        self._next_expected.pop(partition, None)
         for forget in self._on_loss:
             forget(partition)

@@ -116,12 +116,12 @@ class ReauthorizingSource:
     Each heartbeat reads from the source, so an idle stream ends as well.
     """
 
-    __slots__ = ("_call", "_reauthorize", "_source")
+    __slots__ = ("_reauthorize", "_request", "_source")
 
     def __init__(self, source: StreamSource, reauthorize: AccessCheck, request: HttpRequest) -> None:
         self._source = source
         self._reauthorize = reauthorize
-        self._call = request
+        self._request = request
 
     def join(self, client: StreamClient) -> None:
         self._source.join(client)
@@ -135,7 +135,7 @@ class ReauthorizingSource:
             await self._reauthorize()
         except Problem as problem:
             # Without an id: a client that reconnects with another key resumes where this stream ended.
-            return event_of("gone", problem_response(problem, self._call).body), seen, True
+            return event_of("gone", problem_response(problem, self._request).body), seen, True
         except PortError as error:  # the next heartbeat retries
             _log.warning("key_not_read", error=str(error))
             return None

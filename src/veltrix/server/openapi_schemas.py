@@ -95,7 +95,7 @@ _CONDITIONS: Final[dict[str, Schema]] = {
 }
 """Fields that are required only in some cases, which types cannot express."""
 
-_SEAT_STATUSES: Final = ("active", "held", "waiting", "cancelled")
+_TICKET_STATUSES: Final = ("active", "held", "waiting", "cancelled")
 FIELD_ENUMS: Final[dict[tuple[str, str], Iterable[str]]] = {
     ("AttemptOut", "outcome"): Sent,
     ("ContactState", "state"): TargetState,
@@ -112,12 +112,12 @@ FIELD_ENUMS: Final[dict[tuple[str, str], Iterable[str]]] = {
     ("PublicEvent", "status"): EventStatus,
     ("PublicRegistration", "source"): Source,
     ("PublicRegistration", "status"): RegistrationStatus,
-    ("PublicSeat", "status"): _SEAT_STATUSES,
+    ("PublicSeat", "status"): _TICKET_STATUSES,
     ("RegistrationOut", "source"): Source,
     ("RegistrationOut", "status"): SHOWN,
     ("RowReport", "result"): ("accepted", "refused", "undecided", "invalid", "failed"),
     ("RowReport", "status"): SHOWN,
-    ("SeatOut", "status"): _SEAT_STATUSES,
+    ("SeatOut", "status"): _TICKET_STATUSES,
     ("SecretOut", "scheme"): Scheme,
     ("Undecided", "status"): ("undecided",),
 }

@@ -31,7 +31,7 @@ from veltrix.web.signatures import OperationBinder
 
 _log = get_logger("registration")
 
-_ANSWERING_S: Final = 2.0
+_FINAL_RESPONSE_TIMEOUT_S: Final = 2.0
 
 
 class RegistrationService:
@@ -154,7 +154,7 @@ class RegistrationService:
         await base.lines.stop()
         if not await self._middleware.wait_until_idle(self.settings.stop_timeout_s):
             base.submitter.gateway.release_waiters()
-            await self._middleware.wait_until_idle(_ANSWERING_S)
+            await self._middleware.wait_until_idle(_FINAL_RESPONSE_TIMEOUT_S)
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)

@@ -13,7 +13,7 @@ MONEY_COLUMNS: Final = ("total_minor", "paid_minor", "due_minor", "currency", "r
 """The money columns at the end of an export by registration."""
 DRAW_COLUMNS: Final = ("entry", "draw_place")
 """The columns that follow `MONEY_COLUMNS` if the event has a draw."""
-SEAT_COLUMNS: Final = (
+TICKET_COLUMNS: Final = (
     "registration", "arrival", "registration_status", "number", "category", "status", "amount_minor",
     "currency", "ticket", "checked_in_at", "name", "email", "contact_name", "contact_email", "erased",
 )  # fmt: skip
@@ -30,7 +30,7 @@ _IMPORTED_COLUMNS: Final = {"name", "email", "locale", "category", "categories"}
 EXPORT_ONLY_COLUMNS: Final = frozenset(
     {
         *REGISTRATION_COLUMNS,
-        *SEAT_COLUMNS,
+        *TICKET_COLUMNS,
         *MONEY_COLUMNS,
         *DRAW_COLUMNS,
         *AMOUNT_COLUMNS.values(),

@@ -23,7 +23,7 @@ def field_by_cells(heading: str, cells: Sequence[str]) -> str | None:
         )
         return "paid" if is_received or Meaning.PAID in seen_meanings else None
     if are_counts([str(count_in(cell)) for cell in cells]):
-        return _counted(heading, topics)
+        return _count_field(heading, topics)
     if has_cue("companions", heading):
         return "guests" if seen_meanings <= {Meaning.YES, Meaning.NO} else None
     if (
@@ -45,7 +45,7 @@ def field_by_cells(heading: str, cells: Sequence[str]) -> str | None:
     return None
 
 
-def _counted(heading: str, topics: Sequence[Topic]) -> str | None:
+def _count_field(heading: str, topics: Sequence[Topic]) -> str | None:
     """Return "quantity" if the column counts the whole party, "guests" if only companions, else None."""
     if has_cue("whole_party", heading):
         return "quantity"

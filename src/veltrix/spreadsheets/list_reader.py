@@ -264,7 +264,7 @@ def _convert_rows(
         for _, group in groupby(usable, lambda number: cell(usable[number], id_field)):
             numbers = list(group)
             if not is_erased(result := new_result(numbers[0])):
-                body = converter.convert_seat_rows([usable[number] for number in numbers], result)
+                body = converter.convert_ticket_rows([usable[number] for number in numbers], result)
                 result.body, result.arrangement = msgspec.Raw(_encoder.encode(body)), converter.arrangement
                 yield result
         return

@@ -20,17 +20,17 @@ _ISO_DAY: Final = re.compile(r"(\d{4}-\d\d-\d\d)[Tt ]")
 class PlaceNames:
     def __init__(self, options: ReadOptions) -> None:
         self._slots = options.slots
-        self._spots = defaultdict[tuple[str, ...], set[str]](set)
+        self._seats = defaultdict[tuple[str, ...], set[str]](set)
         for key in options.spots:
             for name in key, " ".join(key.split("/")[-2:]):
-                self._spots[_words(name)].add(key)
+                self._seats[_words(name)].add(key)
 
     def find(self, type_key: str, cells: Mapping[str, str], warnings: list[ReaderFault]) -> dict[str, str]:
         """The `spot` and the `slot` of one ticket or add-on. An unknown or ambiguous name adds a warning."""
         candidates, place = {}, {}
         if cells["spot"]:
             name = " ".join(filter(None, map(cells.get, ("section", "row", "spot"))))
-            candidates["spot", name] = self._spots[_words(name)]
+            candidates["spot", name] = self._seats[_words(name)]
         if cells["slot"] and (slots := self._slots.get(type_key)):
             time = _local_time(cells["slot"])
             candidates["slot", cells["slot"]] = {
@@ -45,7 +45,7 @@ class PlaceNames:
         return place
 
 
-def seat_cells(cells: Mapping[str, str], index: int, count: int) -> dict[str, str]:
+def ticket_cells(cells: Mapping[str, str], index: int, count: int) -> dict[str, str]:
     """A row's cells for one of its `count` tickets and add-ons. A single time slot applies to all."""
     result = {"number": str(index + 1), **cells}
     for field in "spot", "slot", "addon_to":

@@ -31,7 +31,7 @@ from veltrix.spreadsheets.column_topics import (
 )
 from veltrix.spreadsheets.form_columns import field_by_cells
 from veltrix.spreadsheets.layouts import Meaning, recognize_layout
-from veltrix.spreadsheets.places import PlaceNames, seat_cells
+from veltrix.spreadsheets.places import PlaceNames, ticket_cells
 from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY, ParsedRow, ReaderFault, ReadOptions
 from veltrix.spreadsheets.standing import FURTHER_CANCELLED, SHOWN_CHARS, Standing, StandingReader, is_entry
 from veltrix.spreadsheets.ticket_names import TicketNames, ticket_name
@@ -107,7 +107,7 @@ class RowConverter:
         self._columns, self._prices, layout = columns, options.prices, recognize_layout(heading)
         self._addons, self._is_product = options.addons, bool(layout.name)
         questions = {question.key: question for question in options.questions}
-        self._seat_questions = {key for key, question in questions.items() if question.of_seats}
+        self._ticket_questions = {key for key, question in questions.items() if question.of_seats}
         self._answer_columns = {
             name: AnswerColumn(
                 questions.get(name.removeprefix("answers.")),
@@ -122,7 +122,7 @@ class RowConverter:
         self._tickets = TicketNames(options, layout)
         self._places = PlaceNames(options)
         self.arrangement = options.arrangement
-        self._seats_max = options.seats_max
+        self._tickets_max = options.seats_max
         self._exported = not columns.fields.keys().isdisjoint(("id", "registration"))
         statuses = () if self._exported else (self._cells(row).get("status", "") for row in rows)
         self._standings = StandingReader(layout, options, columns.headings, statuses)
@@ -167,7 +167,7 @@ class RowConverter:
             tickets = standing.tickets * sum(type_key not in self._addons for type_key in type_keys)
             group, taken = orders.get(key, ([], 0))
             if not group or (
-                tickets and (taken + tickets > self._seats_max or _owes(group[0]) != _owes(list_row))
+                tickets and (taken + tickets > self._tickets_max or _owes(group[0]) != _owes(list_row))
             ):
                 group, taken = [], 0
                 groups.append(group)
@@ -210,8 +210,8 @@ class RowConverter:
             answers = row_answers | answers
             for index, key in enumerate(type_keys * standing.tickets):
                 attendee = _attendee(person, contact) if index < len(type_keys) else None
-                own_cells = seat_cells(cells, index, len(type_keys) * standing.tickets)
-                self._add_seat(tickets, key, ticket_answers, attendee, own_cells, result)
+                own_cells = ticket_cells(cells, index, len(type_keys) * standing.tickets)
+                self._add_ticket(tickets, key, ticket_answers, attendee, own_cells, result)
         amounts = [row.standing.amount for row in rows if row.standing.amount]
         result.left_out = rows[0].standing.left_out
         result.arrangement = Arrangement.PAID_ELSEWHERE if amounts else rows[0].standing.arrangement
@@ -228,7 +228,7 @@ class RowConverter:
             cells |= {name: text for name, text in row.cells.items() if text}
         return self._build_body(cells, contact, tickets, answers)
 
-    def convert_seat_rows(self, rows: Sequence[list[str]], result: ParsedRow) -> dict[str, Any]:
+    def convert_ticket_rows(self, rows: Sequence[list[str]], result: ParsedRow) -> dict[str, Any]:
         """Build the request body from the rows of one registration in an export by ticket."""
         tickets: list[_Ticket] = []
         first_cells: dict[str, str] = {}
@@ -252,8 +252,8 @@ class RowConverter:
                     {"email": unescape_cell(email)} if is_guest else {}
                 )
                 has_attendee = is_guest or name != first_cells.get("contact_name", "")
-                own_cells = seat_cells(cells, 0, 1)
-                self._add_seat(
+                own_cells = ticket_cells(cells, 0, 1)
+                self._add_ticket(
                     tickets, key, ticket_answers, attendee if has_attendee else None, own_cells, result
                 )
         return self._build_body(first_cells, self._person(first_cells, "contact_"), tickets, answers)
@@ -342,13 +342,13 @@ class RowConverter:
             if text := cells.get(name, ""):
                 key = name.removeprefix("answers.")
                 try:
-                    (ticket_answers if key in self._seat_questions else answers)[key] = column.read(text)
+                    (ticket_answers if key in self._ticket_questions else answers)[key] = column.read(text)
                 except AmbiguousCell as error:
                     pointer = f"/{name.replace('.', '/', 1)}"
                     result.faults.append(ReaderFault(pointer, error.code, {"given": text[:SHOWN_CHARS]}))
         return answers, ticket_answers
 
-    def _add_seat(
+    def _add_ticket(
         self,
         tickets: list[_Ticket],
         type_key: str,

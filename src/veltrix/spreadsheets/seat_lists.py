@@ -25,7 +25,7 @@ from veltrix.spreadsheets.seat_words import TOTAL, WHEELCHAIR, fields_of, row_na
 from veltrix.spreadsheets.standing import SHOWN_CHARS
 
 _ZERO_DECIMALS: Final = re.compile(r"(?<=\d)[.,]00?$")
-_DOUBT: Final = ReaderFault("", "plan_columns")
+_AMBIGUOUS_COLUMNS: Final = ReaderFault("", "plan_columns")
 
 _Entries = dict[int, dict[str, str]]
 """The cells of a list by line number and field."""
@@ -141,7 +141,7 @@ class SeatSheet:
             entry["seat"] = entry["seat"] or entry["count"]
         is_ranges = any(entry["last"] for entry in entries.values())
         if len({row[:2] for row in rows}) == len(entries) and not is_ranges and set(counts) - {None, 1}:
-            raise UnreadableFile(_DOUBT)
+            raise UnreadableFile(_AMBIGUOUS_COLUMNS)
 
     def _drawn_rows(self) -> list[FileRow]:
         """Parse the sheet as a drawing: each line has a row's name and seats, with empty cells as aisles.
@@ -175,7 +175,7 @@ class SeatSheet:
             if title not in sections or len(sections) == 1:
                 self._leave_out(number)
         if 2 * sum(map(_looks_drawn, rows)) <= len(rows):
-            raise UnreadableFile(_DOUBT)
+            raise UnreadableFile(_AMBIGUOUS_COLUMNS)
         self.columns = []
         return rows
 
@@ -201,7 +201,7 @@ def _listed_rows(entries: _Entries) -> list[FileRow]:
         text = entry["seat"].removeprefix(_prefix(entry) if has_prefixes else "")
         row, text = split_label(f"{text}-{entry['last']}" if entry["last"] else text, entry["row"])
         if not row:
-            raise UnreadableFile(_DOUBT)
+            raise UnreadableFile(_AMBIGUOUS_COLUMNS)
         section = entry["section"]
         if not text:
             if not (count := whole_number(entry["count"])):

@@ -26,7 +26,7 @@ class TicketNames:
     """
 
     def __init__(self, options: ReadOptions, layout: Layout) -> None:
-        self._categories = keys_by_text(options.categories)
+        self._type_keys = keys_by_text(options.categories)
         self._chosen = {comparison_key(name): key for name, key in options.tickets.items()}
         self._one_per_cell = layout.name and not layout.lists_tickets
         tickets = [key for key in options.categories if key not in options.addons]
@@ -41,7 +41,7 @@ class TicketNames:
         if not text:
             return [] if self._default is None else [self._default], []
         names = (text, cells.get("variation", ""), cells.get("categories", ""))
-        matches = (self._categories.get(comparison_key(name)) for name in names)
+        matches = (self._type_keys.get(comparison_key(name)) for name in names)
         if key := self._chosen.get(comparison_key(text)) or next(filter(None, matches), None):
             return [key], []
         return ([text], [text]) if self._one_per_cell else self._parse_list(text)
@@ -51,12 +51,12 @@ class TicketNames:
         unknown: list[str] = []
         for part in filter(None, map(str.strip, _LIST_SEPARATOR.split(text))):
             counted = _COUNTED.fullmatch(part)
-            if counted and (type_key := self._categories.get(comparison_key(counted[2]))):
+            if counted and (type_key := self._type_keys.get(comparison_key(counted[2]))):
                 keys += [type_key] * int(counted[1])
                 continue
-            part_match = self._categories.get(comparison_key(part))
+            part_match = self._type_keys.get(comparison_key(part))
             words = [part] if part_match is not None else part.split()
-            matches = [self._categories.get(comparison_key(word)) for word in words]
+            matches = [self._type_keys.get(comparison_key(word)) for word in words]
             if None in matches and len(words) > 1 and not any(matches):
                 words, matches = [part], [None]  # one unknown title, not several keys
             keys += [key or word for key, word in zip(matches, words, strict=True)]

@@ -101,28 +101,30 @@ class NewsAnnouncer:
         """Queue the webhooks and mails for this news. Idempotent."""
         url = f"{self.settings.current.base_url}/console"
         if news.tasks:
-            data = ChangeData(organizer, tasks=self._worded(news.tasks, listing, _formatter(news)))
+            data = ChangeData(organizer, tasks=self._public_tasks(news.tasks, listing, _formatter(news)))
             await self.webhooks.queue(ChangeKind.TASKS_WAITING, organizer, str(news.at_ms), data)
         for subscriber in await self.team.subscribers(organizer):
             fmt, key = _formatter(news, subscriber.language), subscriber.key
-            if subscriber.tasks and (tasks := _mailed(news.tasks, key)):
-                mail = TasksMail(fmt.language, url, self._worded(tasks, listing, fmt), len(tasks))
+            if subscriber.tasks and (tasks := _tasks_to_mail(news.tasks, key)):
+                mail = TasksMail(fmt.language, url, self._public_tasks(tasks, listing, fmt), len(tasks))
                 await self.team.tell(subscriber.member, mail, f"tasks {news.at_ms}")
             sales = [sale for sale in news.sales if key.sees(sale.event) and sale.event in listing.views]
             if subscriber.summary and sales:
                 lines = [_line(sale, listing, fmt) for sale in sales[: limits.NEWS_LINES_MAX]]
                 tickets = sum(sale.tickets for sale in sales)
-                summary = SummaryMail(fmt.language, url, lines, tickets, len(_mailed(listing.tasks, key)))
+                summary = SummaryMail(
+                    fmt.language, url, lines, tickets, len(_tasks_to_mail(listing.tasks, key))
+                )
                 await self.team.tell(subscriber.member, summary, f"summary {news.at_ms}")
 
-    def _worded(self, tasks: list[Task], listing: Listing, fmt: Formatter) -> list[PublicTask]:
+    def _public_tasks(self, tasks: list[Task], listing: Listing, fmt: Formatter) -> list[PublicTask]:
         return [
             public_task(task, listing.views.get(task.event), fmt, self.settings.current.base_url)
             for task in tasks[: limits.NEWS_LINES_MAX]
         ]
 
 
-def _mailed(tasks: list[Task], key: ApiKey) -> list[Task]:
+def _tasks_to_mail(tasks: list[Task], key: ApiKey) -> list[Task]:
     return [task for task in tasks if task.kind.spec.notify is Notify.ALWAYS and task.is_visible(key)]
 
 

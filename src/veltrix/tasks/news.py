@@ -35,7 +35,7 @@ class Sale(msgspec.Struct):
     paid_minor: int
 
 
-class Heard(msgspec.Struct):
+class NotificationState(msgspec.Struct):
     """What an organization was notified of. `sold` has each event's tickets and payments at `summary_ms`."""
 
     tasks: dict[str, Notified] = {}

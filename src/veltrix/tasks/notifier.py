@@ -20,7 +20,7 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, RecordStore
 from veltrix.tasks.announcer import News, NewsAnnouncer
-from veltrix.tasks.news import Heard
+from veltrix.tasks.news import NotificationState
 from veltrix.tasks.task_list import TaskList
 
 _log = get_logger("registration")
@@ -29,7 +29,7 @@ _log = get_logger("registration")
 class _Review(msgspec.Struct):
     """An organization's stored review state. No process begins another review before `earliest_ms`."""
 
-    heard: Heard
+    heard: NotificationState
     earliest_ms: int = 0
     unsent: News | None = None
 
@@ -54,7 +54,7 @@ class TaskNotifier:
                 if not has_started:
                     pending.update(await self._queries.organizers(limits.TASK_ORGANIZERS_MAX))
                     has_started = True
-                due = {organizer for organizer, due_ms in self._due_ms.items() if self._has_come(due_ms)}
+                due = {organizer for organizer, due_ms in self._due_ms.items() if self._is_due(due_ms)}
                 for organizer in sorted(pending | due):
                     if record := await self._claim(organizer, is_periodic=organizer not in pending):
                         pending.discard(organizer)
@@ -64,16 +64,18 @@ class TaskNotifier:
             except Exception:
                 _log.exception("task_review_failed")
 
-    def _has_come(self, time_ms: int) -> bool:
+    def _is_due(self, time_ms: int) -> bool:
         return not 0 < time_ms - self._clock.now_ms() <= limits.TASK_PAUSE_MAX_MS  # or the clock was wrong
 
     async def _claim(self, organizer: str, *, is_periodic: bool) -> Record[_Review] | None:
         now_ms = self._clock.now_ms()
         record = await self._reviews.get(organizer, organizer)
         if record is None:
-            record = self._reviews.new(organizer, organizer, _Review(Heard()), now_ms, due_ms=now_ms)
+            record = self._reviews.new(
+                organizer, organizer, _Review(NotificationState()), now_ms, due_ms=now_ms
+            )
             await self._reviews.add(record)
-        if not self._has_come(record.value.earliest_ms):
+        if not self._is_due(record.value.earliest_ms):
             return None
         self._due_ms[organizer] = now_ms + limits.TASK_IDLE_MS
         return record if is_periodic else await self._lease(record)

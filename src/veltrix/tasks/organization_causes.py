@@ -25,7 +25,7 @@ from veltrix.payments.bank.unmatched_payments import Reason, UnmatchedPaymentSto
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.provider_limits import refused_price
 from veltrix.payments.online.records import DISPUTE, LOST_DISPUTE
-from veltrix.payments.online.test_mode_provider import PRACTICE
+from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.payments.online.unaccounted import UnaccountedStore
 from veltrix.payments.online.webhook_monitor import organizers_with_refused_webhooks
 from veltrix.ports.notification.accounts import MailState
@@ -203,7 +203,7 @@ class OrganizationCauses:
             yield Task(TaskKind.NO_ACCOUNT)
             return
         if account.test:
-            yield Task(TaskKind.PRACTICE if account.provider == PRACTICE else TaskKind.TEST_ACCOUNT)
+            yield Task(TaskKind.PRACTICE if account.provider == TEST_MODE_PROVIDER else TaskKind.TEST_ACCOUNT)
         for event in online:
             if refusal := refused_price(account.provider, _payable_prices(event)):
                 values = account.provider, refusal.why, refusal.currency, str(refusal.limit_minor)

@@ -23,7 +23,7 @@ def unsellable_slot_places(spec: EventSpec) -> int:
 
     If people come only for their slots, each place may need a ticket too.
     """
-    keys = spec.timed_categories
+    keys = spec.timed_ticket_types
     if not keys:
         return 0
     places = sum(slot.capacity for slot in event_slots(spec))

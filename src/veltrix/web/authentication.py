@@ -24,8 +24,8 @@ _ID_BYTES: Final = 16
 _SECRET_BYTES: Final = 32
 API_KEY_BYTES: Final = _ID_BYTES + _SECRET_BYTES
 _CACHED_KEYS_MAX: Final = 1_000
-_KNOWN_FOR_S: Final = 2.0
-_KNOWN_WITHOUT_STORE_S: Final = 60.0
+_CACHE_TTL_S: Final = 2.0
+_OUTAGE_CACHE_TTL_S: Final = 60.0
 _KEY: Final = re.compile(r"vk_([0-9a-f]{32})_([A-Za-z0-9_-]{43})", re.ASCII)
 _CHALLENGE: Final = (b"www-authenticate", b'Bearer realm="veltrix"')
 
@@ -90,13 +90,13 @@ class Authenticator:
             api_key = await self._access.find(key_id)
         except PortError:
             cached = self._cache.get(key_id)  # a concurrent read may have seen its revocation
-            if cached is None or now_s > cached[2] + _KNOWN_WITHOUT_STORE_S:
+            if cached is None or now_s > cached[2] + _OUTAGE_CACHE_TTL_S:
                 raise
-            self._cache[key_id] = (cached[0], now_s + _KNOWN_FOR_S, cached[2])
+            self._cache[key_id] = (cached[0], now_s + _CACHE_TTL_S, cached[2])
             return cached[0]
         self._cache.pop(key_id, None)
         if api_key is not None:
-            self._cache[key_id] = (api_key, now_s + _KNOWN_FOR_S, now_s)
+            self._cache[key_id] = (api_key, now_s + _CACHE_TTL_S, now_s)
             if len(self._cache) > _CACHED_KEYS_MAX:
                 self._cache.popitem(last=False)
         return api_key

@@ -121,7 +121,7 @@ class Links:
     ) -> LinkClaim | None:
         """Which of these holder versions a link was signed with, if any."""
         for holder in holders:
-            if self.signer.link_holds(link, holder):
+            if self.signer.verify_link(link, holder):
                 return LinkClaim(link.registration, holder)
         return None
 
@@ -132,7 +132,7 @@ class Links:
             return None
         for floor in floors:
             for holder in range(floor, floor + HOLDERS_TRIED):
-                if self.signer.ticket_holds(ticket, event, holder):
+                if self.signer.verify_ticket(ticket, event, holder):
                     return TicketClaim(ticket.seat, holder)
         return None
 

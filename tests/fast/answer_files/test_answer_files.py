@@ -9,7 +9,7 @@ import re
 import zipfile
 
 from tests.support.clock import wall_clock
-from tests.support.platform import POLL_S, quick, running_platform
+from tests.support.platform import POLL_S, fast_settings, running_platform
 from tests.support.series.bookings import book, booking
 from tests.support.series.series import advance_clock_to, create_weekly_series, dates
 from tests.support.site.camp import CAMP, CONSENT, PDF, QUESTIONS, child, family, faulty_fields, upload
@@ -231,7 +231,7 @@ async def test_uploads_stay_within_their_quotas(monkeypatch):
     Only a deletion frees the organizer's quota.
     """
     monkeypatch.setattr(limits, "UNUSED_UPLOADS_NETWORK_MAX_BYTES", 2 * len(PHOTO))
-    async with running_platform(quick(answer_files_max_bytes=3 * len(PHOTO))) as platform:
+    async with running_platform(fast_settings(answer_files_max_bytes=3 * len(PHOTO))) as platform:
         event = await platform.open_event(**CAMP)
 
         async def refusal(event, content=PHOTO):

@@ -41,14 +41,14 @@ def test_confirmation_and_reminder_ask_whoever_can_upload_the_file():
 
 async def test_a_blank_form_is_attached_downloaded_and_removed():
     """The form stays attached when its question is edited."""
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**CAMP), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**CAMP), await sign_in()
         settings = f"/console/events/{event}/settings"
 
         async def send(content, **fields):
             await member.open(path := f"{settings}/blank-form?row=consent")
             return await member.client.post(
-                path, data=member.hidden() | fields, files={"file": ("Camp.pdf", content)}
+                path, data=member.hidden_fields() | fields, files={"file": ("Camp.pdf", content)}
             )
 
         assert "not a PDF" in (await send(b"a text")).text

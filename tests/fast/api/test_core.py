@@ -171,7 +171,7 @@ async def test_registration_response_hides_private_data_from_link_holders():
         created = (await platform.register(event, body)).json()
         stored = await platform.ledger.registration(created["registration"]["id"])
         await platform.organizer.patch(f"/v1/registrations/{stored.id}/note", json={"text": "internal"})
-        guest = platform.signer.seat_link(stored.id, stored.seats[1].number, stored.seats[1].holder)
+        guest = platform.signer.ticket_link(stored.id, stored.seats[1].number, stored.seats[1].holder)
         response = await platform.public.get(f"/v1/registrations/{guest}")
         assert unwrapped(response)["contact"]["name"] == "Ben"
         assert not re.search("ada@|private|internal", response.text)

@@ -10,7 +10,7 @@ import pytest
 from tests.support.api.scenarios import SCENARIOS
 from tests.support.api.walking import EXAMPLE, Walk
 from tests.support.outages import in_simulated_time, simulated_platform
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.ports.registration import ConsolePorts
@@ -61,7 +61,7 @@ class RepeatingWalk(Walk):
             url = operation.path.format_map(self.params) + query
             return client.request(operation.method, url, content=content, headers=headers)
 
-        key = "" if self.generated else strong_key()
+        key = "" if self.generated else new_idempotency_key()
         first = await send(key, body)
         assert first.is_success, (name, first.text)
         assert "idempotent-replayed" not in first.headers, name

@@ -10,7 +10,7 @@ import jsonschema_rs
 from tests.support.api.scenarios import ALL_SCENARIOS
 from tests.support.api.walking import Walk, api_operations, play
 from tests.support.invoices.business import SELLER
-from tests.support.platform import Platform, running_platform, strong_key
+from tests.support.platform import Platform, new_idempotency_key, running_platform
 from tests.support.series.bookings import booking
 from tests.support.series.series import create_weekly_series, dates
 from veltrix.adapters.memory import MemoryMembers
@@ -56,7 +56,7 @@ class RuleWalk(Walk):
         operation, appended = step.operation, await self.platform.appended()
         attempts = [(await step.send({"dry_run": "true"}), [param.name for param in operation.query])]
         if step.body is None or isinstance(step.body, dict):
-            body, headers = (step.body or {}) | {"dry_run": True}, {"idempotency-key": strong_key()}
+            body, headers = (step.body or {}) | {"dry_run": True}, {"idempotency-key": new_idempotency_key()}
             response = await step.client.request(operation.method, step.path, json=body, headers=headers)
             attempts.append(
                 (response, operation.body and getattr(operation.body[0].type, "__struct_fields__", ()))

@@ -17,7 +17,7 @@ from veltrix.app.problems.announced import KIND, Announced, AnnouncedFile, Annou
 from veltrix.app.problems.monitor import ProblemMonitor
 from veltrix.app.problems.services import check_mail
 from veltrix.config.alerts import SecretUrl
-from veltrix.config.kinds import Wrong
+from veltrix.config.kinds import InvalidSetting
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.mail.budget import MailBudget
@@ -163,7 +163,7 @@ def test_secret_url_is_not_revealed_in_validation_errors():
     url = "https://me:SECRET@chat.example.org:8443/a@b/SECRET?auth=SECRET"
     assert SecretUrl().parse(url, Path()).reveal() == url
     for invalid in ("chat.example.org/SECRET", "https://me:SECRET/x", "ftp://example.org/SECRET"):
-        with pytest.raises(Wrong, match=r"^is not a valid URL$"):
+        with pytest.raises(InvalidSetting, match=r"^is not a valid URL$"):
             SecretUrl().parse(invalid, Path())
 
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from veltrix.adapters.memory import MemoryLog
 from veltrix.app import clocks
-from veltrix.app.clocks import ClockComparison, ClusterClock, JumpWatch, TimedLog, agreed
+from veltrix.app.clocks import ClockComparison, ClusterClock, JumpWatch, TimedLog, majority_offset
 from veltrix.observability.metrics import NullMetrics
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.log import Record
@@ -23,16 +23,16 @@ small_offsets = st.integers(-2, 2)
 
 @given(st.lists(small_offsets, min_size=2, max_size=8), st.integers(-(10**9), 10**9), st.integers(0, 8))
 def test_one_wrong_clock_is_outvoted(right: list[int], wrong: int, position: int):
-    assert abs(agreed([*right[:position], wrong, *right[position:]])) <= 2
+    assert abs(majority_offset([*right[:position], wrong, *right[position:]])) <= 2
 
 
 @given(st.lists(small_offsets, min_size=2, max_size=8), st.integers(-(10**9), 10**9))
 def test_agreeing_processes_outvote_wrong_database_clock(others: list[int], ahead_s: int):
-    assert abs(agreed([ahead_s + offset for offset in others]) - ahead_s) <= 4
+    assert abs(majority_offset([ahead_s + offset for offset in others]) - ahead_s) <= 4
 
 
 def test_single_process_follows_database_clock():
-    assert agreed([DAY_S]) == agreed([-DAY_S]) == agreed([]) == 0
+    assert majority_offset([DAY_S]) == majority_offset([-DAY_S]) == majority_offset([]) == 0
 
 
 def make_comparison(ahead_s: int, others: list[int]) -> ClockComparison:

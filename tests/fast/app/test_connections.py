@@ -10,14 +10,16 @@ from dataclasses import replace
 import pytest
 from starlette.responses import PlainTextResponse
 
-from veltrix.app.connections import ConnectionLimits, Connections, connections_of
-from veltrix.app.http_server import listen_on, served
+from veltrix.app.connections import ConnectionLimits, Connections, max_connections
+from veltrix.app.http_server import listen_on, serve_http
 from veltrix.app.process import run_on_fast_loop
 from veltrix.observability.logging import captured
 from veltrix.observability.metrics import Metrics
 
 TIMEOUT_S = 30
-SHORT_TIMEOUTS = ConnectionLimits(100, 100, headers_s=0.2, idle_s=0.2, unread_s=0.2, sweep_s=0.05)
+SHORT_TIMEOUTS = ConnectionLimits(
+    most=100, per_address=100, headers_s=0.2, idle_s=0.2, unread_s=0.2, sweep_s=0.05
+)
 LONG_TIMEOUTS = replace(SHORT_TIMEOUTS, headers_s=600, idle_s=600)
 REQUEST = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n"
 
@@ -44,7 +46,7 @@ async def serving(connection_limits, app=None):
         connections = Connections(connection_limits, metrics)
         async with (
             asyncio.timeout(TIMEOUT_S),
-            served(app or default_app, [listener], 100, metrics, connections),
+            serve_http(app or default_app, [listener], 100, metrics, connections),
         ):
             try:
                 yield connect, metrics
@@ -215,7 +217,7 @@ async def test_full_server_evicts_idle_connections_and_logs_once():
 )
 def test_connection_limit_reserves_file_descriptors(files, connections):
     """Running requests need descriptors for databases, mail and webhooks."""
-    assert connections_of(files) == connections
+    assert max_connections(files) == connections
 
 
 def test_waiting_connections_are_accepted_together():
@@ -227,7 +229,7 @@ def test_waiting_connections_are_accepted_together():
         metrics, steps = Metrics(), 0
         connections = Connections(LONG_TIMEOUTS, metrics)
         with listen_on("http", "127.0.0.1", 0, 100) as listener, ExitStack() as clients:
-            async with served(PlainTextResponse(""), [listener], 100, metrics, connections):
+            async with serve_http(PlainTextResponse(""), [listener], 100, metrics, connections):
                 for _ in range(count):
                     clients.enter_context(socket.create_connection(listener.getsockname()))
                 while connections.room() > LONG_TIMEOUTS.most - count:

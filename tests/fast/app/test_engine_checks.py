@@ -18,7 +18,7 @@ async def test_engine_is_down_after_two_failed_checks_and_logged_once():
     checks = EngineChecks({"log": probe})
 
     async def check_is_up() -> bool:
-        await checks._ask("log")
+        await checks._probe("log")
         return checks.answers["log"]
 
     with captured() as lines:

@@ -12,12 +12,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from veltrix.app.children.facts import Incoming, Outgoing
+from veltrix.app.children.facts import FactDecoder, FactEncoder
 from veltrix.app.children.link import Link
 from veltrix.app.children.pool import Child
-from veltrix.app.http_processes.child import FarLog
+from veltrix.app.http_processes.child import RemoteLog
 from veltrix.app.http_processes.parent import OpenCommands
-from veltrix.app.notice_process.child import Held
+from veltrix.app.notice_process.child import HeldRequestCount
 from veltrix.domain import limits
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
@@ -29,22 +29,22 @@ from veltrix.ports.log import Appended, LogIdentity, Record
 def test_open_command_count_is_the_peak_of_the_last_half_second():
     """Commands are decided in batches, and a rush must not appear to end between two batches."""
     commands = OpenCommands()
-    assert commands.most(0.0) == 0
+    assert commands.recent_peak(0.0) == 0
     for _ in range(20):
         commands.add(1.0)
     commands.remove(20)
-    assert commands.most(1.4) == 20
+    assert commands.recent_peak(1.4) == 20
     commands.add(1.4)
-    assert commands.most(1.5) == 20
+    assert commands.recent_peak(1.5) == 20
     commands.add(2.0)
-    assert commands.most(2.0) == 2
+    assert commands.recent_peak(2.0) == 2
 
 
 def test_waiting_count_expires_when_no_facts_arrive():
     """The notification process receives the count only with facts, so it never receives a final zero."""
-    held = Held()
+    held = HeldRequestCount()
     assert held.count(0.0) == 0
-    held.tell(20, 1.0)
+    held.update(20, 1.0)
     assert [held.count(1.4), held.count(2.0)] == [20, 0]
 
 
@@ -58,9 +58,9 @@ async def test_last_metrics_are_kept_when_child_responds_late(monkeypatch: pytes
     _, child_link = await loop.create_connection(lambda: Link(handlers, lambda: None), sock=child_socket)
     process: Any = None
     child = Child("http-1", process, link, serving=True)
-    await child.measure()
+    await child.refresh_metrics()
     monkeypatch.setattr(limits, "METRICS_WAIT_S", 0)
-    await child.measure()
+    await child.refresh_metrics()
     assert child.values == values
     link.close()
     child_link.close()
@@ -69,8 +69,8 @@ async def test_last_metrics_are_kept_when_child_responds_late(monkeypatch: pytes
 def test_a_lost_reply_does_not_keep_a_rush_alive():
     commands = OpenCommands()
     commands.add(1.0)
-    assert commands.most(1.5) == 1
-    assert commands.most(1.6) == 0
+    assert commands.recent_peak(1.5) == 1
+    assert commands.recent_peak(1.6) == 0
 
 
 async def create_link_pair(handlers: dict[str, Any]) -> tuple[Link, Link]:
@@ -92,12 +92,16 @@ async def test_concurrent_appends_are_batched_per_partition_in_order():
         return 100 * value[0], 5
 
     client, server = await create_link_pair({"append": append})
-    log = FarLog(client, LogIdentity("log", 2, 0))
+    log = RemoteLog(client, LogIdentity("log", partitions=2, generation=0))
     values = [(0, b"a"), (1, b"b"), (0, b"c")]
     results = await asyncio.gather(
         *(log.append(partition, Record(value, "t")) for partition, value in values)
     )
-    assert results == [Appended(0, 0, 5), Appended(1, 100, 5), Appended(0, 1, 5)]
+    assert results == [
+        Appended(partition=0, offset=0, append_ms=5),
+        Appended(partition=1, offset=100, append_ms=5),
+        Appended(partition=0, offset=1, append_ms=5),
+    ]
     assert requests == [[0, [[b"a", "t"], [b"c", "t"]]], [1, [[b"b", "t"]]]]
     client.close()
     server.close()
@@ -109,7 +113,7 @@ async def test_failed_batch_raises_separate_error_for_each_remaining_caller():
         raise OutcomeUnknown("the disk")
 
     client, server = await create_link_pair({"append": append})
-    log = FarLog(client, LogIdentity("log", 1, 0))
+    log = RemoteLog(client, LogIdentity("log", partitions=1, generation=0))
     first, second, third = (asyncio.create_task(log.append(0, Record(b"a"))) for _ in range(3))
     await asyncio.sleep(0)
     second.cancel()
@@ -124,13 +128,13 @@ def make_facts(*numbers: int) -> list[NumberedFact]:
     long_reason = "a title that is long enough to be noticed " * 5
     return [
         NumberedFact(
-            0,
-            seq,
-            seq + 5,
-            f"cmd_{seq}",
-            7,
-            "",
-            Fact(FactKind.EVENT_OPENED, "evt", "acme", reason=long_reason),
+            partition=0,
+            seq=seq,
+            offset=seq + 5,
+            command=f"cmd_{seq}",
+            log_time_ms=7,
+            trace="",
+            fact=Fact(FactKind.EVENT_OPENED, "evt", "acme", reason=long_reason),
         )
         for seq in numbers
     ]
@@ -138,19 +142,47 @@ def make_facts(*numbers: int) -> list[NumberedFact]:
 
 def make_replies(facts: list[NumberedFact]) -> list[Reply]:
     """Return a reply for each fact, plus one reply without a fact."""
-    replies = [Reply(Decision(0, fact.offset, Outcome.ACCEPTED, 7, 7, fact.command), fact) for fact in facts]
-    return [*replies, Reply(Decision(0, 99, Outcome.DUPLICATE, 7, 7, "cmd"), None)]
+    replies = [
+        Reply(
+            Decision(
+                partition=0,
+                offset=fact.offset,
+                outcome=Outcome.ACCEPTED,
+                log_time_ms=7,
+                rules_version=7,
+                command=fact.command,
+            ),
+            fact,
+        )
+        for fact in facts
+    ]
+    return [
+        *replies,
+        Reply(
+            Decision(
+                partition=0,
+                offset=99,
+                outcome=Outcome.DUPLICATE,
+                log_time_ms=7,
+                rules_version=7,
+                command="cmd",
+            ),
+            own=None,
+        ),
+    ]
 
 
 def test_each_process_gets_every_fact_once():
     """Facts already sent with replies are referenced by number, yet every process decodes the same batch."""
-    outgoing, facts = Outgoing(), make_facts(1, 2, 3, 4)
-    first, second = Incoming(), Incoming()
+    outgoing, facts = FactEncoder(), make_facts(1, 2, 3, 4)
+    first, second = FactDecoder(), FactDecoder()
     assert first.replies(outgoing.replies("a", make_replies(facts[:2]))) == make_replies(facts[:2])
     assert second.replies(outgoing.replies("b", make_replies(facts[3:]))) == make_replies(facts[3:])
     batch = Published(0, facts, 20)
     to_first, to_second, to_third = outgoing.published(batch, ["a", "b", "c"])
-    assert first.published(to_first) == second.published(to_second) == Incoming().published(to_third) == batch
+    assert (
+        first.published(to_first) == second.published(to_second) == FactDecoder().published(to_third) == batch
+    )
     assert len(to_first) < len(to_second) < len(to_third)
     republished = outgoing.published(batch, ["a"])  # after an error, the relay publishes some again
     assert first.published(republished[0]) == batch
@@ -158,9 +190,9 @@ def test_each_process_gets_every_fact_once():
 
 
 def test_lost_fact_leaves_visible_gap_and_buffer_is_bounded(monkeypatch: pytest.MonkeyPatch):
-    outgoing, facts = Outgoing(), make_facts(1, 2, 3)
+    outgoing, facts = FactEncoder(), make_facts(1, 2, 3)
     lost = outgoing.replies("a", make_replies(facts[1:2]))
-    assert Incoming().published(outgoing.published(Published(0, facts, 9), ["a"])[0]).facts == facts[2:]
+    assert FactDecoder().published(outgoing.published(Published(0, facts, 9), ["a"])[0]).facts == facts[2:]
     assert lost
     monkeypatch.setattr(limits, "RELAY_BUFFER_MAX", 2)
     for fact in make_facts(*range(10, 20)):

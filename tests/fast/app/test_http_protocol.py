@@ -11,13 +11,13 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.support.platform import quick, running_platform
+from tests.support.platform import fast_settings, running_platform
 from veltrix.app.connections import ConnectionLimits, Connections
-from veltrix.app.http_server import listen_on, served
+from veltrix.app.http_server import listen_on, serve_http
 from veltrix.observability.metrics import NullMetrics
 
 TIMEOUT_S = 30
-LONG_TIMEOUTS = ConnectionLimits(100, 100, headers_s=600, idle_s=600)
+LONG_TIMEOUTS = ConnectionLimits(most=100, per_address=100, headers_s=600, idle_s=600)
 CHUNK = 10_000
 
 
@@ -54,7 +54,7 @@ async def connected(app=echo):
     with listen_on("http", "127.0.0.1", 0, 100) as listener:
         port = listener.getsockname()[1]
         connections = Connections(LONG_TIMEOUTS, NullMetrics())
-        async with asyncio.timeout(TIMEOUT_S), served(app, [listener], 100, NullMetrics(), connections):
+        async with asyncio.timeout(TIMEOUT_S), serve_http(app, [listener], 100, NullMetrics(), connections):
             reader, writer = await asyncio.open_connection("127.0.0.1", port, limit=2**20)
             try:
                 yield reader, writer
@@ -268,7 +268,7 @@ async def test_shutdown_completes_running_request_with_connection_close():
         port = listener.getsockname()[1]
         connections = Connections(LONG_TIMEOUTS, NullMetrics())
         async with asyncio.timeout(TIMEOUT_S):
-            async with served(slow, [listener], 100, NullMetrics(), connections):
+            async with serve_http(slow, [listener], 100, NullMetrics(), connections):
                 idle, unused = await asyncio.open_connection("127.0.0.1", port)
                 reader, writer = await asyncio.open_connection("127.0.0.1", port)
                 writer.write(raw_request("/slow"))
@@ -323,7 +323,7 @@ async def test_cached_static_responses_equal_those_of_the_app():
 
 async def test_cached_service_worker_is_still_rate_limited():
     async with (
-        running_platform(quick(rate_per_address_per_s=0.001, rate_burst_per_address=5)) as platform,
+        running_platform(fast_settings(rate_per_address_per_s=0.001, rate_burst_per_address=5)) as platform,
         connected(platform.service.app) as (reader, writer),
     ):
         statuses = []

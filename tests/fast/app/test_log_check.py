@@ -15,8 +15,8 @@ import pytest
 
 from tests.support.domain.partition import event_spec
 from tests.support.filling.served import FULL_SCOPES, config_of, new_key, served
-from tests.support.platform import EVENT, person, strong_key
-from tests.support.processing.bench import ProcessingHarness
+from tests.support.platform import EVENT, new_idempotency_key, person
+from tests.support.processing.harness import ProcessingHarness
 from veltrix.app.log_check import LogCheck
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 from veltrix.ports.log import LogIdentity
@@ -27,7 +27,9 @@ async def bench() -> ProcessingHarness:
     """A partition in which an event was decided."""
     new_bench = ProcessingHarness()
     new_bench.partition.create(event_spec())
-    await new_bench.run_until_decided(await new_bench.processor(), await new_bench.append_asked())
+    await new_bench.run_until_decided(
+        await new_bench.processor(), await new_bench.append_partition_commands()
+    )
     return new_bench
 
 
@@ -46,17 +48,17 @@ class FakeLogState:
         return self.shortage_reason
 
 
-def replace_log(bench: ProcessingHarness) -> None:
-    bench.log._identity = LogIdentity("another", 1, 0)
+def replace_log(harness: ProcessingHarness) -> None:
+    harness.log._identity = LogIdentity("another", partitions=1, generation=0)
 
 
-def truncate_log(bench: ProcessingHarness) -> None:
+def truncate_log(harness: ProcessingHarness) -> None:
     """Simulate a log that was restored from an older backup."""
-    bench.log._records[0].pop()
+    harness.log._records[0].pop()
 
 
-def alter_last_record(bench: ProcessingHarness) -> None:
-    records = bench.log._records[0]
+def alter_last_record(harness: ProcessingHarness) -> None:
+    records = harness.log._records[0]
     records[-1] = replace(records[-1], value=records[-1].value + b" ")
 
 
@@ -127,7 +129,7 @@ async def test_a_platform_with_an_older_log_takes_no_request(tmp_path: Path):
     shutil.copyfile(log, older)
 
     async def register(client: httpx.AsyncClient) -> httpx.Response:
-        key = {"idempotency-key": strong_key(), "prefer": "respond-async"}
+        key = {"idempotency-key": new_idempotency_key(), "prefer": "respond-async"}
         return await client.post(f"{path}/registrations", json=person(), headers=key)
 
     async with served(config) as connect:

@@ -30,14 +30,14 @@ class ConfigRecorder:
 async def test_settings_are_applied_at_startup_and_on_each_change():
     store = MemorySettingsStore()
     writer, applied = MemoryClusterSettings(store), ConfigRecorder()
-    await writer.set(SettingsDocument(1, {"http.rate_burst": 70_000}))
+    await writer.set(SettingsDocument(version=1, values={"http.rate_burst": 70_000}))
     async with following_settings(MemoryClusterSettings(store), CONFIG, applied):
         assert applied.configs.qsize() == 1
         assert (await applied.next()).http.rate_burst == 70_000
-        await writer.set(SettingsDocument(2, {"processing.batch_max": 7}))
+        await writer.set(SettingsDocument(version=2, values={"processing.batch_max": 7}))
         changed = await applied.next()
         assert (changed.processing.batch_max, changed.http) == (7, CONFIG.http)
-        await writer.set(SettingsDocument(3, {}))
+        await writer.set(SettingsDocument(version=3, values={}))
         assert await applied.next() == CONFIG
 
 
@@ -58,12 +58,14 @@ async def test_failed_update_and_unknown_key_do_not_block_other_settings():
 
     with logging.captured() as lines:
         async with following_settings(MemoryClusterSettings(store), CONFIG, apply):
-            await writer.set(SettingsDocument(1, {"http.rate_burst": 70_000}))
+            await writer.set(SettingsDocument(version=1, values={"http.rate_burst": 70_000}))
             async with asyncio.timeout(2.0):
                 while "cluster_settings_failed" not in [line["message"] for line in lines]:  # noqa: ASYNC110 - lines give no signal
                     await asyncio.sleep(0)
             fail = False
-            await writer.set(SettingsDocument(2, {"http.rate_burst": 80_000, "http.unheard_of": 1}))
+            await writer.set(
+                SettingsDocument(version=2, values={"http.rate_burst": 80_000, "http.unheard_of": 1})
+            )
             assert (await applied.next()).http.rate_burst == 80_000
     assert any(line["message"] == "cluster_setting_wrong" for line in lines)
 
@@ -75,7 +77,7 @@ async def test_process_starts_with_local_config_when_etcd_does_not_respond(monke
             await asyncio.Event().wait()
             yield SettingsDocument()
 
-    monkeypatch.setattr("veltrix.app.runtime_settings._FIRST_S", 0.01)
+    monkeypatch.setattr("veltrix.app.runtime_settings._INITIAL_WAIT_S", 0.01)
     applied = ConfigRecorder()
     async with asyncio.timeout(2.0), following_settings(UnresponsiveSettings(), CONFIG, applied):
         assert applied.configs.empty()

@@ -10,7 +10,7 @@ import httpx
 import pytest
 from starlette.responses import Response
 
-from veltrix.app.http_server import listen_beside, listen_on, open_to
+from veltrix.app.http_server import listen_on, reuse_port_socket, with_cors
 from veltrix.ports.errors import Unavailable
 
 TIMEOUT_S = 30
@@ -27,7 +27,7 @@ def test_bind_failure_suggests_another_port_or_address(host: str, remedy: str):
 
 async def response_headers_for(origin: str, method: str, **headers: str) -> httpx.Headers:
     """Return the response headers for a request from `origin` to an app that allows one origin."""
-    app = open_to(Response(status_code=201, headers={"Location": "/v1/r1"}), ["https://www.example.org"])
+    app = with_cors(Response(status_code=201, headers={"Location": "/v1/r1"}), ["https://www.example.org"])
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://veltrix") as client:
         return (await client.request(method, "/", headers={"Origin": origin, **headers})).headers
 
@@ -55,7 +55,7 @@ def test_processes_get_equally_many_connections():
         listener = stack.enter_context(listen_on("http", "127.0.0.1", 0, 1_000))
         sockets = [listener]
         for _ in range(3):
-            sibling = listen_beside(listener)
+            sibling = reuse_port_socket(listener)
             assert sibling is not None
             sockets.append(stack.enter_context(sibling))
             sibling.listen(1_000)

@@ -41,7 +41,7 @@ async def test_mail_waits_until_load_stays_below_threshold() -> None:
     requests, clock = WaitingRequests(), ManualClock()
     throttle = MailThrottle(clock, requests.held)
     async with asyncio.timeout(2):
-        await throttle.between()
+        await throttle.wait_while_busy()
     assert not await _may_send(throttle)
     requests.waiting -= 1
     assert throttle.requests_first()

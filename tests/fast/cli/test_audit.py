@@ -42,7 +42,7 @@ def test_difference_prints_both_rows_verbatim_and_fails(run_audit):
         partitions=1,
         commands=3,
         quarantined=1,
-        difference=Difference("seats", "seats('evt_1', 7, '[bold]taken')", None),
+        difference=Difference("seats", "seats('evt_1', 7, '[bold]taken')", replay=None),
         reason="ledger and replay differ in table seats",
     )
     result = run_audit(report)

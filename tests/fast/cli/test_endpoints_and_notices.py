@@ -108,7 +108,15 @@ def test_endpoint_is_created_shown_without_secret_and_deleted(run_in_process, en
 )  # fmt: skip
 def test_circuit_breaker_state_is_shown_in_plain_words(run_in_process, endpoint, tmp_path, state, message):
     reason = "" if state is TargetState.CLOSED else "answered 500"
-    target = Target(endpoint[0], state, 1_900_000_000_000, reason, 5, 1, 1_900_000_000_000)
+    target = Target(
+        endpoint[0],
+        state,
+        since_ms=1_900_000_000_000,
+        why=reason,
+        failures=5,
+        opened=1,
+        blocked_until_ms=1_900_000_000_000,
+    )
 
     async def store_target():
         store = await SqliteNotices.open(tmp_path / "data" / "notices.db")

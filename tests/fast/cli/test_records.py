@@ -29,7 +29,7 @@ def data(tmp_path: Path) -> Path:
         ledger = await SqliteLedger.open(directory / "ledger.db")
         for envelope, _ in partition.log:
             await log.append(0, Record(encode_command(envelope)))
-        await ledger.take_over(0, Term(1, 1), "owner", log.identity)
+        await ledger.take_over(0, Term(epoch=1, revision=1), "owner", log.identity)
         await log.close()
         await ledger.close()
 

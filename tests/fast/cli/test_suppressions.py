@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from tests.support.messaging.bounces import dsn, recipient_status
-from tests.support.notification.stage import event_spec
+from tests.support.notification.harness import event_spec
 from veltrix.adapters.master_key import create_master_key, derive, read_master_key
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import (
@@ -31,7 +31,7 @@ from veltrix.ports.log import LogIdentity, LogRecord
 from veltrix.ports.notification.notices import Notice, Planned
 from veltrix.processing.batch import Entry, decide_batch
 
-TERM = Term(1, 1)
+TERM = Term(epoch=1, revision=1)
 
 
 @pytest.fixture
@@ -99,7 +99,7 @@ async def create_data_directory(directory) -> str:
     ledger = await SqliteLedger.open(directory / "ledger.db")
     vault = await SqliteVault.open(directory / "vault.db")
     notices = await SqliteNotices.open(directory / "notices.db")
-    await ledger.take_over(0, TERM, "test", LogIdentity("topic", 1, 0))
+    await ledger.take_over(0, TERM, "test", LogIdentity("topic", partitions=1, generation=0))
     state, event = PartitionState(0), ""
     [(key_id, key)] = await vault.reserve(1)
     registration = None
@@ -109,11 +109,14 @@ async def create_data_directory(directory) -> str:
         if number == 2:
             person = Person("Ada", "ada@example.org")
             body = Register(
-                "a" * 32, encrypt_person(person, key, b"n" * 12, event, identity, key_id, 1), ("std",), 1
+                "a" * 32,
+                encrypt_person(person, key, b"n" * 12, event, identity, key_id, 1),
+                ("std",),
+                form_version=1,
             )
         actor = Actor.REGISTRANT if number == 2 else Actor.ORGANIZER
-        envelope = Envelope(identity, "acme", event, body, actor, 1_800_000_000_000, "f")
-        record = LogRecord(state.next_offset, 1_800_000_000_000, encode_command(envelope))
+        envelope = Envelope(identity, "acme", event, body, actor, stamp_ms=1_800_000_000_000, fingerprint="f")
+        record = LogRecord(state.next_offset, append_ms=1_800_000_000_000, value=encode_command(envelope))
         outcome = decide_batch(state, [Entry(record, envelope)], TERM, {})
         await ledger.commit(outcome.changes)
         event = outcome.changes.facts[0].fact.event
@@ -121,7 +124,17 @@ async def create_data_directory(directory) -> str:
     assert registration is not None
     identity = notice_id(0, 3, registration.person, "email")
     notice = Notice(
-        identity, "acme", event, 0, 3, "confirmed", registration.id, registration.person, "email", key_id, 1
+        identity,
+        "acme",
+        event,
+        partition=0,
+        seq=3,
+        kind="confirmed",
+        registration=registration.id,
+        recipient=registration.person,
+        channel="email",
+        key_id=key_id,
+        created_ms=1,
     )
     await notices.record(0, 0, 3, Planned(notices=[notice]))
     for store in (log, ledger, vault, notices):

@@ -2,32 +2,48 @@
 
 from __future__ import annotations
 
-from veltrix.cli.trace_path import Step, Told, Walk, timed
+from veltrix.cli.trace_path import CommandTrace, NoticeTrace, Step, with_elapsed_times
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.ports.notification.notices import AttemptRow
 
 
-def make_trace(*notices: Told, committed_ms: int | None = 110, published_ms: int | None = 120) -> Walk:
+def make_trace(
+    *notices: NoticeTrace, committed_ms: int | None = 110, published_ms: int | None = 120
+) -> CommandTrace:
     """Return the trace of a registration that was requested at 100 ms."""
-    decision = Decision(0, 7, Outcome.ACCEPTED, 100, 1, "cmd", "register", first_seq=3, facts=1)
-    return Walk(
+    decision = Decision(
+        partition=0,
+        offset=7,
+        outcome=Outcome.ACCEPTED,
+        log_time_ms=100,
+        rules_version=1,
+        command="cmd",
+        kind="register",
+        first_seq=3,
+        facts=1,
+    )
+    return CommandTrace(
         *(7, "register", "cmd", "", 100, 101, decision, True, list(notices)),
         committed_ms=committed_ms,
         published_ms=published_ms,
     )
 
 
-def make_notice(planned_ms: int | None, *attempts: AttemptRow) -> Told:
-    return Told("ntc", "confirmed", "email", "accepted", "", planned_ms, list(attempts))
+def make_notice(planned_ms: int | None, *attempts: AttemptRow) -> NoticeTrace:
+    return NoticeTrace("ntc", "confirmed", "email", "accepted", "", planned_ms, list(attempts))
 
 
 def step_durations(steps: list[Step]) -> list[tuple[str, int | None]]:
-    return [(step.name, after_ms) for step, after_ms in timed(steps)]
+    return [(step.name, after_ms) for step, after_ms in with_elapsed_times(steps)]
 
 
 def test_each_notice_is_timed_from_publication_not_from_previous_notice():
-    first = make_notice(130, AttemptRow(1, 140, 5_000, "accepted", 250, ""))
-    second = make_notice(131, AttemptRow(1, 150, 152, "accepted", 200, ""))
+    first = make_notice(
+        130, AttemptRow(number=1, started_ms=140, ended_ms=5_000, outcome="accepted", code=250, detail="")
+    )
+    second = make_notice(
+        131, AttemptRow(number=1, started_ms=150, ended_ms=152, outcome="accepted", code=200, detail="")
+    )
     assert step_durations(make_trace(first, second).steps()) == [
         *(("asked", None), ("appended", 1), ("decided", 9), ("published", 10)),
         *(("planned", 10), ("sending", 10), ("sent", 4_860)),
@@ -36,7 +52,9 @@ def test_each_notice_is_timed_from_publication_not_from_previous_notice():
 
 
 def test_step_without_timestamp_is_included_in_next_timed_step():
-    old = make_notice(None, AttemptRow(1, 140, 141, "accepted", 250, ""))
+    old = make_notice(
+        None, AttemptRow(number=1, started_ms=140, ended_ms=141, outcome="accepted", code=250, detail="")
+    )
     assert step_durations(make_trace(old, committed_ms=None, published_ms=None).steps()) == [
         *(("asked", None), ("appended", 1), ("decided", None), ("published", None)),
         *(("planned", None), ("sending", 39), ("sent", 1)),

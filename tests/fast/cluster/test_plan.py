@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.paths import ROOT
 from veltrix.lab.cluster.launch import Launcher
-from veltrix.lab.cluster.monitoring import deployed
+from veltrix.lab.cluster.monitoring import deploy_directory
 from veltrix.lab.cluster.plan import Plan, Profile, free_ports, make_plan, with_ports
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.ops.cluster_files import kafka
@@ -89,13 +89,15 @@ def test_broker_settings_require_majority_replication(tmp_path: Path):
     assert {config["controller.quorum.voters"] for config in configs} == {
         "1@10.77.9.1:9093,2@10.77.9.2:9093,3@10.77.9.3:9093"
     }
-    broker = kafka.KafkaNode(1, "127.0.0.1", 9092, 9093, tmp_path)
+    broker = kafka.KafkaNode(id=1, host="127.0.0.1", port=9092, controller_port=9093, directory=tmp_path)
     single_broker = kafka.properties(broker, [broker])
     assert (single_broker["min.insync.replicas"], single_broker["default.replication.factor"]) == ("1", "1")
 
 
 def test_patroni_uses_strict_quorum_commit_and_consistent_timeouts(tmp_path: Path):
-    generator = Generator(ha_plan(), None, lambda _: tmp_path, lambda _: tmp_path)
+    generator = Generator(
+        ha_plan(), credentials=None, config_directory=lambda _: tmp_path, state_directory=lambda _: tmp_path
+    )
     settings = json.loads(
         generator.patroni_files(ha_plan().of(Kind.POSTGRES)[0], tmp_path, {})["patroni.yml"]
     )
@@ -163,19 +165,19 @@ def test_numerically_highest_debian_postgres_version_is_used(tmp_path: Path, mon
 def test_engines_and_dashboards_are_looked_for_in_the_checkout():
     """Programs come from `.engines` and dashboards from `deploy/`, both at the top of the checkout."""
     assert Tools.here({}).own == (ROOT / ".engines").resolve()
-    assert deployed() == ROOT / "deploy"
+    assert deploy_directory() == ROOT / "deploy"
 
 
 def test_plan_rejects_different_profile_or_host_count():
     plan = make_plan(Profile.HA, 3, "10.0.0")
     for profile, hosts in ((None, 0), ("ha", 0), (None, 3)):
-        plan.check_is(profile, hosts)
+        plan.check_matches(profile, hosts)
     for profile, hosts in (("small", 0), (None, 2)):
         with pytest.raises(ValueError, match="ha with 3 test hosts"):
-            plan.check_is(profile, hosts)
+            plan.check_matches(profile, hosts)
 
 
 def test_engines_and_dashboards_are_found_in_the_checkout():
     """Without settings, engines come from `.engines` and dashboards from `deploy` of this checkout."""
     assert Tools.here({}).own == (ROOT / ".engines").resolve()
-    assert deployed() == ROOT / "deploy"
+    assert deploy_directory() == ROOT / "deploy"

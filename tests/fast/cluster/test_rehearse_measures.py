@@ -58,7 +58,15 @@ def test_stall_is_a_period_with_pending_requests_and_no_responses(pairs, stall_s
 
 def make_attempt(key: str, sent_s: float, read_s: float | None, **changes: Any) -> Attempt:
     request = Attempt(
-        0, 0, Asked.REGISTER, key, "a@example.org", "a", ("std",), round(sent_s * 1e9), Outcome.ACCEPTED
+        number=0,
+        person=0,
+        kind=Asked.REGISTER,
+        key=key,
+        email="a@example.org",
+        name="a",
+        categories=("std",),
+        sent_ns=round(sent_s * 1e9),
+        outcome=Outcome.ACCEPTED,
     )
     request.received_ns = None if read_s is None else round(read_s * 1e9)
     for name, value in changes.items():
@@ -68,7 +76,7 @@ def make_attempt(key: str, sent_s: float, read_s: float | None, **changes: Any) 
 
 def test_latency_of_retried_command_counts_from_first_attempt():
     """For clients that do not wait for the decision, a 202 marks the time of acceptance."""
-    answer = Answer(0, 1)
+    answer = Answer(partition=0, offset=1)
     history = History(
         EventRules("evt", {}, {}),
         (
@@ -96,7 +104,7 @@ def make_watcher(**seen: list[tuple[float, dict[int, int]]]) -> OffsetWatcher:
     """Return a watcher with the given (time, offsets) samples for each process name."""
     plan = make_plan(Profile.SMALL, 0, processing=2)
     samples = {
-        name.replace("_", "-"): [MetricsSample(at_s, offsets, 0, 1) for at_s, offsets in rows]
+        name.replace("_", "-"): [MetricsSample(at_s, offsets, fenced=0, owned=1) for at_s, offsets in rows]
         for name, rows in seen.items()
     }
     return OffsetWatcher(plan.of(Kind.PROCESSING), samples)
@@ -111,7 +119,7 @@ def test_the_pause_of_a_partition_is_seen_across_its_owners():
         processing_1=[(1.0, {5: 10}), (2.0, {5: 20}), (3.0, {5: 20})],
         processing_2=[(2.5, {5: 15}), (6.0, {5: 21}), (6.5, {5: 30})],
     )
-    assert offsets.moves(5) == [1.0, 2.0, 6.0, 6.5]
+    assert offsets.progress_times(5) == [1.0, 2.0, 6.0, 6.5]
     assert offsets.pause_of(5, 2.5, 20.0) == pytest.approx(3.5)
     assert offsets.decider_of(5) == "processing-2"
     assert offsets.decider_of(6) is None
@@ -185,7 +193,7 @@ def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
 def test_every_fault_has_a_name_and_a_goal():
     """Names are unique, and what needs test hosts or several engines says so."""
     assert len(BY_NAME) == len(FAULTS)
-    assert all(fault.says and fault.goal and fault.hold_s > 0 for fault in FAULTS)
+    assert all(fault.description and fault.goal and fault.hold_s > 0 for fault in FAULTS)
     assert {fault.name for fault in FAULTS if fault.hosts} == {
         "host-cut",
         "host-deaf",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.manual_clock import ManualClock
-from tests.support.platform import quick, running_platform
+from tests.support.platform import fast_settings, running_platform
 from veltrix.commands.append_health import AppendHealth
 from veltrix.domain.limits import APPENDS_FAIL_S, APPENDS_RETRY_S
 from veltrix.observability.logging import captured
@@ -97,7 +97,7 @@ async def test_readyz_gives_503_with_remedy_only_when_commands_cannot_be_accepte
     """Other problems are reported with 200: all processes share them, so a load balancer would remove them
     all.
     """
-    async with running_platform(quick(ready_checks={"reply_slot_held": lambda: False})) as platform:
+    async with running_platform(fast_settings(ready_checks={"reply_slot_held": lambda: False})) as platform:
         response = await platform.public.get("/readyz")
         document = response.json()
         assert (response.status_code, document["status"]) == (200, "ready")

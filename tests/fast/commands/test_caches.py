@@ -27,13 +27,23 @@ WAITING, CONFIRMED = RegistrationStatus.WAITLISTED, RegistrationStatus.CONFIRMED
 def make_registration(arrival, status=WAITING):
     identity = entity_id(REGISTRATION, arrival, 0, str(arrival))
     return Registration(
-        identity, EVENT_ID, arrival, status, "p", EncryptedPayload("k", "c", 1, b""), (), 0, 0
+        identity,
+        EVENT_ID,
+        arrival,
+        status,
+        "p",
+        EncryptedPayload("k", "c", form_version=1, sealed=b""),
+        (),
+        decided_ms=0,
+        changed_ms=0,
     )
 
 
 def fact_about(registration):
     fact = Fact(FactKind.REGISTRATION_WAITLISTED, EVENT_ID, "acme", registration=registration)
-    return NumberedFact(0, 1, registration.arrival, "c", 0, "", fact)
+    return NumberedFact(
+        partition=0, seq=1, offset=registration.arrival, command="c", log_time_ms=0, trace="", fact=fact
+    )
 
 
 class BlockingQueries:
@@ -89,7 +99,13 @@ def with_addons(arrival, *addons, status=CONFIRMED):
     """
     registration = make_registration(arrival, status)
     registration.seats = tuple(
-        Ticket(number, category, 0, "EUR", addon=AddOn(1, asked_at, AddOnStatus(state)))
+        Ticket(
+            number,
+            category,
+            price_minor=0,
+            currency="EUR",
+            addon=AddOn(ticket=1, arrival=asked_at, status=AddOnStatus(state)),
+        )
         for number, category, asked_at, state in addons
     )
     return registration
@@ -132,9 +148,9 @@ async def test_gap_in_facts_marks_cached_event_stale():
         event = await platform.open_event()
         await platform.register(event)
         base = platform.service.base
-        await until(lambda: platform.service._facts._following)
+        await until(lambda: platform.service._facts._next_expected)
         assert len(base.event_cache) == 1
-        lost = platform.service._facts._following[0] + 7
+        lost = platform.service._facts._next_expected[0] + 7
         await platform.feed.publish(0, [replace(fact_about(make_registration(99)), seq=lost)], 1)
         await until(lambda: base.event_cache._entries[event].stale)
         assert (await platform.register(event, person("Eve"))).status_code == 201
@@ -158,6 +174,8 @@ async def test_change_published_during_event_load_wins():
         view = await read(event)
         after = replace(view.event, version=view.event.version + 1)
         fact = Fact(FactKind.EVENT_CHANGED, event, "acme", event_after=after)
-        base.event_cache.apply(NumberedFact(0, 1, 1, "c", 0, "", fact))
+        base.event_cache.apply(
+            NumberedFact(partition=0, seq=1, offset=1, command="c", log_time_ms=0, trace="", fact=fact)
+        )
         release.set()
         assert (await lookup).event.version == after.version

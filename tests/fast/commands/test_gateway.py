@@ -9,7 +9,14 @@ import asyncio
 
 import pytest
 
-from tests.support.platform import QuickLog, person, quick, running_platform, strong_key, until
+from tests.support.platform import (
+    FastPollingLog,
+    fast_settings,
+    new_idempotency_key,
+    person,
+    running_platform,
+    until,
+)
 from veltrix.adapters.memory import MemoryReplies, MemoryVault
 from veltrix.commands.gateway import SWEEP_S, OffsetWaiters
 from veltrix.commands.progress import PartitionProgress
@@ -29,7 +36,7 @@ class LossyReplies(MemoryReplies):
 
 async def test_concurrent_requests_with_same_key_create_one_registration():
     async with running_platform() as platform:
-        event, key = await platform.open_event(), strong_key()
+        event, key = await platform.open_event(), new_idempotency_key()
         responses = await asyncio.gather(*(platform.register(event, idempotency_key=key) for _ in range(20)))
         assert len({response.text for response in responses}) == 1
         replayed = [response.headers.get("idempotent-replayed") for response in responses]
@@ -40,7 +47,7 @@ async def test_concurrent_requests_with_same_key_create_one_registration():
 
 async def test_concurrent_different_bodies_with_same_key_give_201_and_422():
     async with running_platform() as platform:
-        event, key = await platform.open_event(), strong_key()
+        event, key = await platform.open_event(), new_idempotency_key()
         responses = await asyncio.gather(
             *(platform.register(event, person(name), idempotency_key=key) for name in ("Ada", "Eve"))
         )
@@ -48,7 +55,7 @@ async def test_concurrent_different_bodies_with_same_key_give_201_and_422():
 
 
 async def test_decision_is_read_from_ledger_when_reply_is_lost():
-    async with running_platform(quick(wait_default_s=60.0), replies=LossyReplies()) as platform:
+    async with running_platform(fast_settings(wait_default_s=60.0), replies=LossyReplies()) as platform:
         event = await platform.open_event()
         platform.replies.lost = True
         async with asyncio.timeout(20 * SWEEP_S):
@@ -57,8 +64,8 @@ async def test_decision_is_read_from_ledger_when_reply_is_lost():
 
 
 async def test_original_decision_is_returned_when_reply_to_duplicate_is_lost():
-    async with running_platform(quick(wait_default_s=60.0), replies=LossyReplies()) as platform:
-        event, key = await platform.open_event(), strong_key()
+    async with running_platform(fast_settings(wait_default_s=60.0), replies=LossyReplies()) as platform:
+        event, key = await platform.open_event(), new_idempotency_key()
         first = await platform.register(event, idempotency_key=key)
         platform.replies.lost = True
         retry = await platform.register(event, idempotency_key=key)
@@ -69,9 +76,9 @@ async def test_original_decision_is_returned_when_reply_to_duplicate_is_lost():
 
 
 async def test_request_refused_for_overload_uses_no_encryption_key():
-    async with running_platform(quick(undecided_max=4)) as platform:
+    async with running_platform(fast_settings(undecided_max=4)) as platform:
         event = await platform.open_event()
-        await platform.pause()
+        await platform.stop_processing()
         for _ in range(2):
             assert (await platform.register(event, prefer="respond-async")).status_code == 202
         keys = len(platform.service.base.submitter.reserve)
@@ -82,14 +89,14 @@ async def test_request_refused_for_overload_uses_no_encryption_key():
 async def test_unknown_outcome_gives_503_with_location_and_idempotency_key():
     async with running_platform() as platform:
         event = await platform.open_event()
-        platform.service.reconfigure(quick(wait_default_s=0.05))
+        platform.service.reconfigure(fast_settings(wait_default_s=0.05))
         platform.log.fault = OutcomeUnknown("lost")
         response = await platform.public.post(f"/v1/events/{event}/registrations", json=person())
         problem = response.json()
         assert (response.status_code, problem["type"]) == (503, "urn:veltrix:problem:outcome_unknown")
         assert response.headers["location"] == problem["location"]
         platform.log.fault = None
-        platform.service.reconfigure(quick())
+        platform.service.reconfigure(fast_settings())
         waiting = await platform.public.get(response.headers["location"], headers={"prefer": "wait=0"})
         assert waiting.status_code == 202
         retry = await platform.register(event, idempotency_key=problem["idempotency_key"])
@@ -109,7 +116,7 @@ async def test_request_succeeds_when_unknown_append_did_happen():
 
 async def test_unavailable_log_gives_503_and_retry_is_not_a_replay():
     async with running_platform() as platform:
-        event, key = await platform.open_event(), strong_key()
+        event, key = await platform.open_event(), new_idempotency_key()
         platform.log.fault = Unavailable("gone")
         response = await platform.register(event, idempotency_key=key)
         assert (response.status_code, response.headers["retry-after"]) == (503, "1")
@@ -121,7 +128,7 @@ async def test_unavailable_log_gives_503_and_retry_is_not_a_replay():
 
 async def test_startup_waits_for_leader_election():
 
-    class ElectingLog(QuickLog):
+    class ElectingLog(FastPollingLog):
         failures_left = 3
 
         async def bounds(self, partition):
@@ -135,14 +142,14 @@ async def test_startup_waits_for_leader_election():
 
 
 async def test_requests_beyond_held_limit_get_202_and_are_still_decided():
-    async with running_platform(quick(held_requests_max=2)) as platform:
+    async with running_platform(fast_settings(held_requests_max=2)) as platform:
         event = await platform.open_event()
-        await platform.pause()
+        await platform.stop_processing()
         held = [asyncio.create_task(platform.register(event, person(f"P{n}"))) for n in range(2)]
         await until(lambda: platform.service.base.submitter.gateway.held == 2)
         third = await platform.register(event, person("P3"))
         assert third.status_code == 202
-        await platform.decide()
+        await platform.start_processing()
         assert [(await task).status_code for task in held] == [201, 201]
         assert (await platform.public.get(third.headers["location"])).status_code == 200
         assert platform.service.base.submitter.gateway.held == 0
@@ -152,10 +159,10 @@ async def test_overload_reserves_queue_space_for_other_events_and_cancellations(
     """One event's registrations may fill 50% of the queue, all registrations 80%, and cancellations the
     rest.
     """
-    async with running_platform(quick(undecided_max=10)) as platform:
+    async with running_platform(fast_settings(undecided_max=10)) as platform:
         hot, other = await platform.open_event(), await platform.open_event()
         link = (await platform.register(other)).json()["link"]
-        await platform.pause()
+        await platform.stop_processing()
 
         async def register_async(event):
             return await platform.register(event, prefer="respond-async")
@@ -168,15 +175,15 @@ async def test_overload_reserves_queue_space_for_other_events_and_cancellations(
         ]
         assert [response.status_code for response in cancels] == [202, 202, 503]
         assert int(cancels[-1].headers["retry-after"]) >= 1
-        await platform.decide()
+        await platform.start_processing()
         await until(lambda: not platform.service.base.submitter.gateway.progress[0].undecided)
         assert (await register_async(hot)).status_code == 202
 
 
 async def test_requests_in_flight_count_as_undecided():
-    async with running_platform(quick(undecided_max=4)) as platform:
+    async with running_platform(fast_settings(undecided_max=4)) as platform:
         event = await platform.open_event()
-        await platform.pause()
+        await platform.stop_processing()
         release, append = asyncio.Event(), platform.log.append
 
         async def slow(*arguments):
@@ -203,7 +210,9 @@ async def test_reserved_encryption_keys_bridge_a_vault_outage():
                 raise Unavailable("the vault is away")
             return await super().reserve(count)
 
-    async with running_platform(quick(key_block=4, keys_reserved_low=3), vault=FlakyVault()) as platform:
+    async with running_platform(
+        fast_settings(key_block=4, keys_reserved_low=3), vault=FlakyVault()
+    ) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 100}])
         reserve = platform.service.base.submitter.reserve
         await until(lambda: len(reserve) > 3)
@@ -231,22 +240,22 @@ async def test_unused_encryption_keys_are_destroyed_on_shutdown():
 async def test_shutdown_answers_pending_requests_and_refuses_new_ones():
     async with running_platform() as platform:
         event = await platform.open_event()
-        await platform.pause()
+        await platform.stop_processing()
         waiting = asyncio.create_task(platform.register(event))
         await until(lambda: platform.service.base.submitter.gateway.held == 1)
         stopping = asyncio.create_task(platform.service.stop())
         await until(lambda: platform.service.base.state.stopping)
         refused = await platform.register(event)
-        await platform.decide()
+        await platform.start_processing()
         assert (await waiting).status_code == 201
         await stopping
         assert (refused.status_code, refused.headers["connection"]) == (503, "close")
 
 
 async def test_shutdown_answers_undecided_requests_with_202():
-    async with running_platform(quick(stop_timeout_s=0.2)) as platform:
+    async with running_platform(fast_settings(stop_timeout_s=0.2)) as platform:
         event = await platform.open_event()
-        await platform.pause()
+        await platform.stop_processing()
         waiting = asyncio.create_task(platform.register(event))
         await until(lambda: platform.service.base.submitter.gateway.held == 1)
         await platform.service.stop()
@@ -290,13 +299,13 @@ async def test_registration_works_with_more_events_than_cache_entries():
 async def test_receipt_poll_completes_when_partition_advances_despite_lost_reply():
     async with running_platform(replies=LossyReplies()) as platform:
         event = await platform.open_event()
-        await platform.pause()
+        await platform.stop_processing()
         platform.replies.lost = True
         queued = await platform.register(event, prefer="wait=0")
         poll = platform.public.get(queued.headers["location"], headers={"prefer": "wait=30"})
         waiting = asyncio.create_task(poll)
         await until(lambda: platform.service.base.submitter.gateway.held == 1)
-        await platform.decide()
+        await platform.start_processing()
         assert (await waiting).json()["registration"]["status"] == "confirmed"
 
 

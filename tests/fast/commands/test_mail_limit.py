@@ -13,9 +13,9 @@ from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails as direct_mails
 from tests.support.draws import open_draw
 from tests.support.invoices.business import ADDRESS, SELLER, TAXED
-from tests.support.messaging.office import MessageHarness
+from tests.support.messaging.harness import MessageHarness
 from tests.support.payments.shop import eventually
-from tests.support.platform import person, quick, running_platform, strong_key
+from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
 from tests.support.series.bookings import book, booking, open_dates
 from tests.support.series.passes import book as book_visit
 from tests.support.series.passes import buy_pass, create_pass_sale, post_as_holder
@@ -33,8 +33,8 @@ ADA = "ada@example.org"
 
 @asynccontextmanager
 async def platform_with_mail_limit(**event):
-    async with running_platform(quick(limit_per_recipient=True)) as platform:
-        await platform.adopted()
+    async with running_platform(fast_settings(limit_per_recipient=True)) as platform:
+        await platform.wait_for_rules_adoption()
         yield platform, await platform.open_event(**(LARGE_EVENT | event))
 
 
@@ -158,7 +158,7 @@ async def test_a_stranger_neither_floods_nor_locks_out():
                     platform, await register_for_link(platform, event, f"Ada+{number}"), "cancel"
                 )
             ).is_success
-        key = strong_key()
+        key = new_idempotency_key()
         own = [await platform.register(event, person("Ada+own"), idempotency_key=key) for _ in range(2)]
         assert [row["url"] for row in await combined_registrations(platform)] * 2 == [
             order.json()["url"] for order in own

@@ -22,12 +22,14 @@ from veltrix.encoding.wire import decode_command
 from veltrix.web.problems import Problem
 
 REGISTRATION = "reg_" + "1" * 32
-SHARED_PAYMENT = RecordPayment(REGISTRATION, "person", 100, payment="pay_1")
+SHARED_PAYMENT = RecordPayment(REGISTRATION, "person", amount_minor=100, payment="pay_1")
 
 
 async def append(platform, command):
     """Append a command to the first partition, and return it as the log has it."""
-    envelope = Envelope("cmd_" + "1" * 32, "acme", "evt_" + "1" * 32, command, Actor.ORGANIZER, None, "")
+    envelope = Envelope(
+        "cmd_" + "1" * 32, "acme", "evt_" + "1" * 32, command, Actor.ORGANIZER, stamp_ms=None, fingerprint=""
+    )
     queued = await platform.service.base.submitter.gateway.append_and_wait(envelope, 0, 0, "")
     [record] = await platform.log.read(0, queued.offset, 1, 0)
     return decode_command(record.value).body
@@ -36,7 +38,7 @@ async def append(platform, command):
 async def test_a_command_that_the_pinned_rules_cannot_decide_is_not_appended(monkeypatch):
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
     async with running_platform(rules_version=10) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         before = await platform.appended()
         with pytest.raises(Problem) as raised:
             await append(platform, LeaveOccurrence(REGISTRATION, "person", "reg_" + "2" * 32, (1,)))
@@ -47,8 +49,10 @@ async def test_a_command_that_the_pinned_rules_cannot_decide_is_not_appended(mon
 async def test_a_command_is_translated_for_the_pinned_rules():
     """Rules 10 get a payment without its id."""
     async with running_platform(rules_version=10) as platform:
-        await platform.adopted()
-        assert await append(platform, SHARED_PAYMENT) == RecordPayment(REGISTRATION, "person", 100)
+        await platform.wait_for_rules_adoption()
+        assert await append(platform, SHARED_PAYMENT) == RecordPayment(
+            REGISTRATION, "person", amount_minor=100
+        )
 
 
 async def test_a_command_that_waited_for_the_newest_rules_is_not_translated(monkeypatch):
@@ -63,7 +67,7 @@ async def test_a_command_that_waited_for_the_newest_rules_is_not_translated(monk
 async def test_commands_are_not_examined_under_the_newest_rules(monkeypatch):
     """The gateway learns the version from decisions, even if no command needs it."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.open_event()
         monkeypatch.delattr("veltrix.commands.gateway.oldest_rules_for")
         response = await platform.organizer.post("/v1/events", json=EVENT | {"slug": "second"})
@@ -73,7 +77,10 @@ async def test_commands_are_not_examined_under_the_newest_rules(monkeypatch):
 @pytest.mark.parametrize("pinned", [10, 11])
 @pytest.mark.parametrize(
     "command",
-    [SettleAccount(REGISTRATION), RecordRefund(REGISTRATION, "person", 1, MoneySource.BY_HAND, seat=1)],
+    [
+        SettleAccount(REGISTRATION),
+        RecordRefund(REGISTRATION, "person", amount_minor=1, source=MoneySource.BY_HAND, seat=1),
+    ],
 )
 async def test_what_is_new_is_refused_and_never_translated(monkeypatch, pinned, command):
     """Both commands have a form for rules 10, which would lose what is declared as new here."""
@@ -81,7 +88,7 @@ async def test_what_is_new_is_refused_and_never_translated(monkeypatch, pinned, 
     monkeypatch.setitem(NEW_COMMANDS, SettleAccount, 12)
     monkeypatch.setitem(NEW_FIELDS, RecordRefund, {"seat": 12})
     async with running_platform(rules_version=pinned) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         with pytest.raises(Problem) as raised:
             await append(platform, command)
         assert raised.value.code == "upgrade_in_progress"
@@ -92,5 +99,5 @@ async def test_what_is_new_is_refused_and_never_translated(monkeypatch, pinned, 
 async def test_the_commands_of_version_11_are_appended_under_its_pin():
     command = LeaveOccurrence(REGISTRATION, "person", "reg_" + "2" * 32, (1,))
     async with running_platform(rules_version=11) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         assert await append(platform, command) == command

@@ -5,8 +5,8 @@ from veltrix.domain.events.event import AccessCode, CodeBatch
 from veltrix.encoding.encryption import KeyedHashes
 
 HASHES = KeyedHashes(b"k" * 32)
-SPEAKERS = CodeBatch("speakers", 500, AccessCode("", uses=1))
-PRESS = CodeBatch("press", 500, AccessCode("", uses=1))
+SPEAKERS = CodeBatch("speakers", count=500, effect=AccessCode("", uses=1))
+PRESS = CodeBatch("press", count=500, effect=AccessCode("", uses=1))
 
 
 def test_codes_are_unique_and_identify_batch_and_number():
@@ -30,7 +30,7 @@ def test_foreign_removed_or_mistyped_codes_are_unknown():
     code = next(iter(derive_batch_codes(HASHES, SPEAKERS)))
     assert find_code(KeyedHashes(b"o" * 32), (SPEAKERS,), code) is None
     assert find_code(HASHES, (PRESS,), code) is None
-    assert find_code(HASHES, (CodeBatch("speakers", 0, SPEAKERS.effect),), code) is None
+    assert find_code(HASHES, (CodeBatch("speakers", count=0, effect=SPEAKERS.effect),), code) is None
     for index, character in enumerate(code):
         if character != "-":
             wrong = "Z" if character != "Z" else "Y"

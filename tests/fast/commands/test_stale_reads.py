@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec import UNSET
 
-from tests.support.platform import person, running_platform, strong_key, until
+from tests.support.platform import new_idempotency_key, person, running_platform, until
 from tests.support.series.courses import create_course_series
 from tests.support.series.processes import simulate
 from veltrix.adapters.system import SystemEntropy
@@ -74,7 +74,7 @@ def test_the_first_concurrent_requests_get_the_current_rules(began_before_adopti
             body = person(f"P{number}")
             friend = {"name": "Friend", "email": f"friend{number}@example.org"}
             body["seats"].append({"category": "std", "attendee": friend})
-            headers = {"idempotency-key": strong_key()}
+            headers = {"idempotency-key": new_idempotency_key()}
             await process.post(f"/v1/events/{event}/registrations", json=body, headers=headers)
 
         await asyncio.gather(*map(register, range(12)))
@@ -182,7 +182,9 @@ async def test_a_late_reply_puts_nobody_back_on_the_waitlist():
         waiting = await platform.ledger.registration(cancelled["registration"]["id"])
         assert (await platform.public.post(f"/v1/registrations/{cancelled['link']}/cancel")).is_success
         fact = Fact(FactKind.REGISTRATION_WAITLISTED, event, "acme", registration=waiting)
-        platform.service.base.waitlists.apply(NumberedFact(0, 1, 1, "c", 0, "", fact))
+        platform.service.base.waitlists.apply(
+            NumberedFact(partition=0, seq=1, offset=1, command="c", log_time_ms=0, trace="", fact=fact)
+        )
         behind = await platform.ledger.registration(last["registration"]["id"])
         assert await platform.service.base.waitlists.ahead(behind, 0) == 0
 
@@ -202,7 +204,7 @@ async def test_a_course_is_not_sold_in_parts_while_its_series_cannot_be_read(mon
 
 async def test_a_repeated_registration_is_not_validated_against_a_newer_form():
     async with running_platform() as platform:
-        event, key = await platform.open_event(), strong_key()
+        event, key = await platform.open_event(), new_idempotency_key()
         first = await platform.register(event, idempotency_key=key)
         question = {"key": "size", "kind": "text", "label": "Size", "required": True}
         path = f"/v1/events/{event}"

@@ -162,7 +162,7 @@ def test_valid_sender_is_also_accepted_by_notification_service(sender):
     from veltrix.notification.config import NotificationConfig
 
     config = load(environ=HOME | {"VELTRIX_NOTIFICATION_SENDER": sender}).config
-    settings = NotificationConfig("http://x", config.notification.sender, Signer(b"x" * 32), 1)
+    settings = NotificationConfig("http://x", config.notification.sender, Signer(b"x" * 32), partitions=1)
     assert "@" in settings.mail_sender().address
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from veltrix.config import ConfigError, load
 from veltrix.config.model import SETTINGS
-from veltrix.config.runtime import CHANGEABLE, changed, checked, overlaid
+from veltrix.config.runtime import CHANGEABLE, apply_all, apply_assignments, apply_valid
 
 CONFIG = load(environ={"HOME": "/home/nobody"}).config
 
@@ -14,7 +14,7 @@ CONFIG = load(environ={"HOME": "/home/nobody"}).config
 def problems_of(*assignments: str, current: dict[str, object] | None = None) -> list[str]:
     """Return the error lines for these assignments."""
     with pytest.raises(ConfigError) as caught:
-        changed(CONFIG, current or {}, assignments)
+        apply_assignments(CONFIG, current or {}, assignments)
     return str(caught.value).splitlines()
 
 
@@ -22,14 +22,14 @@ def test_every_changeable_setting_accepts_its_displayed_default():
     for key in CHANGEABLE:
         setting = SETTINGS[key]
         shown = setting.kind.show(getattr(getattr(CONFIG, setting.section), setting.attribute))
-        assert changed(CONFIG, {}, [f"{key}={shown}"]) == {key: shown}
+        assert apply_assignments(CONFIG, {}, [f"{key}={shown}"]) == {key: shown}
 
 
 def test_assignments_update_current_values_and_empty_value_resets():
     current = {"http.rate_burst": 70_000, "logging.level": "debug"}
-    values = changed(CONFIG, current, ["logging.level=", "http.wait_default = 2500 ms"])
+    values = apply_assignments(CONFIG, current, ["logging.level=", "http.wait_default = 2500 ms"])
     assert values == {"http.rate_burst": 70_000, "http.wait_default": "2500 ms"}
-    overlay = checked(CONFIG, values)
+    overlay = apply_all(CONFIG, values)
     assert (overlay.http.wait_default_s, overlay.http.rate_burst) == (2.5, 70_000)
     assert overlay.logging == CONFIG.logging
     assert current == {"http.rate_burst": 70_000, "logging.level": "debug"}
@@ -50,11 +50,11 @@ def test_contradictions_with_the_configuration_are_refused():
     [error] = problems_of("http.rate_per_address=60000")
     assert "http.rate_per_address" in error
     assert "http.rate_burst" in error
-    assert changed(CONFIG, {}, ["http.rate_per_address=60000", "http.rate_burst=70000"])
+    assert apply_assignments(CONFIG, {}, ["http.rate_per_address=60000", "http.rate_burst=70000"])
 
 
 def test_overlay_applies_valid_values_and_reports_the_rest():
-    overlay, problems = overlaid(
+    overlay, problems = apply_valid(
         CONFIG, {"http.rate_burst": 70_000, "http.new_thing": 1, "logging.level": "loud", "http.port": 1}
     )
     assert overlay.http.rate_burst == 70_000

@@ -44,7 +44,7 @@ def test_duration_is_parsed_with_or_without_space(text, seconds):
     ],
 )
 def test_invalid_duration_is_refused(text):
-    with pytest.raises(units.WrongAmount):
+    with pytest.raises(units.InvalidAmount):
         units.parse_duration_s(text)
 
 
@@ -57,7 +57,7 @@ def test_size_is_parsed_in_binary_and_decimal_units(text, size):
 
 @pytest.mark.parametrize("text", ["64", "64 K", "64 kib", "0.5 B", "1 Mb", "-1 KiB"])
 def test_invalid_size_is_refused(text):
-    with pytest.raises(units.WrongAmount):
+    with pytest.raises(units.InvalidAmount):
         units.parse_size_bytes(text)
 
 

@@ -4,7 +4,7 @@ raising.
 
 from __future__ import annotations
 
-from tests.support.conformance.adapters import Subject
+from tests.support.conformance.adapters import AdapterUnderTest
 from veltrix.adapters.memory import MemoryMailbox
 from veltrix.ports.notification.channel import Attempt, Mail, MailTransport, Sent
 
@@ -19,34 +19,34 @@ def make_mail(notice: str = "ntc_1", recipient: str = "anna@example.org") -> Mai
     return Mail(notice, "conf@example.org", recipient, CONTENT)
 
 
-async def test_transport_is_named_email_and_accepts_mail(channel: Subject[MailTransport]):
+async def test_transport_is_named_email_and_accepts_mail(channel: AdapterUnderTest[MailTransport]):
     assert channel.adapter.name == "email"
     attempt = await channel.adapter.send(make_mail())
     assert attempt.sent is Sent.ACCEPTED
     assert attempt.retry_after_s is None
 
 
-async def test_the_same_notice_may_be_sent_again(channel: Subject[MailTransport]):
+async def test_the_same_notice_may_be_sent_again(channel: AdapterUnderTest[MailTransport]):
     """After a lost answer the same message is sent once more, and accepted."""
     attempts = [await channel.adapter.send(make_mail()) for _ in range(2)]
     assert [attempt.sent for attempt in attempts] == [Sent.ACCEPTED, Sent.ACCEPTED]
 
 
-async def test_attempt_detail_contains_no_personal_data(channel: Subject[MailTransport]):
+async def test_attempt_detail_contains_no_personal_data(channel: AdapterUnderTest[MailTransport]):
     for recipient in ("anna@example.org", "no address at all"):
         attempt = await channel.adapter.send(make_mail("ntc_2", recipient))
         assert recipient not in attempt.detail
         assert "Anna" not in attempt.detail
 
 
-async def test_forget_accepts_any_ids_and_allows_resending(channel: Subject[MailTransport]):
+async def test_forget_accepts_any_ids_and_allows_resending(channel: AdapterUnderTest[MailTransport]):
     await channel.adapter.send(make_mail())
     await channel.adapter.forget(["ntc_1", "ntc_none"])
     await channel.adapter.forget([])
     assert (await channel.adapter.send(make_mail())).sent is Sent.ACCEPTED
 
 
-async def test_closing_twice_is_harmless(channel: Subject[MailTransport]):
+async def test_closing_twice_is_harmless(channel: AdapterUnderTest[MailTransport]):
     """A channel may be closed again, used or not."""
     await channel.adapter.send(make_mail())
     await channel.adapter.close()
@@ -55,7 +55,7 @@ async def test_closing_twice_is_harmless(channel: Subject[MailTransport]):
 
 async def test_memory_mailbox_returns_scripted_outcomes_then_accepts():
     mailbox = MemoryMailbox()
-    later = Attempt(Sent.NOT_SENT, "try later", 3.0)
+    later = Attempt(Sent.NOT_SENT, "try later", retry_after_s=3.0)
     mailbox.script(Sent.REFUSED, later, Sent.UNKNOWN)
     attempts = [await mailbox.send(make_mail(f"ntc_{number}")) for number in range(4)]
     assert attempts == [Attempt(Sent.REFUSED), later, Attempt(Sent.UNKNOWN), Attempt(Sent.ACCEPTED)]

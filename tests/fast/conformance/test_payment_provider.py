@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from tests.payment_doubles.double import Fault
-from tests.support.conformance.adapters import Subject
+from tests.support.conformance.adapters import AdapterUnderTest
 from tests.support.conformance.payment_examples import OPENING, ORDER, open_and_pay, opening
 from tests.support.conformance.provider_harnesses import ProviderHarness
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
@@ -22,7 +22,7 @@ ACCEPTED_REFUND_STATES = (RefundState.ON_ITS_WAY, RefundState.DONE)
 
 
 @pytest.fixture
-def harness(payment_provider: Subject[ProviderHarness]) -> ProviderHarness:
+def harness(payment_provider: AdapterUnderTest[ProviderHarness]) -> ProviderHarness:
     """A provider adapter with controls that simulate the payer."""
     return payment_provider.adapter
 

@@ -16,7 +16,7 @@ import httpx
 import pytest
 
 from tests.support.console.browsing import Browser, running_console
-from tests.support.platform import Platform, person, strong_key
+from tests.support.platform import Platform, new_idempotency_key, person
 from veltrix.adapters.memory import MemoryIsolation
 from veltrix.console.common.api import SCOPES
 from veltrix.domain.credentials import short_event
@@ -155,12 +155,18 @@ async def call_operation(platform: Platform, visitor: Visitor, operation: Operat
     if method in ("GET", "HEAD"):
         return await client.request(method, path)
     if operation.page:
-        fields = {"csrf": visitor.csrf, "key": strong_key(), "seat": "2", "version": "2", "action": "close"}
+        fields = {
+            "csrf": visitor.csrf,
+            "key": new_idempotency_key(),
+            "seat": "2",
+            "version": "2",
+            "action": "close",
+        }
         return await client.post(
             path, content=urlencode(fields), headers={"content-type": FORM_MEDIA_TYPES[0]}
         )
     body = BODIES.get(operation.name, operation.body[0].example or {}) if operation.body else None
-    headers = {"idempotency-key": strong_key()}
+    headers = {"idempotency-key": new_idempotency_key()}
     return await client.request(method, path, json=body, headers=headers)
 
 
@@ -181,7 +187,7 @@ class Scenario:
     async def build(self) -> None:
         """Create the registration and the other resources that paths refer to."""
         platform = self.platform
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         questions = {"questions": [{"key": "diet", "label": "Diet", "scope": "seat"}]}
         self.event = await platform.open_event(
             pools=[{"key": "main", "capacity": 90}], form=questions, passing_on=True
@@ -230,7 +236,7 @@ class Scenario:
         """Return a visitor who is signed in to the console with this role."""
         browser: Browser = await self.browser(role, organizer)
         await browser.open("/console/account")
-        csrf = browser.hidden()["csrf"]
+        csrf = browser.hidden_fields()["csrf"]
         visible_names = PEOPLE | ({NOTE} if role is not Role.DOOR else set())
         return Visitor(Audience.MEMBER, SCOPES[role], browser.client, self.path_params, visible_names, csrf)
 
@@ -246,7 +252,7 @@ async def contact(scenario: Scenario) -> Visitor:
 
 async def guest(scenario: Scenario) -> Visitor:
     """Return an attendee whom the contact registered, and who may see only their own data."""
-    return scenario.holder(scenario.platform.signer.seat_link(scenario.ref, 2, 1), Audience.GUEST, GUEST)
+    return scenario.holder(scenario.platform.signer.ticket_link(scenario.ref, 2, 1), Audience.GUEST, GUEST)
 
 
 async def stranger(scenario: Scenario) -> Visitor:
@@ -257,7 +263,7 @@ async def stranger(scenario: Scenario) -> Visitor:
 
 async def former_ticket_holder(scenario: Scenario) -> Visitor:
     """Return a visitor with the old link of a transferred ticket."""
-    link = scenario.platform.signer.seat_link(scenario.ref, 2, 1)
+    link = scenario.platform.signer.ticket_link(scenario.ref, 2, 1)
     transfer = {"seat": 2, "contact": {"name": RECEIVER, "email": f"{RECEIVER}@example.org"}}
     response = await scenario.platform.public.post(
         f"/v1/registrations/{scenario.link}/transfer", json=transfer

@@ -13,7 +13,10 @@ CLUSTER = pages.DOCS / "operators/cluster.md"
 def engine_settings() -> dict[str, dict[str, str]]:
     """Return the settings of a three-node cluster, by engine."""
     directory = Path("/nowhere")
-    nodes = [kafka.KafkaNode(number, "127.0.0.1", 9092, 9093, directory) for number in (1, 2, 3)]
+    nodes = [
+        kafka.KafkaNode(number, "127.0.0.1", port=9092, controller_port=9093, directory=directory)
+        for number in (1, 2, 3)
+    ]
     members = [etcd.EtcdMember(f"etcd-{number}", "127.0.0.1", 2379, 2380, directory) for number in (1, 2, 3)]
     patroni = postgres.shared_settings()
     flags = etcd.flags(members[0], members, "token")

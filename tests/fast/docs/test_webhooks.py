@@ -10,7 +10,7 @@ import pytest
 from cryptography.exceptions import InvalidSignature
 
 from tests.support.docs.webhooks import code
-from tests.support.notification.stage import SeededRandomBytes
+from tests.support.notification.harness import SeededRandomBytes
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook.signing import signatures
 from veltrix.messaging.webhook_endpoints import new_secret, verification_key

@@ -12,7 +12,7 @@ from random import Random
 
 import pytest
 
-from tests.support.domain.partition import category, event_spec, sealed, text, under_rules
+from tests.support.domain.partition import category, dummy_payload, event_spec, text, under_rules
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, ChosenAddOn
 from veltrix.domain.draws import protocol
@@ -32,7 +32,7 @@ from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.lapses import Lapses
 from veltrix.domain.orders.registration import SEATED, Arrangement
 from veltrix.domain.statement import if_moved, statement_of
-from veltrix.lab.invariants.usable_tickets import unusable_seats
+from veltrix.lab.invariants.usable_tickets import unusable_tickets
 
 DAYS = [
     Day(f"day-{n}", f"2027-05-{day:02}T10:00", f"2027-05-{day:02}T18:00")
@@ -54,11 +54,12 @@ class Festival:
 
     def __init__(self, capacity=9, rules=limits.NEWEST_RULES, *, slots=True, **settings):
         rows = [
-            SlotRow(key, 30, 1, places, (key,), day="day-1") for key, places in (("timed", 9), ("tour", 1))
+            SlotRow(key, minutes=30, count=1, capacity=places, categories=(key,), day="day-1")
+            for key, places in (("timed", 9), ("tour", 1))
         ]
         spec = event_spec(
             time_zone="UTC",
-            pools=(PoolSpec("main", capacity), PoolSpec("extras", 99)),
+            pools=(PoolSpec("main", capacity), PoolSpec("extras", capacity=99)),
             categories=(
                 category("all", price_minor=9000),
                 category("first", price_minor=4000, valid_days=("day-1",)),
@@ -67,7 +68,9 @@ class Festival:
                 category("meal", "extras", price_minor=700, addon_to=()),
             ),
             programme=tuple(ProgrammeItem("10:00", text(row.key), slots=row) for row in rows if slots),
-            payment=PaymentTerms(transfer=BankTransfer("Club", "DE89370400440532013000", 14), at_door=True),
+            payment=PaymentTerms(
+                transfer=BankTransfer("Club", "DE89370400440532013000", days=14), at_door=True
+            ),
             **{"waitlist": Waitlist(1000)} | settings,
         )
         self.partition = under_rules(rules)
@@ -79,13 +82,13 @@ class Festival:
         self.partition.now_ms = noon_ms(day)
 
     def ask(self, command, actor=Actor.ORGANIZER):
-        return self.partition.ask(
+        return self.partition.submit(
             command, self.event, actor=actor, holder=1 if actor is Actor.REGISTRANT else None
         )
 
     def order(self, *tickets, actor=Actor.REGISTRANT, **fields):
         return self.ask(
-            commands.Register("ada", sealed("cmd_ada"), tickets, 1, **fields), actor
+            commands.Register("ada", dummy_payload("cmd_ada"), tickets, form_version=1, **fields), actor
         ).decision.subject
 
     def expire(self, order):
@@ -169,7 +172,7 @@ def by_late_payment(tickets, meanwhile, **settings):
     festival = Festival(**settings)
     festival.expire(order := festival.order(*tickets))
     meanwhile(festival)
-    festival.ask(commands.RecordPayment(order, "ada", 13_000))
+    festival.ask(commands.RecordPayment(order, "ada", amount_minor=13_000))
     return festival.places(order)
 
 
@@ -204,7 +207,7 @@ def test_a_late_payment_for_a_lapsed_ticket_can_be_refunded(tickets, refundable_
     festival = Festival()
     festival.expire(order := festival.order(*tickets))
     first_day_passes(festival)
-    festival.ask(commands.RecordPayment(order, "ada", 13_000))
+    festival.ask(commands.RecordPayment(order, "ada", amount_minor=13_000))
     statement = statement_of(festival.state.event, festival.stored(order))
     assert (statement.due_minor, statement.refundable_minor) == (0, refundable_minor)
 
@@ -236,7 +239,9 @@ def test_a_long_lapsed_waitlist_ends_in_bounded_decisions():
 def test_an_approval_drops_an_addon_whose_slot_is_over():
     """The add-on without a slot stays."""
     festival = Festival(needs_approval=True)
-    order = festival.order("all", addons=(ChosenAddOn(0, "tour"), ChosenAddOn(0, "meal")))
+    order = festival.order(
+        "all", addons=(ChosenAddOn(seat=0, category="tour"), ChosenAddOn(seat=0, category="meal"))
+    )
     first_day_passes(festival)
     festival.ask(commands.Approve(order))
     assert festival.places(order) == [("all", 9000), ("meal", 700)]
@@ -246,12 +251,12 @@ def test_a_late_payment_regains_no_addon_whose_slot_is_over():
     """The add-on's hold has ended with its slot."""
     festival = Festival()
     order = festival.order("all")
-    festival.ask(commands.RecordPayment(order, "ada", 9000))
+    festival.ask(commands.RecordPayment(order, "ada", amount_minor=9000))
     festival.set_date("04-29")
-    festival.ask(commands.ChooseAddOn(order, 1, "tour"), Actor.REGISTRANT)
+    festival.ask(commands.ChooseAddOn(order, seat=1, category="tour"), Actor.REGISTRANT)
     festival.set_date("05-01")
     assert festival.ask(commands.ExpireHold(order, festival.stored(order).hold_number), Actor.SYSTEM).facts
-    festival.ask(commands.RecordPayment(order, "ada", 500))
+    festival.ask(commands.RecordPayment(order, "ada", amount_minor=500))
     assert festival.places(order) == [("all", 9000)]
 
 
@@ -268,13 +273,16 @@ def test_addons_are_sold_after_the_entry_time_but_not_after_the_tickets_day(tick
     festival = Festival()
     order = festival.order(ticket)
     festival.set_date(day)
-    assert festival.ask(commands.ChooseAddOn(order, 1, "meal"), Actor.REGISTRANT).decision.refusal == refusal
+    assert (
+        festival.ask(commands.ChooseAddOn(order, seat=1, category="meal"), Actor.REGISTRANT).decision.refusal
+        == refusal
+    )
 
 
 def test_only_organizers_change_a_ticket_after_the_event():
     """A buyer could otherwise lower what is due for a past visit."""
     festival = Festival(slots=False)
-    change = commands.Move(festival.order("all"), 1, "timed")
+    change = commands.Move(festival.order("all"), seat=1, category="timed")
     festival.set_date("05-16")
     assert festival.ask(change, Actor.REGISTRANT).decision.refusal == "category_not_on_sale"
     assert festival.ask(change).decision.refusal is None
@@ -329,7 +337,7 @@ def test_late_joiners_get_their_quantity_discount(admit):
 
 def test_a_promoted_late_joiner_keeps_list_price_and_code_and_is_refunded_only_own_days():
     """The price rises while the order waits. Later, a missed day and a bought day are cancelled."""
-    code = AccessCode("friend", discount=Discount(DiscountKind.AMOUNT, 1000), locks=False)
+    code = AccessCode("friend", discount=Discount(DiscountKind.AMOUNT, value=1000), locks=False)
     festival = Festival(1, prorated=True, access_codes=(code,), codes_by_category=True)
     holder, order = festival.order("all"), festival.order("all", access_code="friend")
     event = festival.state.event
@@ -350,7 +358,7 @@ def test_an_added_ticket_earns_the_discount_for_the_whole_order(percent, price_m
         quantity_discounts=(QuantityDiscount(min_tickets=3, percent=percent, all_tickets=True),)
     )
     order = festival.order("first", "first")
-    festival.ask(commands.RecordPayment(order, "ada", 6000))
+    festival.ask(commands.RecordPayment(order, "ada", amount_minor=6000))
     festival.ask(commands.AddTicket(order, "first"))
     assert (festival.places(order), festival.stored(order).status) == ([("first", price_minor)] * 3, status)
 
@@ -360,7 +368,7 @@ def test_an_upgrade_costs_the_checkouts_total_as_its_preview_says():
     festival = Festival(quantity_discounts=SECOND_AT_HALF_PRICE)
     order, event = festival.stored(festival.order("first", "first")), festival.state.event
     preview = if_moved(event, order, order.seats[1], event.spec.category("all"), festival.partition.now_ms)
-    festival.ask(commands.Move(order.id, 2, "all"))
+    festival.ask(commands.Move(order.id, seat=2, category="all"))
     assert festival.places(order.id) == festival.places(festival.order("first", "all"))
     assert preview.total_minor() == 11_000
 
@@ -393,8 +401,8 @@ def random_command(random, festival):
     tickets = tuple(random.choices(["all", "first", "timed"], k=random.randint(1, 2)))
     orders = list(festival.state.registrations.values())
     if not orders or random.random() < 0.4:
-        addons = (ChosenAddOn(0, random.choice(["tour", "meal"])),)
-        return commands.Register("ada", sealed("cmd_ada"), tickets, 1, addons=addons)
+        addons = (ChosenAddOn(seat=0, category=random.choice(["tour", "meal"])),)
+        return commands.Register("ada", dummy_payload("cmd_ada"), tickets, form_version=1, addons=addons)
     if random.random() < 0.02:
         return commands.CancelDay("day-1", refund=True)
     order = random.choice(orders)
@@ -404,7 +412,7 @@ def random_command(random, festival):
             commands.Approve(order.id, "ada"),
             commands.Decline(order.id, "ada"),
             commands.ExpireHold(order.id, order.hold_number),
-            commands.RecordPayment(order.id, "ada", 19_000),
+            commands.RecordPayment(order.id, "ada", amount_minor=19_000),
             commands.AddTicket(order.id, tickets[0]),
             commands.Move(order.id, order.seats[0].number, tickets[0]),
             commands.ChooseAddOn(order.id, order.seats[0].number, "tour"),
@@ -418,7 +426,7 @@ def run_random_commands(seed, rules=limits.NEWEST_RULES, *, clear_caches=False):
     festival = Festival(5, rules, needs_approval=seed % 2 == 0, prorated=True)
     festival.set_date("04-19")
     for _ in range(100):
-        festival.partition.later(6 * 3600)
+        festival.partition.advance_time(6 * 3600)
         if clear_caches:
             festival.state.lapses, festival.state.settled = Lapses(festival.state.event.spec), False
         command, spec = random_command(random, festival), festival.state.event.spec
@@ -426,7 +434,7 @@ def run_random_commands(seed, rules=limits.NEWEST_RULES, *, clear_caches=False):
         for fact in festival.ask(command, Actor.REGISTRANT if is_buyer else Actor.ORGANIZER).facts:
             facts.append(fact)
             if after := fact.registration:
-                violations += unusable_seats(spec, orders.get(after.id), after, festival.partition.now_ms)
+                violations += unusable_tickets(spec, orders.get(after.id), after, festival.partition.now_ms)
                 orders[after.id] = after
     return facts, violations
 

@@ -7,9 +7,15 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.domain.account_laws import JournalSums
-from tests.support.domain.partition import category, event_spec, kinds, sealed, under_rules, with_capacity
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from tests.support.domain.partition import (
+    category,
+    dummy_payload,
+    event_spec,
+    kinds,
+    under_rules,
+    with_capacity,
+)
+from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import (
     BankTransfer,
@@ -34,10 +40,10 @@ from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.domain.validation.event import check_spec
 
 ONLINE = PaymentTerms(online=OnlinePayment())
-BOTH = replace(ONLINE, transfer=BankTransfer("We", "DE02", 14))
+BOTH = replace(ONLINE, transfer=BankTransfer("We", "DE02", days=14))
 PRICED = (category("std", price_minor=5_000),)
 BY_LINK = {"actor": Actor.REGISTRANT, "holder": 1}
-BOX = sealed("cmd_" + "0" * 32)
+BOX = dummy_payload("cmd_" + "0" * 32)
 
 
 def create_event_with_approval(capacity=10, **changes):
@@ -47,7 +53,8 @@ def create_event_with_approval(capacity=10, **changes):
 
 def change_event(partition, event, spec):
     assert (
-        partition.ask(ask.ChangeEvent(spec, partition.event(event).version), event).decision.refusal is None
+        partition.submit(commands.ChangeEvent(spec, partition.event(event).version), event).decision.refusal
+        is None
     )
 
 
@@ -59,7 +66,7 @@ def test_application_has_no_seat_charge_or_invoice_but_blocks_a_duplicate():
     state = partition.state_of(event)
     assert (state.pools["main"].taken, len(state.waiting), state.counters.open_applications) == (0, 0, 1)
     assert partition.register(event, person="ann").decision.refusal is Refusal.ALREADY_REGISTERED
-    checkout = partition.ask(ask.OpenPayment(fact.registration.id, "pay_1"), event, **BY_LINK)
+    checkout = partition.submit(commands.OpenPayment(fact.registration.id, "pay_1"), event, **BY_LINK)
     assert checkout.decision.refusal is Refusal.PAYMENT_REFUSED
 
 
@@ -67,8 +74,10 @@ def test_added_and_invited_people_need_no_approval():
     """The organizer has chosen them already."""
     partition, event = create_event_with_approval()
     partition.register(event, actor=Actor.ORGANIZER)
-    partition.ask(
-        ask.Register("bob", BOX, ("std",), 1, invitation=ask.Invited(1)), event, actor=Actor.REGISTRANT
+    partition.submit(
+        commands.Register("bob", BOX, ("std",), form_version=1, invitation=commands.Invited(1)),
+        event,
+        actor=Actor.REGISTRANT,
     )
     assert partition.statuses(event) == ["confirmed", "confirmed"]
 
@@ -93,8 +102,8 @@ def test_an_approved_applicant_has_days_to_pay_the_price_of_the_application(term
         event,
         replace(partition.event(event).spec, categories=(category("std", price_minor=9_000),)),
     )
-    partition.later(3_600)
-    assert kinds(partition.ask(ask.Approve(applicant), event)) == [FactKind.REGISTRATION_HELD]
+    partition.advance_time(3_600)
+    assert kinds(partition.submit(commands.Approve(applicant), event)) == [FactKind.REGISTRATION_HELD]
     held = partition.registration(applicant)
     assert (held.total_minor(), held.payment.method) == (5_000, method)
     assert held.hold_deadline_ms == partition.now_ms + 3 * limits.DAY_MS
@@ -106,26 +115,26 @@ def test_payment_deadline_after_a_late_approval_is_the_event_start():
     partition, event = create_event_with_approval(categories=PRICED, payment=ONLINE)
     applicant, starts_ms = partition.registered(event), partition.event(event).spec.starts_ms()
     partition.now_ms = starts_ms - limits.DAY_MS
-    partition.ask(ask.Approve(applicant), event)
+    partition.submit(commands.Approve(applicant), event)
     assert partition.registration(applicant).hold_deadline_ms == starts_ms
 
 
 def test_application_refused_as_full_can_be_approved_once_a_seat_is_free():
     partition, event = create_event_with_approval(1)
     first, second = partition.registered(event), partition.registered(event)
-    partition.ask(ask.Approve(first), event)
-    assert partition.ask(ask.Approve(second), event).decision.refusal is Refusal.FULL
-    partition.ask(ask.Cancel(first), event)
+    partition.submit(commands.Approve(first), event)
+    assert partition.submit(commands.Approve(second), event).decision.refusal is Refusal.FULL
+    partition.submit(commands.Cancel(first), event)
     assert partition.statuses(event) == ["cancelled", "applied"]
-    assert kinds(partition.ask(ask.Approve(second), event)) == [FactKind.REGISTRATION_CONFIRMED]
+    assert kinds(partition.submit(commands.Approve(second), event)) == [FactKind.REGISTRATION_CONFIRMED]
 
 
 def test_approved_applicants_are_waitlisted_in_order_of_approval():
     partition, event = create_event_with_approval(1, waitlist=Waitlist(5))
     early, late, seated = (partition.registered(event) for _ in range(3))
     for applicant in (seated, late, early):
-        partition.ask(ask.Approve(applicant), event)
-    partition.ask(ask.Cancel(seated), event)
+        partition.submit(commands.Approve(applicant), event)
+    partition.submit(commands.Cancel(seated), event)
     assert [partition.registration(applicant).status for applicant in (late, early)] == [
         "confirmed",
         "waitlisted",
@@ -139,11 +148,11 @@ def test_a_price_step_that_ran_out_does_not_block_an_approval():
         category("std", price_minor=200, after="early"),
     )
     partition, event = create_event_with_approval(
-        pools=(PoolSpec("main", 5), PoolSpec("early", 1)), categories=steps
+        pools=(PoolSpec("main", capacity=5), PoolSpec("early", capacity=1)), categories=steps
     )
     applicants = [partition.registered(event, "early") for _ in range(2)]
     for applicant in applicants:
-        partition.ask(ask.Approve(applicant), event)
+        partition.submit(commands.Approve(applicant), event)
     seats = [partition.registration(applicant).seats[0] for applicant in applicants]
     assert [(seat.category, seat.price_minor) for seat in seats] == [("early", 100), ("std", 100)]
 
@@ -152,11 +161,11 @@ def test_add_ons_are_decided_with_the_approval():
     """The last place goes to whoever is approved first."""
     ticket_types = (category("std"), category("dinner", "dinner", addon_to=()))
     partition, event = create_event_with_approval(
-        pools=(PoolSpec("main", 5), PoolSpec("dinner", 1)), categories=ticket_types
+        pools=(PoolSpec("main", capacity=5), PoolSpec("dinner", capacity=1)), categories=ticket_types
     )
     applicants = [partition.registered(event, addons=((0, "dinner"),)) for _ in range(2)]
     for applicant in reversed(applicants):
-        partition.ask(ask.Approve(applicant), event)
+        partition.submit(commands.Approve(applicant), event)
     addons = [partition.registration(applicant).seats[1].addon.status for applicant in applicants]
     assert addons == [AddOnStatus.FULL, AddOnStatus.GIVEN]
 
@@ -165,30 +174,30 @@ def test_registrants_cannot_bypass_approval():
     partition = under_rules()
     event = partition.create(event_spec(categories=(category("std"), category("press", needs_approval=True))))
     regular, applied, approved = (partition.registered(event, key) for key in ("std", "press", "press"))
-    partition.ask(ask.Approve(approved), event)
+    partition.submit(commands.Approve(approved), event)
     for command in (
-        ask.Move(regular, 1, "press"),
-        ask.AddTicket(regular, "press"),
-        ask.Approve(applied),
-        ask.ConfirmHold(applied),
-        ask.Transfer(applied, "eve", BOX),
-        ask.Transfer(approved, "eve", BOX),
-        ask.Transfer(approved, "eve", BOX, seat=3),
+        commands.Move(regular, seat=1, category="press"),
+        commands.AddTicket(regular, "press"),
+        commands.Approve(applied),
+        commands.ConfirmHold(applied),
+        commands.Transfer(applied, "eve", BOX),
+        commands.Transfer(approved, "eve", BOX),
+        commands.Transfer(approved, "eve", BOX, seat=3),
     ):
-        assert partition.ask(command, event, **BY_LINK).decision.refusal is not None, command
-    assert partition.ask(ask.Transfer(regular, "eve", BOX), event, **BY_LINK).decision.refusal is None
-    assert partition.ask(ask.Transfer(approved, "eve", BOX), event).decision.refusal is None
+        assert partition.submit(command, event, **BY_LINK).decision.refusal is not None, command
+    assert partition.submit(commands.Transfer(regular, "eve", BOX), event, **BY_LINK).decision.refusal is None
+    assert partition.submit(commands.Transfer(approved, "eve", BOX), event).decision.refusal is None
 
 
 def test_guests_are_notified_only_on_approval():
     partition, event = create_event_with_approval()
     for command, expected in (
-        (ask.Cancel, [NoticeKind.APPLICATION_WITHDRAWN]),
-        (lambda applicant: ask.Decline(applicant, "ann"), [NoticeKind.DECLINED]),
-        (ask.Approve, [NoticeKind.CONFIRMED, NoticeKind.TICKET]),
+        (commands.Cancel, [NoticeKind.APPLICATION_WITHDRAWN]),
+        (lambda applicant: commands.Decline(applicant, "ann"), [NoticeKind.DECLINED]),
+        (commands.Approve, [NoticeKind.CONFIRMED, NoticeKind.TICKET]),
     ):
         applied = partition.register(event, "std", "std", person="ann", guests=(None, "bob"))
-        answered = partition.ask(command(applied.decision.subject), event)
+        answered = partition.submit(command(applied.decision.subject), event)
         notified = [
             addressee.kind for fact in applied.facts + answered.facts for addressee in addressees(fact)
         ]
@@ -201,9 +210,9 @@ def test_ending_an_event_notifies_open_applications_even_if_approval_was_disable
     applicant = partition.registered(event)
     change_event(partition, event, replace(partition.event(event).spec, needs_approval=False))
     if not is_open:
-        partition.ask(ask.Decline(applicant, "ann"), event)
+        partition.submit(commands.Decline(applicant, "ann"), event)
     partition.now_ms = partition.event(event).spec.ends_ms()
-    (ended,) = partition.ask(ask.EndEvent(), event).facts
+    (ended,) = partition.submit(commands.EndEvent(), event).facts
     assert fan_out(ended) is (NoticeKind.APPLICATION_LAPSED if is_open else None)
 
 
@@ -212,7 +221,7 @@ def test_open_applications_are_bounded(monkeypatch):
     partition, event = create_event_with_approval()
     applicant = partition.registered(event)
     assert partition.register(event).decision.refusal is Refusal.FULL
-    partition.ask(ask.Decline(applicant, "ann"), event)
+    partition.submit(commands.Decline(applicant, "ann"), event)
     assert partition.register(event).decision.refusal is None
 
 
@@ -220,7 +229,7 @@ def test_approval_is_invalid_for_addons_and_series_and_needs_rules_11():
     addon = category("dinner", addon_to=(), needs_approval=True)
     faulty = event_spec(categories=(category("std"), addon), needs_approval=True, series=OfSeries("srs_1"))
     assert {fault.code for fault in check_spec(faulty)} == {"approval_of_addon", "approval_in_series"}
-    assert oldest_rules_for(ask.CreateEvent(event_spec(needs_approval=True), "")) == 11
+    assert oldest_rules_for(commands.CreateEvent(event_spec(needs_approval=True), "")) == 11
 
 
 def _any_command(random, partition, event):
@@ -229,16 +238,16 @@ def _any_command(random, partition, event):
     spec = with_capacity(partition.event(event).spec, main=random.randint(2, 9))
     return random.choice(
         [
-            *[ask.Approve(registration_id)] * 4,
-            ask.Decline(registration_id, registration.person),
-            ask.Cancel(registration_id, random.choice([None, seat])),
-            ask.Move(registration_id, seat, random.choice(["std", "press"])),
-            ask.AddTicket(registration_id, "std"),
-            ask.ChooseAddOn(registration_id, seat, "dinner"),
-            ask.RecordPayment(registration_id, registration.person, random.choice([100, 5_000])),
-            ask.ExpireHold(registration_id, registration.hold_number),
-            ask.Transfer(registration_id, "eve", BOX, random.choice([None, seat])),
-            ask.ChangeEvent(spec, partition.event(event).version),
+            *[commands.Approve(registration_id)] * 4,
+            commands.Decline(registration_id, registration.person),
+            commands.Cancel(registration_id, random.choice([None, seat])),
+            commands.Move(registration_id, seat, random.choice(["std", "press"])),
+            commands.AddTicket(registration_id, "std"),
+            commands.ChooseAddOn(registration_id, seat, "dinner"),
+            commands.RecordPayment(registration_id, registration.person, random.choice([100, 5_000])),
+            commands.ExpireHold(registration_id, registration.hold_number),
+            commands.Transfer(registration_id, "eve", BOX, random.choice([None, seat])),
+            commands.ChangeEvent(spec, partition.event(event).version),
         ]
     )
 
@@ -253,7 +262,7 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
         category("dinner", "dinner", addon_to=(), price_minor=700),
     )
     spec = event_spec(
-        pools=(PoolSpec("main", 6), PoolSpec("dinner", 2)),
+        pools=(PoolSpec("main", capacity=6), PoolSpec("dinner", capacity=2)),
         categories=ticket_types,
         needs_approval=random.random() < 0.5,
         waitlist=random.choice([None, Waitlist(4)]),
@@ -262,7 +271,7 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
     event = partition.create(spec)
     state = partition.state_of(event)
     for step in range(120):
-        partition.later(random.choice([1, 60_000]))
+        partition.advance_time(random.choice([1, 60_000]))
         before, ceilings = dict(state.registrations), {key: pool.ceiling for key, pool in state.pools.items()}
         last_in_line = max(
             (order.arrival for order in before.values() if order.status == "waitlisted"), default=0
@@ -271,7 +280,7 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
             tickets = random.choices(["std", "press"], k=random.randint(1, 2))
             judgement = partition.register(event, *tickets, addons=((0, "dinner"),) * random.randint(0, 1))
         else:
-            judgement = partition.ask(_any_command(random, partition, event), event)
+            judgement = partition.submit(_any_command(random, partition, event), event)
         for fact in judgement.facts:
             if (after := fact.registration) is None or after.status is RegistrationStatus.REFUSED:
                 continue
@@ -293,7 +302,7 @@ def test_random_commands_keep_the_capacity_and_money_invariants(seed):
 def test_only_the_organizer_gives_an_approved_person_another_address():
     partition, event = create_event_with_approval()
     registration_id = partition.register(event).facts[0].registration.id
-    partition.ask(ask.Approve(registration_id), event)
-    correction = ask.Transfer(registration_id, "eve", BOX, corrects=True)
-    assert partition.ask(correction, event, **BY_LINK).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
-    assert partition.ask(correction, event).decision.refusal is None
+    partition.submit(commands.Approve(registration_id), event)
+    correction = commands.Transfer(registration_id, "eve", BOX, corrects=True)
+    assert partition.submit(correction, event, **BY_LINK).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+    assert partition.submit(correction, event).decision.refusal is None

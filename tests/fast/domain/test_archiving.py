@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.domain.partition import event_spec, kinds, under_rules
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import fan_out
@@ -20,14 +20,14 @@ def partition():
 
 def test_the_slug_of_a_deleted_draft_is_free(partition):
     draft = partition.create(event_spec(), opened=False)
-    deleted = partition.ask(ask.DeleteEvent(), draft)
+    deleted = partition.submit(commands.DeleteEvent(), draft)
     assert kinds(deleted) == [FactKind.EVENT_DELETED]
     assert fan_out(deleted.facts[0]) is None
     again = partition.create(event_spec(), opened=False)
     assert partition.event(again).spec.slug == event_spec().slug
     assert partition.event(draft).status is EventStatus.DELETED
-    for body in (ask.DeleteEvent(), ask.OpenEvent()):
-        assert partition.ask(body, draft).decision.refusal is Refusal.UNKNOWN_EVENT
+    for body in (commands.DeleteEvent(), commands.OpenEvent()):
+        assert partition.submit(body, draft).decision.refusal is Refusal.UNKNOWN_EVENT
 
 
 def test_cancelled_event_can_be_deleted_only_without_registrations(partition):
@@ -36,21 +36,21 @@ def test_cancelled_event_can_be_deleted_only_without_registrations(partition):
         event = partition.create(event_spec())
         if people:
             partition.registered(event, "std")
-        assert partition.ask(ask.DeleteEvent(), event).decision.refusal is Refusal.NOT_DELETABLE
-        partition.ask(ask.CancelEvent(), event)
-        assert partition.ask(ask.DeleteEvent(), event).decision.refusal is refusal
+        assert partition.submit(commands.DeleteEvent(), event).decision.refusal is Refusal.NOT_DELETABLE
+        partition.submit(commands.CancelEvent(), event)
+        assert partition.submit(commands.DeleteEvent(), event).decision.refusal is refusal
 
 
 def test_cancelled_event_can_be_archived_but_not_otherwise_changed(partition):
     """Archiving is reversible, notifies nobody and preserves the time of cancellation."""
     event = partition.create(event_spec())
-    partition.ask(ask.CancelEvent(), event)
+    partition.submit(commands.CancelEvent(), event)
     cancelled = partition.event(event)
-    partition.later(60)
+    partition.advance_time(60)
     for archived in (True, False):
         current = partition.event(event)
-        changed = partition.ask(
-            ask.ChangeEvent(replace(current.spec, archived=archived), current.version), event
+        changed = partition.submit(
+            commands.ChangeEvent(replace(current.spec, archived=archived), current.version), event
         )
         assert (kinds(changed), changed.facts[0].reason) == ([FactKind.EVENT_CHANGED], "archived")
         assert fan_out(changed.facts[0]) is None
@@ -58,5 +58,5 @@ def test_cancelled_event_can_be_archived_but_not_otherwise_changed(partition):
         assert partition.event(event).changed_ms == cancelled.changed_ms
     current = partition.event(event)
     edited_spec = replace(current.spec, archived=True, one_per_email=True)
-    refused = partition.ask(ask.ChangeEvent(edited_spec, current.version), event)
+    refused = partition.submit(commands.ChangeEvent(edited_spec, current.version), event)
     assert refused.decision.refusal is Refusal.EVENT_CANCELLED

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support.domain.partition import event_spec, under_rules
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.events.event import TicketType
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.domain.rules.table import rules_of
@@ -16,7 +16,7 @@ from veltrix.domain.rules_versions import NEW_COMMANDS, NEW_FIELDS
 
 
 def test_a_new_command_is_unknown_before_its_version(monkeypatch):
-    monkeypatch.setitem(NEW_COMMANDS, ask.MoveDay, 12)
+    monkeypatch.setitem(NEW_COMMANDS, commands.MoveDay, 12)
     assert rules_of(12).steps.keys() - rules_of(11).steps.keys() == {
         kind for kind, version in NEW_COMMANDS.items() if version == 12
     }
@@ -25,11 +25,11 @@ def test_a_new_command_is_unknown_before_its_version(monkeypatch):
 @pytest.mark.parametrize(("version", "seats_left"), [(10, 0), (11, 0), (12, 1)])
 def test_a_new_field_of_a_command_is_ignored_before_its_version(monkeypatch, version, seats_left):
     """If the `seat` field is ignored, the whole registration is cancelled."""
-    monkeypatch.setitem(NEW_FIELDS, ask.Cancel, {"seat": 12})
+    monkeypatch.setitem(NEW_FIELDS, commands.Cancel, {"seat": 12})
     partition = under_rules(version)
     event = partition.create(event_spec())
     registration = partition.registered(event, "std", "std")
-    partition.ask(ask.Cancel(registration, 1), event)
+    partition.submit(commands.Cancel(registration, seat=1), event)
     assert max(pool.taken for pool in partition.state_of(event).pools.values()) == seats_left
 
 
@@ -42,4 +42,4 @@ def test_a_new_field_within_an_event_is_ignored_before_its_version(monkeypatch, 
         plain, categories=tuple(replace(ticket_type, tax_bp=700) for ticket_type in plain.categories)
     )
     assert partition.event(partition.create(taxed)).spec == (taxed if version == 12 else plain)
-    assert [oldest_rules_for(ask.CreateEvent(spec, "")) for spec in (plain, taxed)] == [1, 12]
+    assert [oldest_rules_for(commands.CreateEvent(spec, "")) for spec in (plain, taxed)] == [1, 12]

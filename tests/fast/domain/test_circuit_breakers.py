@@ -18,7 +18,7 @@ from veltrix.domain.circuit_breakers import (
     failed,
     paced,
     probing,
-    room,
+    send_allowance,
     succeeded,
     throttled,
     unprobed,
@@ -103,7 +103,7 @@ def test_a_rate_is_never_exceeded(rate: float, burst: int, asks: list[tuple[int,
     sent: list[tuple[int, int]] = []
     for wait_ms, requested in asks:
         now_ms += wait_ms
-        count = min(requested, room(paced_ms, now_ms, rate, burst))
+        count = min(requested, send_allowance(paced_ms, now_ms, rate, burst))
         paced_ms = paced(paced_ms, now_ms, rate, count)
         sent.append((now_ms, count))
     for first, (began_ms, _) in enumerate(sent):

@@ -30,13 +30,13 @@ CMD = command_id(["one"])
 def verify_link(signer: Signer, text: str, holder: int) -> str | None:
     """Return the link's registration id, or None if the link is invalid for this holder version."""
     link = signer.read_link(text)
-    return link.registration if link is not None and signer.link_holds(link, holder) else None
+    return link.registration if link is not None and signer.verify_link(link, holder) else None
 
 
 def verify_ticket(signer: Signer, text: str, event: str, holder: int) -> int | None:
     """Return the ticket's number, or None if the code is invalid for this event and holder version."""
     ticket = signer.read_ticket(text)
-    return ticket.seat if ticket is not None and signer.ticket_holds(ticket, event, holder) else None
+    return ticket.seat if ticket is not None and signer.verify_ticket(ticket, event, holder) else None
 
 
 @given(secrets, registrations, holders)
@@ -76,10 +76,11 @@ def test_tag_is_invalid_for_another_registration_event_or_ticket(
     ticket = SIGNER.read_ticket(SIGNER.ticket(event, seat, 1))
     assert link is not None
     assert ticket is not None
-    assert SIGNER.link_holds(Link(other, link.tag), 1) == (registration == other)
-    assert SIGNER.ticket_holds(ticket, other_event, 1) == (event == other_event)
+    assert SIGNER.verify_link(Link(other, link.tag), 1) == (registration == other)
+    assert SIGNER.verify_ticket(ticket, other_event, 1) == (event == other_event)
     assert (
-        not SIGNER.ticket_holds(TicketCode(seat % (2**32 - 1) + 1, ticket.tag), event, 1) or seat == 2**32 - 1
+        not SIGNER.verify_ticket(TicketCode(seat % (2**32 - 1) + 1, ticket.tag), event, 1)
+        or seat == 2**32 - 1
     )
 
 

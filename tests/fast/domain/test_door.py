@@ -8,7 +8,7 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.domain.partition import NOW_MS, Partition, category, event_spec, kinds, text, under_rules
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.events.event import CheckInList, PoolSpec, Window
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import Visits
@@ -31,7 +31,7 @@ def partition() -> Partition:
 def create_conference(partition: Partition) -> str:
     """Create an open conference with a one-person workshop and four check-in lists."""
     spec = event_spec(
-        pools=(PoolSpec("main", 10), PoolSpec("rust", 1)),
+        pools=(PoolSpec("main", capacity=10), PoolSpec("rust", capacity=1)),
         categories=(category("std"), category("rust", "rust", addon_to=())),
         check_in_lists=LISTS,
     )
@@ -47,8 +47,8 @@ def test_check_in_lists_admit_a_ticket_independently(partition: Partition):
     def check_in(registration, key, **fields):
         nonlocal scans
         scans += 1
-        scan = ask.CheckIn(registration.seats[0].number, 1, f"scan-{scans}", list_key=key, **fields)
-        return partition.ask(scan, event).decision
+        scan = commands.CheckIn(registration.seats[0].number, 1, f"scan-{scans}", list_key=key, **fields)
+        return partition.submit(scan, event).decision
 
     assert check_in(with_workshop, "rust").refusal is None
     assert check_in(with_workshop, "day-1").refusal is None
@@ -56,7 +56,7 @@ def test_check_in_lists_admit_a_ticket_independently(partition: Partition):
     assert check_in(without_workshop, "rust").refusal is Refusal.NOT_ON_LIST
     assert check_in(without_workshop, "day-3").refusal is Refusal.NOT_ON_LIST
     assert check_in(with_workshop, "day-2").refusal is Refusal.LIST_NOT_OPEN
-    partition.later(3_600)
+    partition.advance_time(3_600)
     assert check_in(with_workshop, "day-2", device="dev_1").refusal is None
     again = check_in(with_workshop, "day-2")
     assert again.detail == f"checked in by dev_1 at {partition.now_ms}"
@@ -71,15 +71,18 @@ def test_list_limits_the_number_of_check_ins_and_undo_frees_one(partition: Parti
     number = partition.registration(registration).seats[0].number
 
     def check_in(scan, *, undo=False):
-        return partition.ask(ask.CheckIn(number, 1, scan, None, undo, "bar"), event)
+        return partition.submit(
+            commands.CheckIn(number, holder=1, scan_id=scan, scanned_at_ms=None, undo=undo, list_key="bar"),
+            event,
+        )
 
     assert kinds(check_in("a")) == [FactKind.SEAT_CHECKED_IN]
-    partition.later(60)
+    partition.advance_time(60)
     check_in("b")
     assert check_in("c").decision.refusal is Refusal.ALREADY_CHECKED_IN
     assert kinds(check_in("d", undo=True)) == [FactKind.SEAT_CHECK_IN_UNDONE]
     ticket = partition.registration(registration).seats[0]
-    assert (ticket.checked_in_ms, ticket.visits) == (NOW_MS, (Visits("bar", 1, NOW_MS + 60_000),))
+    assert (ticket.checked_in_ms, ticket.visits) == (NOW_MS, (Visits("bar", times=1, at_ms=NOW_MS + 60_000),))
     check_in("e", undo=True)
     ticket = partition.registration(registration).seats[0]
     assert (ticket.checked_in_ms, ticket.visits) == (None, UNSET)
@@ -90,9 +93,11 @@ def test_scan_without_a_list_applies_to_the_whole_event(partition: Partition):
     """Scanners of earlier releases name no list. Their undo reverts every check-in."""
     event = create_conference(partition)
     registration = partition.registered(event)
-    scan = ask.CheckIn(partition.registration(registration).seats[0].number, 1, "a", list_key="day-1")
-    partition.ask(scan, event)
+    scan = commands.CheckIn(
+        partition.registration(registration).seats[0].number, holder=1, scan_id="a", list_key="day-1"
+    )
+    partition.submit(scan, event)
     plain = replace(scan, list_key=UNSET)
-    assert partition.ask(plain, event).decision.refusal is Refusal.ALREADY_CHECKED_IN
-    assert partition.ask(replace(plain, undo=True), event).decision.refusal is None
-    assert partition.ask(scan, event).decision.refusal is None
+    assert partition.submit(plain, event).decision.refusal is Refusal.ALREADY_CHECKED_IN
+    assert partition.submit(replace(plain, undo=True), event).decision.refusal is None
+    assert partition.submit(scan, event).decision.refusal is None

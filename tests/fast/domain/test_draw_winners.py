@@ -9,11 +9,10 @@ from dataclasses import fields, replace
 
 import pytest
 
-from tests.support.domain.partition import NOW_MS, category, sealed, with_capacity
+from tests.support.domain.partition import NOW_MS, category, dummy_payload, with_capacity
 from tests.support.draws import OPEN_FOR_MS, SECRET, SIGNATURE, PartitionDraw
 from tests.support.wire.examples import BODIES, WITHOUT_EVENT
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import judge
 from veltrix.domain.draws import protocol
@@ -29,9 +28,9 @@ from veltrix.lab.invariants.draws import check_draws, check_winners, fixed_lists
 from veltrix.ops.draw_verification import verify
 from veltrix.schemas.draw_weaknesses import Weakness, weaknesses_of
 
-BOX = sealed("cmd_" + "0" * 32)
+BOX = dummy_payload("cmd_" + "0" * 32)
 EVENT_SETTINGS = {
-    "pools": (PoolSpec("main", 4), PoolSpec("side", 1)),
+    "pools": (PoolSpec("main", capacity=4), PoolSpec("side", capacity=1)),
     "categories": (
         category("std"),
         category("vip", "side"),
@@ -49,7 +48,9 @@ def finish_and_replay(draw):
     draw.finish()
     state = PartitionState(0, rules_version=limits.NEWEST_RULES)
     facts = [
-        NumberedFact(0, 0, offset, envelope.id, now_ms, "", fact)
+        NumberedFact(
+            partition=0, seq=0, offset=offset, command=envelope.id, log_time_ms=now_ms, trace="", fact=fact
+        )
         for offset, (envelope, now_ms) in enumerate(draw.partition.log)
         for fact in judge(state, envelope, offset, now_ms).facts
     ]
@@ -74,7 +75,7 @@ def retarget_command(draw, command, registration_id):
         "registration": registration_id,
         "person": target.person,
         "seat": target.seats[0].number,
-        "category": "dinner" if isinstance(command, ask.ChooseAddOn) else "vip",
+        "category": "dinner" if isinstance(command, commands.ChooseAddOn) else "vip",
         "categories": ("std",),
         "access_code": None,
         "form_version": 1,
@@ -87,7 +88,7 @@ def retarget_command(draw, command, registration_id):
 
 
 @pytest.mark.parametrize("phase", range(4), ids=["open", "due", "closed", "drawing"])
-@pytest.mark.parametrize("kind", sorted(ask.KINDS.keys() - WITHOUT_EVENT - {"cancel_event"}))
+@pytest.mark.parametrize("kind", sorted(commands.KINDS.keys() - WITHOUT_EVENT - {"cancel_event"}))
 def test_no_command_changes_who_wins_unnoticed(kind, phase, monkeypatch):
     """The organizer sends each command for entries and for a guest. Add-ons share the tickets' pool."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 2)
@@ -96,25 +97,25 @@ def test_no_command_changes_who_wins_unnoticed(kind, phase, monkeypatch):
         draw.enter(*["std"] * (1 + index % 2), addons=((0, "dinner"),) * (index > 2)) for index in range(8)
     ]
     guest = draw.request(actor=Actor.ORGANIZER)
-    steps = lambda: draw.partition.later(600), draw.close, draw.reveal
+    steps = lambda: draw.partition.advance_time(600), draw.close, draw.reveal
     for step in steps[:phase]:
         step()
-    draw.ask(ask.ContinuePromotions())
+    draw.submit(commands.ContinuePromotions())
     for target in guest, *entries[:4]:
-        draw.ask(retarget_command(draw, BODIES[kind], target), Actor.ORGANIZER)
-    draw.ask(ask.OpenEvent())
+        draw.submit(retarget_command(draw, BODIES[kind], target), Actor.ORGANIZER)
+    draw.submit(commands.OpenEvent())
     assert audit_violations(draw) == []
 
 
 @pytest.mark.parametrize(
     "change",
     [
-        ask.Move("", 1, "vip"),
-        ask.AddTicket("", "std"),
-        ask.ChooseAddOn("", 1, "dinner"),
-        ask.Cancel("", 1),
-        ask.ChangeAnswers("", "ann", BOX, 1),
-        ask.Transfer("", "bob", BOX, corrects=True),
+        commands.Move("", seat=1, category="vip"),
+        commands.AddTicket("", "std"),
+        commands.ChooseAddOn("", seat=1, category="dinner"),
+        commands.Cancel("", seat=1),
+        commands.ChangeAnswers("", "ann", BOX, form_version=1),
+        commands.Transfer("", "bob", BOX, corrects=True),
     ],
     ids=lambda change: type(change).__name__,
 )
@@ -122,8 +123,8 @@ def test_no_command_changes_who_wins_unnoticed(kind, phase, monkeypatch):
 def test_entry_is_locked_at_the_closing_time_even_before_the_list_is_fixed(change, seconds, refusal):
     draw = PartitionDraw(**EVENT_SETTINGS)
     entry = draw.enter("std", "std", person="ann")
-    draw.partition.later(seconds)
-    assert draw.ask(replace(change, registration=entry), Actor.ORGANIZER).decision.refusal is refusal
+    draw.partition.advance_time(seconds)
+    assert draw.submit(replace(change, registration=entry), Actor.ORGANIZER).decision.refusal is refusal
 
 
 @pytest.mark.parametrize("key", ["secret", "early", "late"])
@@ -131,15 +132,15 @@ def test_entry_cannot_be_given_a_ticket_type_that_others_cannot_choose(key):
     """Without competition, the entry would win regardless of its drawn position."""
     draw = PartitionDraw(**EVENT_SETTINGS)
     entry = draw.enter()
-    for command in ask.Move(entry, 1, key), ask.AddTicket(entry, key):
-        assert draw.ask(command, Actor.ORGANIZER).decision.refusal is Refusal.ENTRY_LOCKED
+    for command in commands.Move(entry, seat=1, category=key), commands.AddTicket(entry, key):
+        assert draw.submit(command, Actor.ORGANIZER).decision.refusal is Refusal.ENTRY_LOCKED
 
 
 def test_seat_freed_after_closing_goes_to_the_next_entry_not_to_an_added_guest():
     draw = PartitionDraw(2, waitlist=Waitlist(9))
     guest, *_ = draw.request(actor=Actor.ORGANIZER), draw.enter(), draw.enter()
     draw.close()
-    draw.ask(ask.Cancel(guest))
+    draw.submit(commands.Cancel(guest))
     added, facts = draw.request(actor=Actor.ORGANIZER), draw.finish()
     assert [fact.registration.status for fact in facts if fact.reason == DRAWN] == ["confirmed", "waitlisted"]
     assert (facts[-1].kind, facts[-1].registration.entry.place) == ("registration.promoted", 2)
@@ -151,9 +152,9 @@ def test_unconfirmed_corrections_are_bounded_and_not_listed(monkeypatch):
     monkeypatch.setattr(limits, "DRAW_CORRECTIONS_MAX", 1)
     draw = PartitionDraw()
     corrections = [
-        ask.Transfer(draw.enter(), name, BOX, corrects=True, mailbox=name) for name in ("bo", "cy")
+        commands.Transfer(draw.enter(), name, BOX, corrects=True, mailbox=name) for name in ("bo", "cy")
     ]
-    refusals = [draw.ask(correction, Actor.ORGANIZER).decision.refusal for correction in corrections]
+    refusals = [draw.submit(correction, Actor.ORGANIZER).decision.refusal for correction in corrections]
     assert refusals == [None, Refusal.ENTRY_LOCKED]
     assert draw.close().facts[0].event_after.draw.entries == 1
 
@@ -161,35 +162,35 @@ def test_unconfirmed_corrections_are_bounded_and_not_listed(monkeypatch):
 @pytest.mark.parametrize("relay_ahead_ms", [-600_000, 0, 600_000])
 def test_beacon_round_is_fixed_once_and_later_than_both_local_and_relay_time(relay_ahead_ms):
     draw = PartitionDraw()
-    draw.partition.later(600)
-    draw.ask(ask.CloseDraw())
-    assert draw.ask(ask.RevealDraw(SECRET, SIGNATURE)).decision.refusal is Refusal.DRAW_NOT_DUE
+    draw.partition.advance_time(600)
+    draw.submit(commands.CloseDraw())
+    assert draw.submit(commands.RevealDraw(SECRET, SIGNATURE)).decision.refusal is Refusal.DRAW_NOT_DUE
     now_ms = draw.partition.now_ms
-    (fixed,) = draw.ask(ask.FixRound(protocol.round_at(now_ms + relay_ahead_ms))).facts
+    (fixed,) = draw.submit(commands.FixRound(protocol.round_at(now_ms + relay_ahead_ms))).facts
     round_ms = protocol.round_time_ms(fixed.event_after.draw.round)
     assert 30_000 <= round_ms - now_ms - max(0, relay_ahead_ms) <= 33_000
-    assert draw.ask(ask.FixRound(1)).facts == []
+    assert draw.submit(commands.FixRound(1)).facts == []
 
 
 @pytest.mark.parametrize(("outage_s", "weaknesses"), [(1, []), (300, [Weakness.PUBLISHED_LATE])])
 def test_proof_discloses_a_list_published_after_its_beacon_round(outage_s, weaknesses):
     """The commands were appended on time, and decided after an outage."""
     draw = PartitionDraw()
-    draw.partition.later(600)
-    draw.ask(ask.CloseDraw())
-    draw.ask(ask.FixRound(1))
-    draw.partition.later(outage_s)
-    (published,) = draw.ask(ask.ConfirmPublication()).facts
+    draw.partition.advance_time(600)
+    draw.submit(commands.CloseDraw())
+    draw.submit(commands.FixRound(1))
+    draw.partition.advance_time(outage_s)
+    (published,) = draw.submit(commands.ConfirmPublication()).facts
     assert weaknesses_of(draw_proof(published.event_after, 0, ""), is_test=False) == weaknesses
 
 
 def test_draw_begun_under_rules_11_keeps_protocol_1_after_an_upgrade():
     draw = PartitionDraw(rules=11, beacon=False)
     ids = sorted(protocol.entry_id(draw.enter()) for _ in range(5))
-    draw.partition.ask(ask.AdoptRules(limits.NEWEST_RULES))
+    draw.partition.submit(commands.AdoptRules(limits.NEWEST_RULES))
     draw.close()
     event = draw.partition.event(draw.event)
-    assert draw.ask(ask.ChangeEvent(with_capacity(event.spec, main=4), event.version)).facts
+    assert draw.submit(commands.ChangeEvent(with_capacity(event.spec, main=4), event.version)).facts
     *results, finished = draw.finish()
     proof = draw_proof(finished.event_after, 0, "")
     assert (proof.protocol, proof.results_hash) == ("veltrix-draw-1", None)
@@ -201,12 +202,12 @@ def test_withdrawals_after_closing_change_nobody_elses_outcome(phase):
     """The seats of withdrawn winners go to the waitlist afterwards, and not to a latecomer."""
     draw = PartitionDraw(2, waitlist=Waitlist(20))
     entries = [draw.enter() for _ in range(8)]
-    for step in (lambda: draw.partition.later(600), draw.close, draw.reveal)[:phase]:
+    for step in (lambda: draw.partition.advance_time(600), draw.close, draw.reveal)[:phase]:
         step()
     undisturbed = deepcopy(draw)
     order = [fact.registration.id for fact in undisturbed.finish() if fact.reason == DRAWN]
     for entry in order[:6] * 2:
-        assert draw.ask(ask.Cancel(entry), Actor.REGISTRANT).decision.refusal is None
+        assert draw.submit(commands.Cancel(entry), Actor.REGISTRANT).decision.refusal is None
     assert {draw.partition.registration(entry).status for entry in entries} == {"entered"}
     latecomer = draw.request()
     assert audit_violations(draw) == []
@@ -219,12 +220,12 @@ def test_draw_begun_under_rules_12_keeps_protocol_2_after_an_upgrade():
     """Protocol 2 does not count removals, and skips a withdrawn entry."""
     draw = PartitionDraw(rules=12)
     early, late = draw.enter(), draw.enter()
-    draw.partition.ask(ask.AdoptRules(limits.NEWEST_RULES))
+    draw.partition.submit(commands.AdoptRules(limits.NEWEST_RULES))
     event = draw.partition.event(draw.event)
-    assert draw.ask(ask.ChangeEvent(with_capacity(event.spec, main=4), event.version)).facts
-    draw.ask(ask.Cancel(early), Actor.ORGANIZER)
+    assert draw.submit(commands.ChangeEvent(with_capacity(event.spec, main=4), event.version)).facts
+    draw.submit(commands.Cancel(early), Actor.ORGANIZER)
     draw.close()
-    assert draw.ask(ask.Cancel(late), Actor.REGISTRANT).facts[0].kind == "registration.cancelled"
+    assert draw.submit(commands.Cancel(late), Actor.REGISTRANT).facts[0].kind == "registration.cancelled"
     proof = draw_proof(draw.finish()[-1].event_after, 0, "")
     assert (proof.protocol, proof.removals) == ("veltrix-draw-2", None)
     file = f"seats 4\noutside 0\n{protocol.entry_id(late)} 1\n"
@@ -242,7 +243,7 @@ def test_the_audit_accepts_a_winner_whose_day_was_cancelled():
     )
     entry = draw.enter()
     draw.close()
-    draw.ask(ask.CancelDay("day-1", False), Actor.ORGANIZER)
+    draw.submit(commands.CancelDay("day-1", refund=False), Actor.ORGANIZER)
     event, facts = finish_and_replay(draw)
     assert event.registrations[entry].status == "cancelled"
     assert check_draws(facts, lambda _, signature: signature == SIGNATURE) == []

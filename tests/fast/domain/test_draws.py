@@ -11,12 +11,11 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.conformance.batches import gateway, rows
-from tests.support.domain.partition import NOW_MS, category, kinds, sealed, with_capacity
+from tests.support.domain.partition import NOW_MS, category, dummy_payload, kinds, with_capacity
 from tests.support.domain.random_commands import ENDS_S
 from tests.support.draws import SECRET, SIGNATURE, PartitionDraw, draw_spec
 from veltrix.adapters.memory import MemoryLedger
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.draws import protocol
 from veltrix.domain.events.event import (
@@ -39,7 +38,7 @@ from veltrix.lab.invariants.capacity import check_seats
 from veltrix.lab.invariants.draws import check_draws, expected_order
 
 PAID = {"categories": (category("std", price_minor=5_000),), "payment": PaymentTerms(online=OnlinePayment())}
-BOX = sealed("cmd_" + "0" * 32)
+BOX = dummy_payload("cmd_" + "0" * 32)
 
 
 def published_order(entries, signature=SIGNATURE, seats=3, requests=None, erased=0):
@@ -56,7 +55,7 @@ def drawn_registrations(facts):
 
 def change_event(draw, /, **changes):
     event = draw.partition.event(draw.event)
-    return draw.ask(ask.ChangeEvent(replace(event.spec, **changes), event.version), Actor.ORGANIZER)
+    return draw.submit(commands.ChangeEvent(replace(event.spec, **changes), event.version), Actor.ORGANIZER)
 
 
 def test_entries_are_seated_then_waitlisted_in_the_published_order(monkeypatch):
@@ -72,7 +71,7 @@ def test_entries_are_seated_then_waitlisted_in_the_published_order(monkeypatch):
     assert [result.status for result in results] == ["confirmed"] * 3 + ["waitlisted"] * 7
     event = draw.partition.event(draw.event)
     assert (event.draw_phase(0), event.draw.entries, event.draw.last_seated_place) == (DrawPhase.DONE, 10, 3)
-    assert draw.ask(ask.Cancel(order[0])).facts[1].registration.id == order[3]
+    assert draw.submit(commands.Cancel(order[0])).facts[1].registration.id == order[3]
 
 
 @pytest.mark.parametrize("mode", WaitlistMode)
@@ -80,7 +79,7 @@ def test_entries_are_seated_then_waitlisted_in_the_published_order(monkeypatch):
 def test_an_entry_wins_exactly_if_it_fits_at_its_turn(seed, mode, monkeypatch):
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
     random, free, winners = Random(seed), 5, {}
-    draw = PartitionDraw(free, waitlist=Waitlist(9, mode))
+    draw = PartitionDraw(free, waitlist=Waitlist(size=9, mode=mode))
     sizes = {draw.enter(*["std"] * size): size for size in random.choices([1, 2, 4], k=8)}
     for place, entry in enumerate(published_order(sizes, seats=free, requests=sizes), start=1):
         if sizes[entry] <= free:
@@ -109,7 +108,7 @@ def test_a_mailbox_enters_once_and_again_after_withdrawing():
     draw.verify(first, "box")
     assert (draw.verify(first, "box").decision.refusal, draw.verify(first, "box").facts) == (None, [])
     assert draw.verify(second, "box").decision.refusal is Refusal.ALREADY_ENTERED
-    draw.ask(ask.Cancel(first), Actor.REGISTRANT)
+    draw.submit(commands.Cancel(first), Actor.REGISTRANT)
     assert draw.partition.state_of(draw.event).counters.listed_entries == 0
     assert kinds(draw.verify(draw.request(), "box")) == [FactKind.REGISTRATION_ENTERED]
     assert draw.close().facts[0].event_after.draw.entries == 1
@@ -118,9 +117,9 @@ def test_a_mailbox_enters_once_and_again_after_withdrawing():
 def test_refused_verification_silently_ends_the_entry_unless_the_sale_is_only_closed():
     draw = PartitionDraw()
     first, second = draw.request(), draw.request()
-    draw.ask(ask.CloseEvent())
+    draw.submit(commands.CloseEvent())
     assert draw.verify(first, "box").decision.refusal is Refusal.NOT_OPEN
-    draw.ask(ask.OpenEvent())
+    draw.submit(commands.OpenEvent())
     assert draw.verify(first, "box").decision.refusal is None
     (ended,) = draw.verify(second, "box").facts
     assert (ended.registration.status, addressees(ended)) == ("cancelled", [])
@@ -135,7 +134,7 @@ def test_erasure_cancels_entries_but_not_winners_or_ordinary_registrations():
     skipped, winner, waiting, last = published_order(listed, seats=1, erased=1)
 
     def erase(entry):
-        draw.ask(ask.ErasePerson(draw.partition.registration(entry).person), Actor.ORGANIZER)
+        draw.submit(commands.ErasePerson(draw.partition.registration(entry).person), Actor.ORGANIZER)
         return draw.partition.registration(entry).status
 
     assert erase(early) == "cancelled"
@@ -143,7 +142,7 @@ def test_erasure_cancels_entries_but_not_winners_or_ordinary_registrations():
     assert erase(skipped) == "cancelled"
     assert [result.entry.place for result in drawn_registrations(draw.finish())] == [2, 3, 4]
     assert list(map(erase, (winner, waiting, draw.request()))) == ["confirmed", "cancelled", "waitlisted"]
-    assert draw.ask(ask.Cancel(winner)).facts[1].registration.id == last
+    assert draw.submit(commands.Cancel(winner)).facts[1].registration.id == last
 
 
 def test_access_code_is_consumed_only_on_verification():
@@ -158,7 +157,7 @@ def test_withdrawing_after_closing_changes_no_place():
     draw = PartitionDraw()
     order = published_order([draw.enter() for _ in range(4)])
     draw.close()
-    draw.ask(ask.Cancel(order[1]), Actor.REGISTRANT)
+    draw.submit(commands.Cancel(order[1]), Actor.REGISTRANT)
     assert [result.entry.place for result in drawn_registrations(draw.finish())] == [1, 3, 4]
     assert draw.partition.registration(order[1]).entry.listed
 
@@ -167,7 +166,7 @@ def test_late_registrations_and_verifications_are_placed_after_the_drawn_entries
     draw = PartitionDraw(1, waitlist=Waitlist(9))
     slow, slowest = draw.request(), draw.request()
     order = published_order([draw.enter() for _ in range(3)], seats=1)
-    draw.partition.later(600)
+    draw.partition.advance_time(600)
     late = draw.request()
     draw.close()
     draw.verify(slow)
@@ -180,7 +179,9 @@ def test_late_registrations_and_verifications_are_placed_after_the_drawn_entries
 
 def test_late_arrivals_stay_under_the_unpaid_limit():
     """Unverified entries stockpiled before closing must not bypass the limit."""
-    draw = PartitionDraw(9, **PAID, seats_per_registration=1, unpaid_limit=UnpaidLimit(100, 1))
+    draw = PartitionDraw(
+        9, **PAID, seats_per_registration=1, unpaid_limit=UnpaidLimit(network_percent=100, mailbox_seats=1)
+    )
     first, second = (draw.request(origin=Origin("network", "box")) for _ in range(2))
     draw.close()
     assert draw.verify(first, "box").decision.refusal is None
@@ -193,24 +194,24 @@ def test_late_entry_cannot_bypass_the_unpaid_limit_by_changing_its_ticket_type()
     """Unlike a listed entry, a late one needs no unique mailbox."""
     categories = (category("free"), *PAID["categories"])
     terms = PAID | {"categories": categories, "seats_per_registration": 1}
-    draw = PartitionDraw(9, **terms, unpaid_limit=UnpaidLimit(100, 1))
+    draw = PartitionDraw(9, **terms, unpaid_limit=UnpaidLimit(network_percent=100, mailbox_seats=1))
     listed = draw.enter("free")
-    move = ask.Move(listed, 1, "std", origin=Origin("network", "box"))
-    refusals = [draw.ask(move, Actor.REGISTRANT).decision.refusal]
+    move = commands.Move(listed, seat=1, category="std", origin=Origin("network", "box"))
+    refusals = [draw.submit(move, Actor.REGISTRANT).decision.refusal]
     draw.close()
     for entry in draw.request("free"), draw.request("free"):
         (ticket,) = draw.partition.registration(entry).seats
-        move = ask.Move(entry, ticket.number, "std", origin=Origin("network", "box"))
-        refusals.append(draw.ask(move, Actor.REGISTRANT).decision.refusal)
+        move = commands.Move(entry, ticket.number, "std", origin=Origin("network", "box"))
+        refusals.append(draw.submit(move, Actor.REGISTRANT).decision.refusal)
     assert refusals == [None, None, Refusal.MAILBOX_UNPAID]
 
 
 def test_an_unverified_entry_does_not_keep_a_ticket_on_sale():
     """An unverified entry never expires, so it could otherwise keep an early price for months."""
-    early = replace(category("early"), window=Window(None, NOW_MS + 1_000))
+    early = replace(category("early"), window=Window(opens_ms=None, closes_ms=NOW_MS + 1_000))
     draw = PartitionDraw(categories=(early, category("std")))
     in_time, late = draw.request("early"), draw.request("early")
-    draw.partition.later(2)
+    draw.partition.advance_time(2)
     assert draw.verify(in_time).decision.refusal is None
     draw.finish()
     assert draw.verify(late).decision.refusal is Refusal.CATEGORY_NOT_ON_SALE
@@ -233,7 +234,8 @@ def test_confirming_a_hold_gives_an_entry_no_seat():
     draw = PartitionDraw(**PAID)
     entry = draw.request(origin=Origin("network", "box"))
     assert (
-        draw.ask(ask.ConfirmHold(entry, mailbox="box"), Actor.REGISTRANT).decision.refusal is Refusal.NOT_HELD
+        draw.submit(commands.ConfirmHold(entry, mailbox="box"), Actor.REGISTRANT).decision.refusal
+        is Refusal.NOT_HELD
     )
 
 
@@ -242,24 +244,24 @@ def test_winners_and_promoted_entries_have_three_days_to_pay():
     entries = [draw.enter() for _ in range(2)]
     assert not any(draw.partition.registration(entry).account.charges for entry in entries)
     winner, _ = drawn_registrations(draw.finish())
-    promoted = draw.ask(ask.Cancel(winner.id)).facts[-1].registration
+    promoted = draw.submit(commands.Cancel(winner.id)).facts[-1].registration
     for held in winner, promoted:
         assert (held.status, held.hold_deadline_ms) == ("held", draw.partition.now_ms + 3 * limits.DAY_MS)
 
 
 def test_addons_wait_in_the_drawn_order():
-    pools = (PoolSpec("main", 9), PoolSpec("side", 1))
+    pools = (PoolSpec("main", capacity=9), PoolSpec("side", capacity=1))
     ticket_types = (category("std"), category("dinner", "side", addon_to=()))
     draw = PartitionDraw(pools=pools, categories=ticket_types, waitlist=Waitlist(9))
     order = published_order([draw.enter(addons=((0, "dinner"),)) for _ in range(6)], seats=9)
     draw.finish()
-    promoted = [draw.ask(ask.Cancel(entry)).facts[-1].registration.id for entry in order[:-1]]
+    promoted = [draw.submit(commands.Cancel(entry)).facts[-1].registration.id for entry in order[:-1]]
     assert promoted == order[1:]
 
 
 def test_added_and_invited_people_bypass_the_draw():
     draw = PartitionDraw()
-    added, invited = draw.request(actor=Actor.ORGANIZER), draw.request(invitation=ask.Invited(1))
+    added, invited = draw.request(actor=Actor.ORGANIZER), draw.request(invitation=commands.Invited(1))
     for registration in map(draw.partition.registration, (added, invited)):
         assert (registration.status, registration.entry) == ("confirmed", UNSET)
 
@@ -268,22 +270,22 @@ def test_entry_cannot_be_transferred_and_only_organizers_correct_its_address():
     draw = PartitionDraw()
     entry = draw.enter()
     for actor in Actor.REGISTRANT, Actor.ORGANIZER:
-        assert draw.ask(ask.Transfer(entry, "bob", BOX), actor).decision.refusal is not None
-    correction = ask.Transfer(entry, "bob", BOX, corrects=True)
-    assert draw.ask(correction, Actor.REGISTRANT).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
-    assert draw.ask(correction, Actor.ORGANIZER).decision.refusal is None
+        assert draw.submit(commands.Transfer(entry, "bob", BOX), actor).decision.refusal is not None
+    correction = commands.Transfer(entry, "bob", BOX, corrects=True)
+    assert draw.submit(correction, Actor.REGISTRANT).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+    assert draw.submit(correction, Actor.ORGANIZER).decision.refusal is None
 
 
 def test_reveal_needs_a_closed_draw_the_committed_secret_and_a_signature():
     draw = PartitionDraw()
-    for early in ask.CloseDraw(), ask.RevealDraw(SECRET, SIGNATURE):
-        assert draw.ask(early).decision.refusal is Refusal.DRAW_NOT_DUE
+    for early in commands.CloseDraw(), commands.RevealDraw(SECRET, SIGNATURE):
+        assert draw.submit(early).decision.refusal is Refusal.DRAW_NOT_DUE
     closed = draw.close().facts[0].event_after.draw
     assert closed.round == protocol.round_after(draw.partition.now_ms)
     for secret, signature in ("00" * 32, SIGNATURE), ("no hex", SIGNATURE), (SECRET, None), (SECRET, "xy"):
-        assert draw.ask(ask.RevealDraw(secret, signature)).decision.refusal is Refusal.INVALID_CHANGE
+        assert draw.submit(commands.RevealDraw(secret, signature)).decision.refusal is Refusal.INVALID_CHANGE
     assert kinds(draw.reveal()) == [FactKind.DRAW_REVEALED]
-    assert draw.close().facts == draw.ask(ask.RevealDraw(SECRET, "00")).facts == []
+    assert draw.close().facts == draw.submit(commands.RevealDraw(SECRET, "00")).facts == []
 
 
 def test_beacon_signature_is_refused_after_giving_up_on_the_beacon():
@@ -291,9 +293,9 @@ def test_beacon_signature_is_refused_after_giving_up_on_the_beacon():
     draw = PartitionDraw()
     entries = [draw.enter() for _ in range(6)]
     draw.close()
-    draw.partition.later(600)
-    assert kinds(draw.ask(ask.GiveUpBeacon(), Actor.ORGANIZER)) == [FactKind.DRAW_BEACON_GIVEN_UP]
-    assert draw.ask(ask.RevealDraw(SECRET, SIGNATURE)).decision.refusal is Refusal.INVALID_CHANGE
+    draw.partition.advance_time(600)
+    assert kinds(draw.submit(commands.GiveUpBeacon(), Actor.ORGANIZER)) == [FactKind.DRAW_BEACON_GIVEN_UP]
+    assert draw.submit(commands.RevealDraw(SECRET, SIGNATURE)).decision.refusal is Refusal.INVALID_CHANGE
     assert [result.id for result in drawn_registrations(draw.finish())] == published_order(entries, None)
 
 
@@ -310,7 +312,7 @@ def test_the_terms_are_fixed_by_the_first_entry():
     earlier, later = (replace(terms, closes_ms=terms.closes_ms + shift_ms) for shift_ms in (-1_000, 1_000))
     assert change_event(draw, draw=earlier).decision.refusal is Refusal.INVALID_CHANGE
     assert change_event(draw, draw=later).facts[0].reason == "draw,draw.closes_at"
-    draw.partition.later(601)
+    draw.partition.advance_time(601)
     too_late = replace(terms, closes_ms=terms.closes_ms + 60_000)
     assert change_event(draw, draw=too_late).decision.refusal is Refusal.INVALID_CHANGE
 
@@ -332,7 +334,7 @@ def test_finished_draw_cannot_be_removed_or_postponed():
 def test_closing_registration_does_not_stop_the_draw():
     draw = PartitionDraw()
     draw.enter()
-    draw.ask(ask.CloseEvent())
+    draw.submit(commands.CloseEvent())
     assert [result.status for result in drawn_registrations(draw.finish())] == ["confirmed"]
 
 
@@ -342,8 +344,8 @@ def test_draw_stops_when_its_event_is_cancelled_or_over(is_cancelled):
     draw.enter()
     draw.close()
     draw.reveal()
-    draw.ask(ask.CancelEvent()) if is_cancelled else draw.partition.later(ENDS_S)
-    judgement = draw.ask(ask.ContinuePromotions())
+    draw.submit(commands.CancelEvent()) if is_cancelled else draw.partition.advance_time(ENDS_S)
+    judgement = draw.submit(commands.ContinuePromotions())
     assert (judgement.facts, judgement.more) == ([], False)
 
 
@@ -358,7 +360,7 @@ def test_entry_limit_refuses_both_registration_and_verification(monkeypatch):
 
 def test_draw_needs_rules_11():
     """Older rules would sell the seats in order of arrival."""
-    assert oldest_rules_for(ask.CreateEvent(draw_spec(), "key")) == 11
+    assert oldest_rules_for(commands.CreateEvent(draw_spec(), "key")) == 11
 
 
 def run_random_draw(seed, mode):
@@ -366,7 +368,7 @@ def run_random_draw(seed, mode):
     random = Random(seed)
     draw = PartitionDraw(
         beacon=random.random() < 0.5,
-        pools=(PoolSpec("main", random.randint(2, 9)), PoolSpec("side", 2)),
+        pools=(PoolSpec("main", random.randint(2, 9)), PoolSpec("side", capacity=2)),
         categories=(
             category("std", price_minor=random.choice([0, 900])),
             category("tea", "side", addon_to=()),
@@ -400,12 +402,14 @@ def run_random_draw(seed, mode):
         *[register] * 6,
         reconfigure,
         lambda: draw.verify(random.choice(entries)),
-        lambda: draw.ask(ask.Cancel(random.choice(entries)), Actor.REGISTRANT),
-        lambda: draw.ask(ask.ChangeAnswers(random.choice(entries), "p0", BOX, 1), Actor.REGISTRANT),
-        lambda: draw.ask(ask.ErasePerson(f"p{random.randrange(30)}")),
+        lambda: draw.submit(commands.Cancel(random.choice(entries)), Actor.REGISTRANT),
+        lambda: draw.submit(
+            commands.ChangeAnswers(random.choice(entries), "p0", BOX, form_version=1), Actor.REGISTRANT
+        ),
+        lambda: draw.submit(commands.ErasePerson(f"p{random.randrange(30)}")),
     ]
-    steps = [lambda: partition.later(600), draw.close, draw.reveal]
-    steps += [lambda: draw.ask(ask.ContinuePromotions())] * 4 + [draw.finish, lambda: None]
+    steps = [lambda: partition.advance_time(600), draw.close, draw.reveal]
+    steps += [lambda: draw.submit(commands.ContinuePromotions())] * 4 + [draw.finish, lambda: None]
     for index, step in enumerate(steps):
         for _ in range(random.randint(0, 4) if index else 30):
             random.choice(actions)()
@@ -416,7 +420,7 @@ def run_random_draw(seed, mode):
 async def replay(log, *, reloads):
     ledger = MemoryLedger()
     owner = await gateway(ledger)
-    await owner.decide(owner.envelope(ask.AdoptRules(limits.NEWEST_RULES)))
+    await owner.decide(owner.envelope(commands.AdoptRules(limits.NEWEST_RULES)))
     for envelope, owner.now_ms in log:
         if reloads:
             owner.state.events.clear()

@@ -57,7 +57,7 @@ from veltrix.domain.validation.event import (
 )
 from veltrix.domain.validation.recorded_faults import recorded
 
-VALID_SPEC = event_spec(form=Form(2, 1, (Question("meal", text("Meal")),)))
+VALID_SPEC = event_spec(form=Form(version=2, min_version=1, questions=(Question("meal", text("Meal")),)))
 TOO_LONG_TEXT = "x" * (limits.TEXT_MAX_CHARS + 1)
 POOL = VALID_SPEC.pools[0]
 STD = VALID_SPEC.categories[0]
@@ -128,14 +128,14 @@ INVALID_CASES: list[tuple[dict[str, Any], str, str]] = [
     ({"ends_local": "tomorrow"}, "ends_local", "is no local time"),
     ({"ends_local": "2027-05-01T10:00"}, "ends_local", "is not after the start"),
     ({"windows": (Window(),) * 21}, "windows", "has 21 entries"),
-    ({"windows": (Window(), Window(10, 10))}, "windows.1", "closes before it opens"),
-    ({"windows": (Window(-1, None),)}, "windows.0", "is out of range"),
-    ({"windows": (Window(None, YEAR_10000_MS),)}, "windows.0", "is out of range"),
+    ({"windows": (Window(), Window(opens_ms=10, closes_ms=10))}, "windows.1", "closes before it opens"),
+    ({"windows": (Window(-1, closes_ms=None),)}, "windows.0", "is out of range"),
+    ({"windows": (Window(opens_ms=None, closes_ms=YEAR_10000_MS),)}, "windows.0", "is out of range"),
     ({"pools": (POOL, *(PoolSpec(f"p{n}", 1) for n in range(50)))}, "pools", "has 51 entries"),
     ({"pools": (POOL, POOL)}, "pools", "has a key twice"),
-    ({"pools": (POOL, PoolSpec("Main", 1))}, "pools", "is no key"),
+    ({"pools": (POOL, PoolSpec("Main", capacity=1))}, "pools", "is no key"),
     ({"pools": (PoolSpec("main", -1),)}, "pools.main.capacity", "is -1"),
-    ({"pools": (PoolSpec("main", 10_000_001),)}, "pools.main.capacity", "is 10000001"),
+    ({"pools": (PoolSpec("main", capacity=10_000_001),)}, "pools.main.capacity", "is 10000001"),
     ({"categories": ()}, "categories", "has 0 entries"),
     ({"categories": tuple(category(f"c{n}") for n in range(51))}, "categories", "has 51 entries"),
     ({"categories": (STD, STD)}, "categories", "has a key twice"),
@@ -148,7 +148,11 @@ INVALID_CASES: list[tuple[dict[str, Any], str, str]] = [
     (ticket_type_changes(price_minor=10**12 + 1), "categories.std.price_minor", "is 1000000000001"),
     (ticket_type_changes(currency="eur"), "categories.std.currency", "is no code"),
     (ticket_type_changes(currency="EURO"), "categories.std.currency", "is no code"),
-    (ticket_type_changes(window=Window(2, 1)), "categories.std.window", "closes before it opens"),
+    (
+        ticket_type_changes(window=Window(opens_ms=2, closes_ms=1)),
+        "categories.std.window",
+        "closes before it opens",
+    ),
     (form_changes(min_version=0), "form.min_version", "is 0"),
     (form_changes(min_version=3), "form.min_version", "is 3"),
     (form_changes(*(Question(f"q{n}", text("x")) for n in range(51))), "form.questions", "has 51"),
@@ -204,8 +208,8 @@ INVALID_CASES: list[tuple[dict[str, Any], str, str]] = [
     ),
 ]
 DINNER = category("dinner", addon_to=("std",))
-BATCH = CodeBatch("press", 10, AccessCode("", uses=1))
-TRANSFER = BankTransfer("Conference Ltd", "DE02120300000000202051", 14, 3)
+BATCH = CodeBatch("press", count=10, effect=AccessCode("", uses=1))
+TRANSFER = BankTransfer("Conference Ltd", "DE02120300000000202051", days=14, remind_days=3)
 
 
 def bank_transfer_changes(**changes: Any) -> dict[str, Any]:
@@ -215,7 +219,7 @@ def bank_transfer_changes(**changes: Any) -> dict[str, Any]:
 
 DRAW = Draw(VALID_SPEC.starts_ms() - 1)
 EARLY = {
-    "pools": (POOL, PoolSpec("early", 2)),
+    "pools": (POOL, PoolSpec("early", capacity=2)),
     "categories": (category("early", "main", "early"), category("std", after="early")),
 }
 INVALID_CASES += [
@@ -239,13 +243,25 @@ INVALID_CASES += [
         "addon",
     ),
     (
-        {"categories": (STD, replace(DINNER, card=PassTerms(10, 12, "std")))},
+        {"categories": (STD, replace(DINNER, card=PassTerms(visits=10, months=12, ticket="std")))},
         "categories.dinner.card",
         "no_card_addon",
     ),
-    (ticket_type_changes(card=PassTerms(0, 12, "std")), "categories.std.card.visits", "0"),
-    (ticket_type_changes(card=PassTerms(10, 61, "std")), "categories.std.card.months", "61"),
-    (ticket_type_changes(card=PassTerms(10, 12, "A B")), "categories.std.card.ticket", "A B"),
+    (
+        ticket_type_changes(card=PassTerms(visits=0, months=12, ticket="std")),
+        "categories.std.card.visits",
+        "0",
+    ),
+    (
+        ticket_type_changes(card=PassTerms(visits=10, months=61, ticket="std")),
+        "categories.std.card.months",
+        "61",
+    ),
+    (
+        ticket_type_changes(card=PassTerms(visits=10, months=12, ticket="A B")),
+        "categories.std.card.ticket",
+        "A B",
+    ),
     (
         {"categories": (STD, DINNER, replace(DINNER, key="wine", addon_to=("dinner",)))},
         "categories.wine.addon_to",
@@ -267,17 +283,22 @@ INVALID_CASES += [
     (ticket_type_changes(tax_bp=10_001), "categories.std.tax_bp", "is 10001"),
     (
         ticket_type_changes(
-            price_minor=100, tax_parts=(TaxPart(text("food"), 60), TaxPart(text("drinks"), 41))
+            price_minor=100,
+            tax_parts=(TaxPart(text("food"), price_minor=60), TaxPart(text("drinks"), price_minor=41)),
         ),
         "categories.std.tax_parts.1.amount_minor",
         "is 41",
     ),
     (
-        ticket_type_changes(tax_parts=(TaxPart(text("food"), 0, -1),)),
+        ticket_type_changes(tax_parts=(TaxPart(text("food"), price_minor=0, rate_bp=-1),)),
         "categories.std.tax_parts.0.rate_bp",
         "is -1",
     ),
-    (ticket_type_changes(tax_parts=(TaxPart(text("a"), 0),) * 6), "categories.std.tax_parts", "6"),
+    (
+        ticket_type_changes(tax_parts=(TaxPart(text("a"), price_minor=0),) * 6),
+        "categories.std.tax_parts",
+        "6",
+    ),
     (ticket_type_changes(worth_minor=-1), "categories.std.worth_minor", "is -1"),
     (ticket_type_changes(summary=text(" ")), "categories.std.summary.values.en", "is blank"),
     (
@@ -310,12 +331,12 @@ INVALID_CASES += [
         "is not a category",
     ),
     (
-        {"access_codes": (AccessCode("c", valid=Window(2, 1)),)},
+        {"access_codes": (AccessCode("c", valid=Window(opens_ms=2, closes_ms=1)),)},
         "access_codes.0.valid",
         "closes before it opens",
     ),
     (
-        {"access_codes": (AccessCode("c", discount=Discount(DiscountKind.PERCENT, 10_001)),)},
+        {"access_codes": (AccessCode("c", discount=Discount(DiscountKind.PERCENT, value=10_001)),)},
         "access_codes.0.discount.value",
         "is 10001",
     ),
@@ -336,7 +357,7 @@ INVALID_CASES += [
     (bank_transfer_changes(ends_days=91), "payment.transfer.ends_days", "transfer_ends_days"),
     ({"payment": PaymentTerms(online=OnlinePayment(4))}, "payment.online.minutes", "payment_minutes"),
     (bank_transfer_changes(instructions=text("")), "payment.transfer.instructions.values.en", "is blank"),
-    ({"refund_steps": (RefundStep(24, 0),)}, "refund_steps", "refund_step"),
+    ({"refund_steps": (RefundStep(hours=24, percent=0),)}, "refund_steps", "refund_step"),
 ]
 TALK = ProgrammeItem("09:30", text("Opening"))
 DAY = CheckInList("day-1", text("Day 1"), ("std",))
@@ -364,7 +385,7 @@ INVALID_CASES += [
     ),
     ({"check_in_lists": (replace(DAY, times=-1),)}, "check_in_lists.day-1.times", "is -1"),
     (
-        {"check_in_lists": (replace(DAY, window=Window(2, 1)),)},
+        {"check_in_lists": (replace(DAY, window=Window(opens_ms=2, closes_ms=1)),)},
         "check_in_lists.day-1.window",
         "closes before it opens",
     ),
@@ -372,7 +393,16 @@ INVALID_CASES += [
 
 
 def with_slots(**changes: Any) -> dict[str, Any]:
-    return {"programme": (replace(TALK, slots=replace(SlotRow("day-1", 1, 2, 1, ("std",)), **changes)),)}
+    return {
+        "programme": (
+            replace(
+                TALK,
+                slots=replace(
+                    SlotRow("day-1", minutes=1, count=2, capacity=1, categories=("std",)), **changes
+                ),
+            ),
+        )
+    }
 
 
 TIMED, CLOSED = replace(VALID_SPEC, **with_slots()), replace(VALID_SPEC, **with_slots(closed=(1,)))
@@ -409,20 +439,32 @@ INVALID_CASES += [
     ({"days": (FIRST, replace(FIRST, key="second"))}, "days.1.starts_local", "day_overlap"),
     ({"days": (replace(FIRST, cancelled=True),)}, "days", "no_day_left"),
     ({"days": (FIRST, SECOND)}, "starts_local", "follows_days"),
-    ({"quantity_discounts": (QuantityDiscount(2, 5),) * 6}, "quantity_discounts", "too_many"),
     (
-        {"quantity_discounts": (QuantityDiscount(99, 5),)},
+        {"quantity_discounts": (QuantityDiscount(min_tickets=2, percent=5),) * 6},
+        "quantity_discounts",
+        "too_many",
+    ),
+    (
+        {"quantity_discounts": (QuantityDiscount(min_tickets=99, percent=5),)},
         "quantity_discounts.0.min_tickets",
         "discount_tickets",
     ),
-    ({"quantity_discounts": (QuantityDiscount(2, 101),)}, "quantity_discounts.0.percent", "101"),
     (
-        {"quantity_discounts": (QuantityDiscount(2, 5, False, ("x",)),)},
+        {"quantity_discounts": (QuantityDiscount(min_tickets=2, percent=101),)},
+        "quantity_discounts.0.percent",
+        "101",
+    ),
+    (
+        {
+            "quantity_discounts": (
+                QuantityDiscount(min_tickets=2, percent=5, all_tickets=False, categories=("x",)),
+            )
+        },
         "quantity_discounts.0.categories",
         "discount_category",
     ),
-    ({"unpaid_limit": UnpaidLimit(0, 10)}, "unpaid_limit.network_percent", "0"),
-    ({"unpaid_limit": UnpaidLimit(30, 0)}, "unpaid_limit.mailbox_seats", "0"),
+    ({"unpaid_limit": UnpaidLimit(network_percent=0, mailbox_seats=10)}, "unpaid_limit.network_percent", "0"),
+    ({"unpaid_limit": UnpaidLimit(network_percent=30, mailbox_seats=0)}, "unpaid_limit.mailbox_seats", "0"),
     ({"invited_only": True, "series": OfSeries("srs_1")}, "invited_only", "invited_series"),
 ]
 
@@ -462,17 +504,22 @@ FORBIDDEN_CHANGES: list[tuple[dict[str, Any], bool, str, str]] = [
     ({"slug": "other"}, False, "slug", "is fixed"),
     (form_changes(version=1), False, "form.version", "must not fall"),
     (form_changes(OTHER_QUESTION), False, "form.version", "must rise when questions change"),
-    ({"pools": (PoolSpec("side", 1),), **ticket_type_changes(pools=("side",))}, True, "pools", "is missing"),
+    (
+        {"pools": (PoolSpec("side", capacity=1),), **ticket_type_changes(pools=("side",))},
+        True,
+        "pools",
+        "is missing",
+    ),
     ({"categories": (category("vip"),)}, True, "categories", "is missing"),
     (
-        {"pools": (POOL, PoolSpec("side", 1)), **ticket_type_changes(pools=("main", "side"))},
+        {"pools": (POOL, PoolSpec("side", capacity=1)), **ticket_type_changes(pools=("main", "side"))},
         True,
         "categories.std.pools",
         "are fixed once published",
     ),
     (ticket_type_changes(currency="CHF"), True, "categories.std.currency", "is fixed once published"),
     (
-        ticket_type_changes(card=PassTerms(10, 12, "std")),
+        ticket_type_changes(card=PassTerms(visits=10, months=12, ticket="std")),
         True,
         "categories.std.card",
         "is fixed once published",
@@ -507,8 +554,13 @@ def test_a_change_is_checked_like_a_new_specification():
 @pytest.mark.parametrize(
     "changes",
     [
-        {"pools": (PoolSpec("main", 0), PoolSpec("side", 5))},
-        {"categories": (replace(STD, price_minor=5, window=Window(None, 1)), category("vip"))},
+        {"pools": (PoolSpec("main", capacity=0), PoolSpec("side", capacity=5))},
+        {
+            "categories": (
+                replace(STD, price_minor=5, window=Window(opens_ms=None, closes_ms=1)),
+                category("vip"),
+            )
+        },
         form_changes(OTHER_QUESTION, version=3),
         form_changes(version=3, min_version=3),
         {"title": text("Renamed"), "starts_local": "2027-05-01T11:00"},
@@ -528,7 +580,7 @@ def test_examples_cover_every_fault_in_the_source(monkeypatch: pytest.MonkeyPatc
         return Fault(*parts)
 
     monkeypatch.setattr(validation, "Fault", record_call_site)
-    entered = Event("evt_1", "org_1", replace(VALID_SPEC, draw=DRAW), "key", 0, 0)
+    entered = Event("evt_1", "org_1", replace(VALID_SPEC, draw=DRAW), "key", created_ms=0, changed_ms=0)
     proving = replace(VALID_SPEC, draw=replace(DRAW, proves_winners=True))
     checks: list[Callable[[], object]] = [
         *(lambda changes=row[0]: check_spec(replace(VALID_SPEC, **changes)) for row in INVALID_CASES),

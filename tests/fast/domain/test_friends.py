@@ -8,10 +8,10 @@ from __future__ import annotations
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.conference import by_contact, by_ticket, conference, registration_after
-from tests.support.domain.partition import sealed, under_rules
+from tests.support.domain.conference import by_ticket, conference, registration_after, submit_as_buyer
+from tests.support.domain.partition import dummy_payload, under_rules
 from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
@@ -31,7 +31,7 @@ def test_corrected_friend_address_receives_a_new_ticket(version, person, notice_
     event = partition.create(conference())
     party = registration_after(partition.register(event, "std", "std", guests=(None, "old")))
     ticket = party.seats[1]
-    change = ask.ChangeAnswers(party.id, "new", sealed("cmd_" + "1" * 32), 1)
+    change = commands.ChangeAnswers(party.id, "new", dummy_payload("cmd_" + "1" * 32), form_version=1)
     (fact,) = by_ticket(partition, party, ticket, change).facts
     after = fact.registration.seats[1]
     assert (after.person, after.box, after.is_transferred) == (person, change.box, False)
@@ -50,21 +50,21 @@ def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(versio
     event = partition.create(conference())
     party = registration_after(partition.register(event, "std", "std"))
     ticket = party.seats[1]
-    body = ask.Transfer(
+    body = commands.Transfer(
         party.id,
         "new",
-        sealed("cmd_" + "1" * 32),
+        dummy_payload("cmd_" + "1" * 32),
         corrects=True,
         friends=(ticket.number,) if friends else UNSET,
     )
-    corrected = registration_after(by_contact(partition, party, body))
+    corrected = registration_after(submit_as_buyer(partition, party, body))
     assert [1 in ticket.link_holders() for ticket in corrected.seats] == [
         False,
         friends and version < NEWEST_RULES,
     ]
-    claim = ask.ChangeAnswers(party.id, "friend", sealed("cmd_" + "2" * 32), 1)
+    claim = commands.ChangeAnswers(party.id, "friend", dummy_payload("cmd_" + "2" * 32), form_version=1)
     claimed = registration_after(by_ticket(partition, corrected, corrected.seats[1], claim))
-    after_cancel = registration_after(by_contact(partition, claimed, ask.Cancel(party.id)))
+    after_cancel = registration_after(submit_as_buyer(partition, claimed, commands.Cancel(party.id)))
     kept = version == VERSION_7 and not friends
     assert [ticket.active for ticket in after_cancel.seats] == ([False, True] if kept else [True, True])
     assert (after_cancel.status == "cancelled") is not kept
@@ -78,15 +78,15 @@ def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     partition = under_rules(version)
     event = partition.create(conference())
     party = registration_after(partition.register(event, "std", "std", guests=(None, "ben")))
-    body = ask.Transfer(party.id, "new", sealed("cmd_" + "1" * 32), corrects=True)
-    (fact,) = by_contact(partition, party, body).facts
+    body = commands.Transfer(party.id, "new", dummy_payload("cmd_" + "1" * 32), corrects=True)
+    (fact,) = submit_as_buyer(partition, party, body).facts
     corrected, ticket = fact.registration, fact.registration.seats[1]
     assert (ticket.holder, ticket.link_holders()[-1], ticket.is_transferred) == (holder, 1, False)
     notices = [(NoticeKind.CONFIRMED, "new"), (NoticeKind.TICKET, "ben")]
     assert [(addressee.kind, addressee.recipient) for addressee in addressees(fact)] == notices[:holder]
-    change = ask.ChangeAnswers(party.id, "benjamin", sealed("cmd_" + "2" * 32), 1)
+    change = commands.ChangeAnswers(party.id, "benjamin", dummy_payload("cmd_" + "2" * 32), form_version=1)
     changed = registration_after(by_ticket(partition, corrected, ticket, change))
     assert changed.seats[1].link_holders() == [1 if version == VERSION_7 else 3]
-    transfer = ask.Transfer(party.id, "eve", sealed("cmd_" + "3" * 32), ticket.number)
-    received = by_contact(partition, changed, transfer).facts[-1].registration
+    transfer = commands.Transfer(party.id, "eve", dummy_payload("cmd_" + "3" * 32), ticket.number)
+    received = submit_as_buyer(partition, changed, transfer).facts[-1].registration
     assert (received.person, received.seats[0].renewed) == ("eve", UNSET)

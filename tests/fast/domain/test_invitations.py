@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.domain.partition import category, event_spec, sealed, under_rules
+from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import (
     Actor,
@@ -50,7 +50,7 @@ def test_invitation_is_in_use_until_its_registration_is_cancelled(capacity):
     partition.registered(event, invitation=Invited(49))
     first = partition.registered(event, invitation=ADA_INVITATION)
     assert partition.register(event, invitation=ADA_INVITATION).decision.refusal is Refusal.INVITATION_USED
-    partition.ask(Cancel(first), event)
+    partition.submit(Cancel(first), event)
     partition.registered(event, invitation=ADA_INVITATION)
     assert partition.register(event, invitation=Invited(49)).decision.refusal is Refusal.INVITATION_USED
 
@@ -60,7 +60,9 @@ def test_transferring_tickets_does_not_free_the_invitation(seat):
     """Otherwise one invitation would admit any number of people."""
     partition, event = create_invitation_only_event()
     first = partition.registered(event, invitation=ADA_INVITATION)
-    assert partition.ask(Transfer(first, "bob", sealed("bob"), seat), event).decision.refusal is None
+    assert (
+        partition.submit(Transfer(first, "bob", dummy_payload("bob"), seat), event).decision.refusal is None
+    )
     assert partition.register(event, invitation=ADA_INVITATION).decision.refusal is Refusal.INVITATION_USED
 
 
@@ -75,11 +77,11 @@ def test_a_late_payment_seats_an_invitation_only_once(registers_again, statuses)
     }
     partition, event = create_invitation_only_event(**paid)
     first = partition.registered(event, person="ada", invitation=ADA_INVITATION)
-    partition.later(3600)
-    partition.ask(ExpireHold(first, 1), event, actor=Actor.SYSTEM)
+    partition.advance_time(3600)
+    partition.submit(ExpireHold(first, hold_number=1), event, actor=Actor.SYSTEM)
     if registers_again:
         partition.registered(event, person="ada", invitation=ADA_INVITATION)
-    partition.ask(RecordPayment(first, "ada", 500, source=MoneySource.TRANSFER), event)
+    partition.submit(RecordPayment(first, "ada", amount_minor=500, source=MoneySource.TRANSFER), event)
     assert partition.statuses(event) == statuses
 
 
@@ -92,4 +94,9 @@ def test_series_cannot_be_invitation_only():
 def test_invitations_need_rules_11():
     """Older rules would admit everybody."""
     assert oldest_rules_for(CreateEvent(event_spec(invited_only=True), "")) == 11
-    assert oldest_rules_for(Register("ada", sealed("ada"), ("std",), 1, invitation=ADA_INVITATION)) == 11
+    assert (
+        oldest_rules_for(
+            Register("ada", dummy_payload("ada"), ("std",), form_version=1, invitation=ADA_INVITATION)
+        )
+        == 11
+    )

@@ -11,8 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.domain.partition import NOW_MS, Partition, event_spec
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from veltrix.domain import commands, limits
 from veltrix.domain.decider import log_time, refuse_record
 from veltrix.domain.outcomes import Refusal
 
@@ -48,7 +47,7 @@ def test_every_command_updates_the_partitions_log_time_and_offset(clocks: list[t
     partition = Partition()
     expected = 0
     for offset, (appended, stamp) in enumerate(clocks):
-        envelope = partition.envelope(ask.CreateEvent(event_spec(slug=f"conf-{offset % 3}"), "key_hash"))
+        envelope = partition.envelope(commands.CreateEvent(event_spec(slug=f"conf-{offset % 3}"), "key_hash"))
         envelope.stamp_ms = stamp
         partition.now_ms = appended
         expected = log_time(expected, appended, stamp)
@@ -62,7 +61,7 @@ def test_log_clock_that_is_a_year_off_shifts_log_time_by_at_most_the_tolerance()
     event = partition.create(event_spec())
     year_ms = 365 * 24 * 3600 * 1000
     for wrong_ms in (NOW_MS + year_ms, NOW_MS - year_ms):
-        envelope = partition.envelope(ask.ContinuePromotions(), event)
+        envelope = partition.envelope(commands.ContinuePromotions(), event)
         partition.now_ms = wrong_ms
         assert partition.judge(envelope).decision.log_time_ms - NOW_MS in (0, limits.STAMP_AHEAD_MS)
         partition.now_ms = NOW_MS
@@ -72,7 +71,7 @@ def test_log_clock_that_is_a_year_off_shifts_log_time_by_at_most_the_tolerance()
 def test_malformed_or_quarantined_record_does_not_advance_log_time(refusal: Refusal):
     partition = Partition()
     partition.create(event_spec())
-    partition.later(60)
+    partition.advance_time(60)
     decision = refuse_record(partition.state, 2, refusal, "garbage").decision
     assert decision.log_time_ms == partition.state.log_time_ms == NOW_MS
     assert partition.state.next_offset == 3
@@ -81,7 +80,7 @@ def test_malformed_or_quarantined_record_does_not_advance_log_time(refusal: Refu
 def test_duplicate_command_advances_log_time():
     partition = Partition()
     event = partition.create(event_spec())
-    partition.later(60)
+    partition.advance_time(60)
     envelope, _ = partition.log[0]
     envelope.stamp_ms = partition.now_ms
     assert partition.judge(envelope).decision.log_time_ms == NOW_MS + 60_000

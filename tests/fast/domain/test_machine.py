@@ -24,7 +24,7 @@ from tests.support.domain.random_commands import (
     any_spec,
     of_kind,
 )
-from tests.support.rules_versions import TICKETING
+from tests.support.rules_versions import VERSION_4
 from veltrix.domain import limits
 from veltrix.domain.codes import times_used
 from veltrix.domain.commands import ChangeAnswers, CreateEvent, Envelope, OpenEvent, RecordPayment, Transfer
@@ -50,14 +50,14 @@ class RulesMachine(RuleBasedStateMachine):
     """State machine that sends each command to both the rules and the model, for two events."""
 
     promotions_max: ClassVar[int] = limits.PROMOTIONS_PER_DECISION
-    rules_version: ClassVar[int] = TICKETING
+    rules_version: ClassVar[int] = VERSION_4
 
     def __init__(self) -> None:
         super().__init__()
         self.partition = under_rules(self.rules_version)
-        self.model_version = min(self.rules_version, TICKETING)
+        self.model_version = min(self.rules_version, VERSION_4)
         """Version that limits which features the generated events and commands use."""
-        self.model = (Naive if self.rules_version < TICKETING else NaiveTicketing)(self.promotions_max)
+        self.model = (Naive if self.rules_version < VERSION_4 else NaiveTicketing)(self.promotions_max)
         self.model.sells_after_the_end = self.rules_version < 13
         self.asker = CommandGenerator(self.partition, [])
         self.replica = PartitionState(0)
@@ -225,10 +225,10 @@ def check_waitlist(state: EventState, model_event: ModelEvent) -> None:
         for registration in state.registrations.values()
         if registration is not None and registration.waits()
     ]
-    loaded.line_up(
+    loaded.load_waitlisted(
         [registration for registration in waiting if registration.status is RegistrationStatus.WAITLISTED]
     )
-    loaded.line_up_addons(
+    loaded.load_waiting_addons(
         [registration for registration in waiting if registration.status is not RegistrationStatus.WAITLISTED]
     )
     for line in (state.waiting, loaded.waiting):
@@ -368,7 +368,7 @@ class TestOldRulesMachine(OldRulesMachine.TestCase):  # type: ignore[misc, valid
 
 
 @pytest.mark.parametrize("promotions_max", [limits.PROMOTIONS_PER_DECISION, 2])
-@pytest.mark.parametrize("rules_version", [TICKETING, limits.NEWEST_RULES])
+@pytest.mark.parametrize("rules_version", [VERSION_4, limits.NEWEST_RULES])
 @pytest.mark.parametrize("seed", range(30))
 def test_rules_match_the_model_on_long_random_walks(
     monkeypatch: pytest.MonkeyPatch, promotions_max: int, rules_version: int, seed: int

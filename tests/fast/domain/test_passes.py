@@ -5,10 +5,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.support.domain.conference import by_contact, registration_after
+from tests.support.domain.conference import registration_after, submit_as_buyer
 from tests.support.domain.partition import Partition, category, event_spec, under_rules
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import PassTerms, PaymentTerms, RefundStep, Waitlist
@@ -26,7 +25,7 @@ PASS_SALE = event_spec(
     slug="card",
     seats_per_registration=2,
     ends_local="2037-05-01T18:00",
-    categories=(category("card", price_minor=9_000, card=PassTerms(10, 12, "std")),),
+    categories=(category("card", price_minor=9_000, card=PassTerms(visits=10, months=12, ticket="std")),),
     payment=PaymentTerms(at_door=True),
     returning=False,
 )
@@ -53,21 +52,23 @@ def card(partition):
 
 
 def record_payment(partition, registration, amount_minor=9_000):
-    body = ask.RecordPayment(registration.id, registration.person, amount_minor, "b1", MoneySource.BY_HAND)
-    return registration_after(partition.ask(body, registration.event, actor=Actor.SYSTEM))
+    body = commands.RecordPayment(
+        registration.id, registration.person, amount_minor, "b1", MoneySource.BY_HAND
+    )
+    return registration_after(partition.submit(body, registration.event, actor=Actor.SYSTEM))
 
 
 def use_visits(partition, card, *visits, starts_ms=0):
     """Use the pass for each visit, and return the last judgement."""
     judged = [
-        partition.ask(ask.UsePass(card.id, visit, "evt_1", starts_ms), card.event, actor=Actor.SYSTEM)
+        partition.submit(commands.UsePass(card.id, visit, "evt_1", starts_ms), card.event, actor=Actor.SYSTEM)
         for visit in visits
     ]
     return judged[-1]
 
 
 def return_visit(partition, card, visit):
-    return partition.ask(ask.ReturnVisit(card.id, visit), card.event, actor=Actor.SYSTEM)
+    return partition.submit(commands.ReturnVisit(card.id, visit), card.event, actor=Actor.SYSTEM)
 
 
 def reload_pass(partition, card):
@@ -101,7 +102,10 @@ def test_pass_is_valid_only_for_visits_that_start_before_it_expires(partition: P
 
 def test_held_pass_cannot_be_used(partition: Partition):
     spec = replace(
-        PASS_SALE, payment=None, holds=None, categories=(category("card", card=PassTerms(3, 1, "std")),)
+        PASS_SALE,
+        payment=None,
+        holds=None,
+        categories=(category("card", card=PassTerms(visits=3, months=1, ticket="std")),),
     )
     held = registration_after(partition.register(partition.create(spec), "card", booking="bok_1"))
     assert held.status is RegistrationStatus.HELD
@@ -116,19 +120,19 @@ def test_pass_payable_at_the_door_is_usable_only_after_payment(partition: Partit
 
 
 def test_only_the_organizer_can_correct_visits_and_expiry(partition: Partition, card):
-    correction = ask.CorrectPass(card.id, 2, 1_900_000_000_000)
-    assert by_contact(partition, card, correction).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
-    partition.ask(correction, card.event)
+    correction = commands.CorrectPass(card.id, more=2, until_ms=1_900_000_000_000)
+    assert submit_as_buyer(partition, card, correction).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+    partition.submit(correction, card.event)
     assert visits_left(PASS_SALE, reload_pass(partition, card)) == 12
     assert valid_until_ms(PASS_SALE, reload_pass(partition, card)) == 1_900_000_000_000
-    partition.ask(ask.CorrectPass(card.id, -10), card.event)
+    partition.submit(commands.CorrectPass(card.id, -10), card.event)
     assert use_visits(partition, card, "v1").decision.refusal is Refusal.CARD_USED_UP
 
 
 def test_withdrawal_refunds_unused_visits(partition: Partition, card):
     """Three of ten visits cost 27 of 90 euros. A visit that is returned later is refunded too."""
     use_visits(partition, card, "v1", "v2", "v3")
-    judged = by_contact(partition, card, ask.Withdraw(card.id))
+    judged = submit_as_buyer(partition, card, commands.Withdraw(card.id))
     after = registration_after(judged)
     assert (after.status, after.total_minor()) == (RegistrationStatus.CANCELLED, 2_700)
     assert after.payment_state() is PaymentState.REFUND_OWED
@@ -136,13 +140,13 @@ def test_withdrawal_refunds_unused_visits(partition: Partition, card):
     assert [addressee.kind for addressee in addressees(judged.facts[0])] == [NoticeKind.WITHDRAWN]
     assert use_visits(partition, card, "v4").decision.refusal is Refusal.NOT_ACTIVE
     assert registration_after(return_visit(partition, card, "v3")).total_minor() == 1_800
-    assert by_contact(partition, card, ask.Withdraw(card.id)).decision.refusal is None
+    assert submit_as_buyer(partition, card, commands.Withdraw(card.id)).decision.refusal is None
 
 
 def test_withdrawal_does_not_charge_for_future_visits(partition: Partition, card):
     use_visits(partition, card, "v1")
     use_visits(partition, card, "v2", starts_ms=partition.now_ms + 1)
-    after = registration_after(by_contact(partition, card, ask.Withdraw(card.id)))
+    after = registration_after(submit_as_buyer(partition, card, commands.Withdraw(card.id)))
     assert (after.total_minor(), [visit.id for visit in after.card.uses]) == (900, ["v1"])
 
 
@@ -153,14 +157,14 @@ def test_people_can_withdraw_for_fourteen_days(partition: Partition, card):
     saturday = replace(card, decided_ms=card.decided_ms + limits.DAY_MS)
     assert withdrawal_ends_ms(PASS_SALE, saturday) == ends_ms + 3 * limits.DAY_MS
     partition.now_ms = ends_ms
-    refusal = by_contact(partition, card, ask.Withdraw(card.id)).decision.refusal
+    refusal = submit_as_buyer(partition, card, commands.Withdraw(card.id)).decision.refusal
     assert refusal is Refusal.ORGANIZER_MUST_CHANGE
 
 
 def test_withdrawal_is_refused_for_an_ordinary_ticket(partition: Partition):
     registration = registration_after(partition.register(partition.create(OCCURRENCE)))
     assert (
-        by_contact(partition, registration, ask.Withdraw(registration.id)).decision.refusal
+        submit_as_buyer(partition, registration, commands.Withdraw(registration.id)).decision.refusal
         is Refusal.ORGANIZER_MUST_CHANGE
     )
 
@@ -168,7 +172,10 @@ def test_withdrawal_is_refused_for_an_ordinary_ticket(partition: Partition):
 def test_holder_cannot_cancel_a_pass_even_if_the_event_allows_returns(partition: Partition):
     event = partition.create(replace(PASS_SALE, returning=True))
     card = record_payment(partition, registration_after(partition.register(event, "card")))
-    assert by_contact(partition, card, ask.Cancel(card.id)).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+    assert (
+        submit_as_buyer(partition, card, commands.Cancel(card.id)).decision.refusal
+        is Refusal.ORGANIZER_MUST_CHANGE
+    )
 
 
 def test_ticket_booked_with_a_pass_is_free_and_never_waitlisted(partition: Partition):
@@ -185,24 +192,24 @@ def test_ticket_booked_with_a_pass_is_free_and_never_waitlisted(partition: Parti
 
 
 def test_cancelling_returns_the_visit_only_within_the_refund_period(partition: Partition):
-    spec = replace(OCCURRENCE, refund_steps=(RefundStep(24, 100),))
+    spec = replace(OCCURRENCE, refund_steps=(RefundStep(hours=24, percent=100),))
     event = partition.create(spec)
     early, late = [
         registration_after(partition.register(event, visit=PassVisit(f"v{number}", "reg_1")))
         for number in "12"
     ]
     assert has_visit(early)
-    assert not has_visit(registration_after(by_contact(partition, early, ask.Cancel(early.id))))
+    assert not has_visit(registration_after(submit_as_buyer(partition, early, commands.Cancel(early.id))))
     partition.now_ms = spec.starts_ms() - 3_600_000
-    assert has_visit(registration_after(by_contact(partition, late, ask.Cancel(late.id))))
+    assert has_visit(registration_after(submit_as_buyer(partition, late, commands.Cancel(late.id))))
 
 
 def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
     event = partition.create(OCCURRENCE)
     registration = registration_after(partition.register(event, visit=PassVisit("v", "reg_1")))
     box = replace(registration.box, key_id="key_2")
-    judged = by_contact(
-        partition, registration, ask.Transfer(registration.id, "bo", box, registration.seats[0].number)
+    judged = submit_as_buyer(
+        partition, registration, commands.Transfer(registration.id, "bo", box, registration.seats[0].number)
     )
     previous = judged.facts[0].registration
     assert (previous.status, has_visit(previous)) == (RegistrationStatus.CANCELLED, True)
@@ -211,8 +218,8 @@ def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
 def transfer_pass(partition, registration):
     """Transfer the first pass, and return the previous and the new holder's registrations."""
     seat, box = registration.tickets()[0].number, replace(registration.box, key_id="key_2")
-    judged = partition.ask(
-        ask.Transfer(registration.id, f"after {registration.person}", box, seat), registration.event
+    judged = partition.submit(
+        commands.Transfer(registration.id, f"after {registration.person}", box, seat), registration.event
     )
     return [fact.registration for fact in judged.facts]
 
@@ -220,15 +227,15 @@ def transfer_pass(partition, registration):
 def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, card):
     """Validity and the withdrawal period count from the purchase, also after a second transfer."""
     use_visits(partition, card, "v1", "v2")
-    partition.ask(ask.CorrectPass(card.id, -1), card.event)
-    partition.later(100 * DAY_S)
+    partition.submit(commands.CorrectPass(card.id, -1), card.event)
+    partition.advance_time(100 * DAY_S)
     previous, second = transfer_pass(partition, card)
     _, third = transfer_pass(partition, second)
     assert (previous.card.uses, visits_left(PASS_SALE, third)) == ((), 7)
     assert valid_until_ms(PASS_SALE, third) == valid_until_ms(PASS_SALE, card)
     assert pass_ids(third) == (third.id, second.id, card.id)
-    partition.ask(ask.CorrectPass(third.id, 0), card.event)
-    refusal = by_contact(partition, third, ask.Withdraw(third.id)).decision.refusal
+    partition.submit(commands.CorrectPass(third.id, more=0), card.event)
+    refusal = submit_as_buyer(partition, third, commands.Withdraw(third.id)).decision.refusal
     assert refusal is Refusal.ORGANIZER_MUST_CHANGE
     assert visits_left(PASS_SALE, registration_after(return_visit(partition, third, "v1"))) == 9
 
@@ -241,7 +248,7 @@ def test_splitting_two_passes_preserves_the_total_visits(partition: Partition, u
     both = record_payment(
         partition, registration_after(partition.register(partition.create(PASS_SALE), "card", "card")), 18_000
     )
-    partition.ask(ask.CorrectPass(both.id, correction), both.event)
+    partition.submit(commands.CorrectPass(both.id, correction), both.event)
     use_visits(partition, both, *(f"v{number}" for number in range(used)))
     assert visits_left(PASS_SALE, reload_pass(partition, both)) == sum(left)
     assert [visits_left(PASS_SALE, half) for half in transfer_pass(partition, both)] == left
@@ -257,6 +264,6 @@ def test_a_withdrawal_does_not_count_a_transferred_pass(partition: Partition):
     event = partition.event(both.event)
     preview = statement_of(event, if_withdrawn(event, remaining, partition.now_ms, ()))
     statement = statement_of(
-        event, registration_after(by_contact(partition, remaining, ask.Withdraw(both.id)))
+        event, registration_after(submit_as_buyer(partition, remaining, commands.Withdraw(both.id)))
     )
     assert (statement.fee_minor, statement.owed_minor, preview) == (2_700, 6_300, statement)

@@ -17,15 +17,15 @@ from msgspec import UNSET
 from tests.support.domain.partition import (
     Partition,
     category,
+    dummy_payload,
     event_spec,
-    sealed,
     text,
     under_rules,
     with_capacity,
 )
 from tests.support.domain.random_commands import ENDS_S
 from tests.support.draws import PartitionDraw
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
@@ -49,7 +49,7 @@ from veltrix.domain.orders.registration import Origin, PaymentMethod
 from veltrix.domain.outcomes import Refusal as R  # noqa: N817 - the tables below read better
 
 PRECEDENCE = list(R)
-CLOSED = Window(None, 1)
+CLOSED = Window(opens_ms=None, closes_ms=1)
 
 
 class Reasons(frozenset[R]):
@@ -72,17 +72,17 @@ SPEC = event_spec(
         category("dinner", "side", addon_to=("std",)),
     ),
     pools=(*event_spec(5).pools, *(replace(pool, key="side") for pool in event_spec(5).pools)),
-    form=Form(2, 2),
+    form=Form(version=2, min_version=2),
 )
 
 
 def set_event_status(partition: Partition, event: str, reasons: Reasons) -> None:
     """Cancel or end the event if the reasons require it."""
     if R.EVENT_CANCELLED in reasons:
-        partition.ask(ask.CancelEvent(), event)
+        partition.submit(commands.CancelEvent(), event)
     if R.EVENT_ENDED in reasons:
-        partition.later(ENDS_S)
-        partition.ask(ask.EndEvent(), event)
+        partition.advance_time(ENDS_S)
+        partition.submit(commands.EndEvent(), event)
 
 
 def sender_for(reasons: Reasons) -> dict[str, Any]:
@@ -95,7 +95,7 @@ def create_event(reasons: Reasons) -> Judgement:
     if R.SLUG_TAKEN in reasons:
         partition.create(event_spec())
     spec = event_spec(pools=()) if R.INVALID_CHANGE in reasons else event_spec()
-    return partition.ask(ask.CreateEvent(spec, "key_hash"))
+    return partition.submit(commands.CreateEvent(spec, "key_hash"))
 
 
 def change_event(reasons: Reasons) -> Judgement:
@@ -104,14 +104,14 @@ def change_event(reasons: Reasons) -> Judgement:
     set_event_status(partition, event, reasons)
     spec = replace(SPEC, slug="other") if R.INVALID_CHANGE in reasons else replace(SPEC, one_per_email=True)
     version = partition.event(event).version - (R.VERSION_CONFLICT in reasons)
-    return partition.ask(ask.ChangeEvent(spec, version), event, **sender_for(reasons))
+    return partition.submit(commands.ChangeEvent(spec, version), event, **sender_for(reasons))
 
 
 def close_event(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     event = partition.create(SPEC, opened=R.NOT_OPEN not in reasons)
     set_event_status(partition, event, reasons)
-    return partition.ask(ask.CloseEvent(), event, **sender_for(reasons))
+    return partition.submit(commands.CloseEvent(), event, **sender_for(reasons))
 
 
 def end_event(reasons: Reasons) -> Judgement:
@@ -119,8 +119,8 @@ def end_event(reasons: Reasons) -> Judgement:
     event = partition.create(SPEC, opened=R.NOT_OPEN not in reasons)
     set_event_status(partition, event, reasons)
     if R.NOT_ENDED_YET not in reasons:
-        partition.later(ENDS_S)
-    return partition.ask(ask.EndEvent(), event, **sender_for(reasons))
+        partition.advance_time(ENDS_S)
+    return partition.submit(commands.EndEvent(), event, **sender_for(reasons))
 
 
 def _party(reasons: Reasons) -> tuple[str, ...]:
@@ -144,12 +144,16 @@ def _register_spec(reasons: Reasons, now_ms: int) -> EventSpec:
         seats_per_person=1 if R.SEATS_PER_PERSON in reasons else None,
     )
     if R.SLOT_NOT_OFFERED in reasons:
-        entry = ProgrammeItem("10:00", spec.title, slots=SlotRow("entry", 20, 2, 9, ("std",)))
+        entry = ProgrammeItem(
+            "10:00", spec.title, slots=SlotRow("entry", minutes=20, count=2, capacity=9, categories=("std",))
+        )
         spec = replace(spec, programme=(entry,))
     if R.WINDOW_NOT_OPEN_YET in reasons:
-        spec = replace(spec, windows=(Window(None, 5), Window(now_ms + 1)))
+        spec = replace(spec, windows=(Window(opens_ms=None, closes_ms=5), Window(now_ms + 1)))
     if R.WINDOW_OVER in reasons:
-        spec = replace(spec, windows=(Window(None, 5), Window(5, now_ms)))
+        spec = replace(
+            spec, windows=(Window(opens_ms=None, closes_ms=5), Window(opens_ms=5, closes_ms=now_ms))
+        )
     codes = (
         AccessCode("good"),
         AccessCode("used", uses=1),
@@ -185,7 +189,7 @@ def register(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     event = partition.create(replace(SPEC, waitlist=Waitlist(1)))
     used = "side" if R.ACCESS_CODE_INVALID in reasons else "used"
-    invitation = ask.Invited(7, companions=9) if R.INVITATION_USED in reasons else UNSET
+    invitation = commands.Invited(7, companions=9) if R.INVITATION_USED in reasons else UNSET
     partition.register(event, "std", person="first", form_version=2, access_code=used, invitation=invitation)
     if R.ALREADY_REGISTERED in reasons:
         partition.register(event, "std", person="we", form_version=2)
@@ -194,10 +198,10 @@ def register(reasons: Reasons) -> Judgement:
             partition.register(event, "std", form_version=2)
     ends_s = ENDS_S if R.EVENT_ENDED in reasons else 0
     spec = _register_spec(reasons, partition.now_ms + ends_s * 1000)
-    partition.ask(ask.ChangeEvent(spec, partition.event(event).version), event)
+    partition.submit(commands.ChangeEvent(spec, partition.event(event).version), event)
     set_event_status(partition, event, reasons)
     if R.NOT_OPEN in reasons:
-        partition.ask(ask.CloseEvent(), event)
+        partition.submit(commands.CloseEvent(), event)
     code: str | None = "good"
     if R.ACCESS_CODE_USED_UP in reasons:
         code = used
@@ -228,11 +232,12 @@ class TargetRegistration:
         spec = replace(SPEC, holds=holds, passing_on=may_leave, returning=may_leave)
         if card:
             cards = tuple(
-                replace(ticket_type, card=PassTerms(1, 1, "std")) for ticket_type in spec.categories[:1]
+                replace(ticket_type, card=PassTerms(visits=1, months=1, ticket="std"))
+                for ticket_type in spec.categories[:1]
             )
             spec = replace(spec, categories=(*cards, *spec.categories[1:]))
         if R.PAYMENT_REFUSED in reasons:
-            spec = replace(spec, payment=PaymentTerms(transfer=BankTransfer("We", "DE02", 14)))
+            spec = replace(spec, payment=PaymentTerms(transfer=BankTransfer("We", "DE02", days=14)))
         if R.PRACTICE_TICKET in reasons:
             priced = tuple(replace(ticket_type, price_minor=500) for ticket_type in spec.categories)
             spec = replace(spec, categories=priced, payment=PaymentTerms(online=OnlinePayment()))
@@ -240,27 +245,29 @@ class TargetRegistration:
         self.id = self.partition.registered(self.event, "std", "std", person="we", form_version=2)
         self.seat = self.partition.registration(self.id).seats[0].number
         if R.PRACTICE_TICKET in reasons:
-            self.partition.ask(ask.RecordPayment(self.id, "we", 1_000, practice=True), self.event)
+            self.partition.submit(
+                commands.RecordPayment(self.id, "we", amount_minor=1_000, practice=True), self.event
+            )
         self.reasons = reasons
         self.by_registrant = True
         self.only_seat = False
 
-    def send(self, build_command: Callable[[str, int], ask.Command]) -> Judgement:
+    def send(self, build_command: Callable[[str, int], commands.Command]) -> Judgement:
         """Send the command that `build_command` returns for the registration id and first ticket number."""
         partition, reasons = self.partition, self.reasons
         if reasons & {R.SEAT_CHECKED_IN, R.ALREADY_CHECKED_IN}:
-            partition.ask(ask.CheckIn(self.seat, 1, "scan"), self.event)
+            partition.submit(commands.CheckIn(self.seat, holder=1, scan_id="scan"), self.event)
         if reasons & {R.NOT_ACTIVE, R.NOT_CONFIRMED}:
-            partition.ask(ask.Cancel(self.id), self.event)
+            partition.submit(commands.Cancel(self.id), self.event)
         if R.NOT_OPEN in reasons:
-            partition.ask(ask.CloseEvent(), self.event)
+            partition.submit(commands.CloseEvent(), self.event)
         set_event_status(partition, self.event, reasons)
         registration = "reg_none" if R.UNKNOWN_REGISTRATION in reasons else self.id
         seat = 99 if R.UNKNOWN_SEAT in reasons else self.seat
         body = build_command(registration, seat)
-        if isinstance(body, ask.CheckIn | ask.ExpireHold) or not self.by_registrant:
-            return partition.ask(body, self.event, **sender_for(reasons))
-        return partition.ask(
+        if isinstance(body, commands.CheckIn | commands.ExpireHold) or not self.by_registrant:
+            return partition.submit(body, self.event, **sender_for(reasons))
+        return partition.submit(
             body,
             self.event,
             actor=Actor.REGISTRANT,
@@ -274,29 +281,29 @@ def confirm_hold(reasons: Reasons) -> Judgement:
     subject = TargetRegistration(reasons, held=R.NOT_HELD not in reasons)
     if R.NOT_HELD in reasons and R.ORGANIZER_MUST_CONFIRM in reasons:
         spec = replace(SPEC, holds=Holds(60, registrant_may_confirm=False))
-        subject.partition.ask(ask.ChangeEvent(spec, 2), subject.event)
-    return subject.send(lambda registration, _: ask.ConfirmHold(registration))
+        subject.partition.submit(commands.ChangeEvent(spec, if_version=2), subject.event)
+    return subject.send(lambda registration, _: commands.ConfirmHold(registration))
 
 
-def _decide_application(reasons: Reasons, command: Callable[[str, int], ask.Command]) -> Judgement:
+def _decide_application(reasons: Reasons, command: Callable[[str, int], commands.Command]) -> Judgement:
     subject = TargetRegistration(reasons)
     partition, event = subject.partition, subject.event
     spec = replace(SPEC, needs_approval=True)
-    partition.ask(ask.ChangeEvent(spec, 2), event)
+    partition.submit(commands.ChangeEvent(spec, if_version=2), event)
     if R.NOT_APPLIED not in reasons:
         subject.id = partition.registered(event, "std", form_version=2)
     if R.FULL in reasons:
-        partition.ask(ask.ChangeEvent(with_capacity(spec, main=2), 3), event)
+        partition.submit(commands.ChangeEvent(with_capacity(spec, main=2), if_version=3), event)
     subject.by_registrant = bool(reasons & {R.ORGANIZER_MUST_CONFIRM, R.LINK_REPLACED})
     return subject.send(command)
 
 
 def approve(reasons: Reasons) -> Judgement:
-    return _decide_application(reasons, lambda registration, _: ask.Approve(registration))
+    return _decide_application(reasons, lambda registration, _: commands.Approve(registration))
 
 
 def decline(reasons: Reasons) -> Judgement:
-    return _decide_application(reasons, lambda registration, _: ask.Decline(registration, "we"))
+    return _decide_application(reasons, lambda registration, _: commands.Decline(registration, "we"))
 
 
 def verify_entry(reasons: Reasons) -> Judgement:
@@ -306,7 +313,7 @@ def verify_entry(reasons: Reasons) -> Judgement:
     entry = draw.request(person="we")
     set_event_status(draw.partition, draw.event, reasons)
     if R.NOT_OPEN in reasons:
-        draw.ask(ask.CloseEvent())
+        draw.submit(commands.CloseEvent())
     return draw.verify(entry, "we" if R.ALREADY_ENTERED in reasons else "other mailbox")
 
 
@@ -316,33 +323,36 @@ def move_entry(reasons: Reasons) -> Judgement:
     entry = draw.enter()
     if R.ENTRY_LOCKED in reasons:
         draw.close()
-    return draw.ask(ask.Move(entry, 1, "none" if R.UNKNOWN_CATEGORY in reasons else "vip"), Actor.ORGANIZER)
+    return draw.submit(
+        commands.Move(entry, seat=1, category="none" if R.UNKNOWN_CATEGORY in reasons else "vip"),
+        Actor.ORGANIZER,
+    )
 
 
 def give_up_beacon(reasons: Reasons) -> Judgement:
     draw = PartitionDraw()
     draw.close()
-    draw.partition.later(30 if R.DRAW_NOT_DUE in reasons else 600)
+    draw.partition.advance_time(30 if R.DRAW_NOT_DUE in reasons else 600)
     set_event_status(draw.partition, draw.event, reasons)
-    return draw.ask(
-        ask.GiveUpBeacon(), Actor.SYSTEM if R.ORGANIZER_MUST_CHANGE in reasons else Actor.ORGANIZER
+    return draw.submit(
+        commands.GiveUpBeacon(), Actor.SYSTEM if R.ORGANIZER_MUST_CHANGE in reasons else Actor.ORGANIZER
     )
 
 
 def extend_hold(reasons: Reasons) -> Judgement:
     subject = TargetRegistration(reasons, held=R.NOT_HELD not in reasons)
-    return subject.send(lambda registration, _: ask.ExtendHold(registration, 60))
+    return subject.send(lambda registration, _: commands.ExtendHold(registration, ttl_s=60))
 
 
 def release_hold(reasons: Reasons) -> Judgement:
     subject = TargetRegistration(reasons, held=R.NOT_HELD not in reasons)
-    return subject.send(lambda registration, _: ask.ReleaseHold(registration))
+    return subject.send(lambda registration, _: commands.ReleaseHold(registration))
 
 
 def expire_hold(reasons: Reasons) -> Judgement:
     subject = TargetRegistration(reasons, held=True)
-    subject.partition.later(59 if R.HOLD_NOT_DUE in reasons else 60)
-    return subject.send(lambda registration, _: ask.ExpireHold(registration, 1))
+    subject.partition.advance_time(59 if R.HOLD_NOT_DUE in reasons else 60)
+    return subject.send(lambda registration, _: commands.ExpireHold(registration, hold_number=1))
 
 
 def pay(reasons: Reasons) -> Judgement:
@@ -350,18 +360,24 @@ def pay(reasons: Reasons) -> Judgement:
     subject = TargetRegistration(reasons)
     subject.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
     amount_minor = -1 if R.PAYMENT_REFUSED in reasons else 1
-    return subject.send(lambda registration, _: ask.RecordPayment(registration, "we", amount_minor))
+    return subject.send(lambda registration, _: commands.RecordPayment(registration, "we", amount_minor))
 
 
 def refund(reasons: Reasons) -> Judgement:
     """Manually refund an overpayment, whose refund may already be in progress."""
     subject, source = TargetRegistration(reasons), MoneySource.TRANSFER
     subject.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
-    subject.partition.ask(ask.RecordPayment(subject.id, "we", 1, payment="pay_1"), subject.event)
+    subject.partition.submit(
+        commands.RecordPayment(subject.id, "we", amount_minor=1, payment="pay_1"), subject.event
+    )
     if R.REFUND_IN_PROGRESS in reasons:
-        begin = ask.BeginRefund(subject.id, "we", "rfd_1", 1, source, "", ("pay_1",))
-        subject.partition.ask(begin, subject.event)
-    return subject.send(lambda registration, _: ask.RecordRefund(registration, "we", 1, source))
+        begin = commands.BeginRefund(
+            subject.id, "we", "rfd_1", amount_minor=1, source=source, reference="", payments=("pay_1",)
+        )
+        subject.partition.submit(begin, subject.event)
+    return subject.send(
+        lambda registration, _: commands.RecordRefund(registration, "we", amount_minor=1, source=source)
+    )
 
 
 def choose_addon(reasons: Reasons) -> Judgement:
@@ -372,7 +388,7 @@ def choose_addon(reasons: Reasons) -> Judgement:
     if R.UNKNOWN_CATEGORY in reasons:
         target = "none"
     slot = "none/1" if R.SLOT_NOT_OFFERED in reasons else UNSET
-    return subject.send(lambda registration, seat: ask.ChooseAddOn(registration, seat, target, slot))
+    return subject.send(lambda registration, seat: commands.ChooseAddOn(registration, seat, target, slot))
 
 
 def change_seats(reasons: Reasons) -> Judgement:
@@ -381,11 +397,13 @@ def change_seats(reasons: Reasons) -> Judgement:
     event = partition.create(event_spec(5, hall="[main]\nA: 1-5"))
     order = partition.registered(event, "std", "std", "std")
     seats = "/A/3" if R.SPOT_TAKEN in reasons else "/A/4", "/A/9" if R.SPOT_NOT_OFFERED in reasons else "/A/5"
-    return partition.ask(ask.ChangeSeats(order, (1, 7 if R.UNKNOWN_SEAT in reasons else 2), seats), event)
+    return partition.submit(
+        commands.ChangeSeats(order, (1, 7 if R.UNKNOWN_SEAT in reasons else 2), seats), event
+    )
 
 
 def cancel_ticket(reasons: Reasons) -> Judgement:
-    return TargetRegistration(reasons).send(ask.Cancel)
+    return TargetRegistration(reasons).send(commands.Cancel)
 
 
 def change_ticket_type(reasons: Reasons) -> Judgement:
@@ -394,7 +412,7 @@ def change_ticket_type(reasons: Reasons) -> Judgement:
     _change_offer(subject, reasons)
     if R.UNKNOWN_CATEGORY in reasons:
         target = "none"
-    return subject.send(lambda registration, seat: ask.Move(registration, seat, target))
+    return subject.send(lambda registration, seat: commands.Move(registration, seat, target))
 
 
 def _change_offer(subject: TargetRegistration, reasons: Reasons) -> None:
@@ -410,7 +428,7 @@ def _change_offer(subject: TargetRegistration, reasons: Reasons) -> None:
         )
     if R.FULL in reasons:
         spec = with_capacity(spec, side=0)
-    subject.partition.ask(ask.ChangeEvent(spec, 2), subject.event)
+    subject.partition.submit(commands.ChangeEvent(spec, if_version=2), subject.event)
 
 
 def _transfer(reasons: Reasons, *, whole: bool) -> Judgement:
@@ -424,10 +442,10 @@ def _transfer(reasons: Reasons, *, whole: bool) -> Judgement:
     )
     if R.SEATS_PER_PERSON not in reasons:
         spec = replace(spec, seats_per_person=None)
-    partition.ask(ask.ChangeEvent(spec, 2), subject.event)
-    box = sealed("cmd_" + "0" * 32)
+    partition.submit(commands.ChangeEvent(spec, if_version=2), subject.event)
+    box = dummy_payload("cmd_" + "0" * 32)
     return subject.send(
-        lambda registration, seat: ask.Transfer(registration, "they", box, None if whole else seat)
+        lambda registration, seat: commands.Transfer(registration, "they", box, None if whole else seat)
     )
 
 
@@ -441,45 +459,47 @@ def transfer_ticket(reasons: Reasons) -> Judgement:
 
 def change_answers(reasons: Reasons) -> Judgement:
     version = 1 if R.FORM_VERSION_OUTDATED in reasons else 2
-    box = sealed("cmd_" + "0" * 32)
+    box = dummy_payload("cmd_" + "0" * 32)
     return TargetRegistration(reasons).send(
-        lambda registration, _: ask.ChangeAnswers(registration, "we", box, version)
+        lambda registration, _: commands.ChangeAnswers(registration, "we", box, version)
     )
 
 
 def check_in(reasons: Reasons) -> Judgement:
     holder = 7 if R.TICKET_REPLACED in reasons else 1
     undo = R.NOT_CHECKED_IN in reasons
-    return TargetRegistration(reasons).send(lambda _, seat: ask.CheckIn(seat, holder, "scan-2", undo=undo))
+    return TargetRegistration(reasons).send(
+        lambda _, seat: commands.CheckIn(seat, holder, "scan-2", undo=undo)
+    )
 
 
 def check_in_on_list(reasons: Reasons) -> Judgement:
     subject = TargetRegistration(reasons)
     partition, event = subject.partition, subject.event
-    day = CheckInList("day", text("Day"), window=Window(None, partition.now_ms + 30_000))
+    day = CheckInList("day", text("Day"), window=Window(opens_ms=None, closes_ms=partition.now_ms + 30_000))
     spec = replace(partition.event(event).spec, check_in_lists=(day,))
-    partition.ask(ask.ChangeEvent(spec, 2), event)
+    partition.submit(commands.ChangeEvent(spec, if_version=2), event)
     if R.ALREADY_CHECKED_IN in reasons:
-        partition.ask(ask.CheckIn(subject.seat, 1, "scan-1", list_key="day"), event)
+        partition.submit(commands.CheckIn(subject.seat, holder=1, scan_id="scan-1", list_key="day"), event)
     if R.NOT_ON_LIST in reasons:
         other = replace(spec, check_in_lists=(replace(day, categories=("other",)),))
-        partition.ask(ask.ChangeEvent(other, 3), event)
+        partition.submit(commands.ChangeEvent(other, if_version=3), event)
     if R.LIST_NOT_OPEN in reasons:
-        partition.later(60)
+        partition.advance_time(60)
     holder, undo = 7 if R.TICKET_REPLACED in reasons else 1, R.NOT_CHECKED_IN in reasons
-    return subject.send(lambda _, seat: ask.CheckIn(seat, holder, "scan-2", undo=undo, list_key="day"))
+    return subject.send(lambda _, seat: commands.CheckIn(seat, holder, "scan-2", undo=undo, list_key="day"))
 
 
 def use_pass(reasons: Reasons) -> Judgement:
     subject = TargetRegistration(reasons, card=R.CARD_USED_UP not in reasons)
     subject.by_registrant = False
-    return subject.send(lambda registration, _: ask.UsePass(registration, "vis_1", "evt_1", 0))
+    return subject.send(lambda registration, _: commands.UsePass(registration, "vis_1", "evt_1", starts_ms=0))
 
 
 def delete_event(reasons: Reasons) -> Judgement:
     partition = reasons.partition()
     event = partition.create(SPEC, opened=R.NOT_DELETABLE in reasons)
-    return partition.ask(ask.DeleteEvent(), event, **sender_for(reasons))
+    return partition.submit(commands.DeleteEvent(), event, **sender_for(reasons))
 
 
 COMMON_REASONS = (R.UNKNOWN_EVENT, R.EVENT_CANCELLED, R.UNKNOWN_REGISTRATION, R.LINK_REPLACED)

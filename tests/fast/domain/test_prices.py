@@ -9,13 +9,12 @@ import pytest
 from tests.support.domain.conference import registration_after
 from tests.support.domain.partition import Partition, category, event_spec, under_rules
 from tests.support.rules_versions import CHOSEN_PRICES
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, EventSpec, PaymentTerms
 from veltrix.domain.outcomes import Refusal
 
-HALF = AccessCode("half", discount=Discount(DiscountKind.PERCENT, 5_000), locks=False)
+HALF = AccessCode("half", discount=Discount(DiscountKind.PERCENT, value=5_000), locks=False)
 STAFF = AccessCode("staff", categories=("crew",), locks=False)
 
 
@@ -71,7 +70,7 @@ def test_older_rules_ignore_a_chosen_price():
     partition = under_rules(CHOSEN_PRICES - 1)
     event = partition.create(flexible_price_spec())
     assert registration_after(partition.register(event, "std", prices=(1_000,))).total_minor() == 2_500
-    partition.ask(ask.AdoptRules(CHOSEN_PRICES), "", actor=Actor.SYSTEM)
+    partition.submit(commands.AdoptRules(CHOSEN_PRICES), "", actor=Actor.SYSTEM)
     assert registration_after(partition.register(event, "std", prices=(1_000,))).total_minor() == 1_000
 
 

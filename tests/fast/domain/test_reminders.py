@@ -11,8 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.domain.partition import NOW_MS, Partition, event_spec, kinds
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, Command
 from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.facts import FactKind
@@ -45,13 +44,13 @@ both_rules = pytest.mark.parametrize("rules", [Since.REMINDERS, limits.NEWEST_RU
 
 def partition_with_rules(rules: int) -> Partition:
     partition = Partition()
-    partition.ask(ask.AdoptRules(rules), actor=Actor.SYSTEM)
+    partition.submit(commands.AdoptRules(rules), actor=Actor.SYSTEM)
     return partition
 
 
 def remind(partition: Partition, event: str) -> bool:
     """Send the periodic `Remind` command, and return whether it produced a reminder."""
-    judgement = partition.ask(ask.Remind(), event, actor=Actor.SYSTEM)
+    judgement = partition.submit(commands.Remind(), event, actor=Actor.SYSTEM)
     assert judgement.decision.outcome is Outcome.ACCEPTED
     assert kinds(judgement) in ([], [FactKind.EVENT_REMINDED])
     return bool(judgement.facts)
@@ -84,7 +83,7 @@ def test_draft_cancelled_and_started_events_send_no_reminder(rules: int):
     draft, cancelled, begun = (
         partition.create(spec_starting_in(30, slug=slug), opened=slug != "a") for slug in "abc"
     )
-    partition.ask(ask.CancelEvent(), cancelled)
+    partition.submit(commands.CancelEvent(), cancelled)
     partition.now_ms += 30 * HOUR_MS - 1
     assert not remind(partition, draft)
     assert not remind(partition, cancelled)
@@ -98,7 +97,7 @@ def test_rules_without_reminders_refuse_the_command_as_unknown():
     event = partition.create(spec_starting_in(30))
     partition.now_ms += 10 * HOUR_MS
     before = partition.state.log_time_ms
-    judgement = partition.ask(ask.Remind(), event, actor=Actor.SYSTEM)
+    judgement = partition.submit(commands.Remind(), event, actor=Actor.SYSTEM)
     decision = judgement.decision
     assert (decision.outcome, decision.refusal) == (Outcome.REFUSED, Refusal.UNKNOWN_VERSION)
     assert decision.detail == "kind 'remind' is unknown"
@@ -111,7 +110,7 @@ def test_reminder_goes_to_confirmed_registrations_and_expires_at_the_start(rules
     partition = partition_with_rules(rules)
     event = partition.create(spec_starting_in(30))
     partition.now_ms += 6 * HOUR_MS
-    fact = partition.ask(ask.Remind(), event, actor=Actor.SYSTEM).facts[0]
+    fact = partition.submit(commands.Remind(), event, actor=Actor.SYSTEM).facts[0]
     kind = fan_out(fact)
     assert kind is not None
     assert spec_of(kind).audience == {RegistrationStatus.CONFIRMED}
@@ -134,9 +133,9 @@ def test_too_many_duplicate_or_out_of_range_reminders_are_invalid():
 
 
 STATUS_COMMANDS: dict[str, Command] = {
-    "open": ask.OpenEvent(),
-    "close": ask.CloseEvent(),
-    "call-off": ask.CancelEvent(),
+    "open": commands.OpenEvent(),
+    "close": commands.CloseEvent(),
+    "call-off": commands.CancelEvent(),
 }
 STEPS = st.one_of(
     st.tuples(st.just("wait"), st.integers(0, 30 * HOUR_MS)),
@@ -164,12 +163,12 @@ def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
         elif verb == "move":
             assert isinstance(value, int)
             moved = spec_starting_in(value, reminders=spec.reminders)
-            partition.ask(ask.ChangeEvent(moved, partition.event(event).version), event)
+            partition.submit(commands.ChangeEvent(moved, partition.event(event).version), event)
             start_version += moved.starts_ms() != spec.starts_ms()
         elif verb == "reminders":
             hours = tuple(value) if isinstance(value, list) else None
-            partition.ask(
-                ask.ChangeEvent(replace(spec, reminders=hours), partition.event(event).version), event
+            partition.submit(
+                commands.ChangeEvent(replace(spec, reminders=hours), partition.event(event).version), event
             )
         elif verb == "remind":
             hours = limits.REMINDERS_DEFAULT_H if spec.reminders is None else spec.reminders
@@ -190,7 +189,7 @@ def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
                 covered |= new
                 last_ms = partition.now_ms
         else:
-            partition.ask(STATUS_COMMANDS[verb], event)
+            partition.submit(STATUS_COMMANDS[verb], event)
     assert (partition.event(event).status is EventStatus.CANCELLED) == cancels
 
 
@@ -198,16 +197,16 @@ def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
 @given(st.lists(STEPS, max_size=25))
 def test_replica_built_from_facts_has_the_same_reminder_state(rules: int, steps: list[tuple[str, object]]):
     partition, replica = Partition(), Partition().state
-    judged = [partition.ask(ask.AdoptRules(rules), actor=Actor.SYSTEM)]
-    judged.append(partition.ask(ask.CreateEvent(spec_starting_in(50), "key_hash")))
+    judged = [partition.submit(commands.AdoptRules(rules), actor=Actor.SYSTEM)]
+    judged.append(partition.submit(commands.CreateEvent(spec_starting_in(50), "key_hash")))
     event = judged[-1].decision.event
-    judged.append(partition.ask(ask.OpenEvent(), event))
+    judged.append(partition.submit(commands.OpenEvent(), event))
     for verb, value in steps:
         if verb == "wait":
             assert isinstance(value, int)
             partition.now_ms += value
         elif verb == "remind":
-            judged.append(partition.ask(ask.Remind(), event, actor=Actor.SYSTEM))
+            judged.append(partition.submit(commands.Remind(), event, actor=Actor.SYSTEM))
     for judgement in judged:
         for fact in judgement.facts:
             evolve(replica, fact)

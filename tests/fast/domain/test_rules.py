@@ -13,16 +13,15 @@ import pytest
 from tests.support.domain.partition import (
     Partition,
     category,
+    dummy_payload,
     event_spec,
     kinds,
-    sealed,
     under_rules,
     with_capacity,
 )
 from tests.support.domain.random_commands import ENDS_S
-from tests.support.rules_versions import TICKETING
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from tests.support.rules_versions import VERSION_4
+from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, Envelope
 from veltrix.domain.decider import Judgement, RulesUnknown, judge, refuse_record
 from veltrix.domain.events.event import (
@@ -50,25 +49,27 @@ def partition(request: pytest.FixtureRequest) -> Partition:
 @pytest.mark.parametrize(
     "body",
     [
-        ask.OpenEvent(),
-        ask.Cancel("reg_1"),
-        ask.Register("person", sealed("cmd_1"), ("std",), 1),
-        ask.CheckIn(1, 1, "scan"),
-        ask.ContinuePromotions(),
+        commands.OpenEvent(),
+        commands.Cancel("reg_1"),
+        commands.Register("person", dummy_payload("cmd_1"), ("std",), form_version=1),
+        commands.CheckIn(seat=1, holder=1, scan_id="scan"),
+        commands.ContinuePromotions(),
     ],
     ids=lambda body: type(body).__name__,
 )
-def test_a_command_that_names_no_event_is_refused(partition: Partition, body: ask.Command):
+def test_a_command_that_names_no_event_is_refused(partition: Partition, body: commands.Command):
     """A missing event must cause an ordinary refusal, not an error that quarantines the log record."""
-    assert partition.ask(body, "").decision.refusal is Refusal.UNKNOWN_EVENT
+    assert partition.submit(body, "").decision.refusal is Refusal.UNKNOWN_EVENT
 
 
 def test_other_organizers_command_is_refused_and_triggers_no_due_promotions(partition: Partition):
     event = partition.create(event_spec(1, waitlist=Waitlist(200)))
     for _ in range(100):
         partition.register(event)
-    partition.ask(ask.ChangeEvent(with_capacity(partition.event(event).spec, main=100), 2), event)
-    judgement = partition.ask(ask.CloseEvent(), event, organizer="org_2")
+    partition.submit(
+        commands.ChangeEvent(with_capacity(partition.event(event).spec, main=100), if_version=2), event
+    )
+    judgement = partition.submit(commands.CloseEvent(), event, organizer="org_2")
     assert judgement.decision.refusal is Refusal.UNKNOWN_EVENT
     assert judgement.facts == []
     assert not judgement.more
@@ -79,7 +80,10 @@ def test_limits_apply_to_an_event_created_in_the_same_batch(partition: Partition
     event = partition.create(event_spec(one_per_email=True))
     ticket = partition.registration(partition.registered(event, person="ann")).seats[0]
     assert partition.register(event, person="ann").decision.refusal is Refusal.ALREADY_REGISTERED
-    assert partition.ask(ask.CheckIn(ticket.number, 1, "scan"), event).decision.refusal is None
+    assert (
+        partition.submit(commands.CheckIn(ticket.number, holder=1, scan_id="scan"), event).decision.refusal
+        is None
+    )
 
 
 def test_deciding_for_a_person_who_was_not_loaded_raises(partition: Partition):
@@ -93,9 +97,9 @@ def test_deciding_for_a_person_who_was_not_loaded_raises(partition: Partition):
 def test_registrant_needs_a_holder_version_but_organizer_does_not(partition: Partition):
     event = partition.create(event_spec())
     registration = partition.registered(event)
-    without_holder = partition.ask(ask.Cancel(registration), event, actor=Actor.REGISTRANT)
+    without_holder = partition.submit(commands.Cancel(registration), event, actor=Actor.REGISTRANT)
     assert without_holder.decision.refusal is Refusal.LINK_REPLACED
-    assert partition.ask(ask.Cancel(registration), event).decision.refusal is None
+    assert partition.submit(commands.Cancel(registration), event).decision.refusal is None
 
 
 def test_removing_the_waitlist_does_not_let_newcomers_overtake(partition: Partition):
@@ -103,9 +107,9 @@ def test_removing_the_waitlist_does_not_let_newcomers_overtake(partition: Partit
     for _ in range(200):
         partition.register(event)
     spec = replace(with_capacity(partition.event(event).spec, main=500), waitlist=None)
-    assert partition.ask(ask.ChangeEvent(spec, 2), event).more
+    assert partition.submit(commands.ChangeEvent(spec, if_version=2), event).more
     assert partition.register(event).decision.refusal is Refusal.FULL
-    while partition.ask(ask.ContinuePromotions(), event, actor=Actor.SYSTEM).more:
+    while partition.submit(commands.ContinuePromotions(), event, actor=Actor.SYSTEM).more:
         pass
     assert partition.register(event).decision.refusal is None
 
@@ -119,8 +123,10 @@ def test_promotions_beyond_the_per_decision_limit_follow_with_the_next_command(
     first = partition.registered(event)
     for _ in range(4):
         partition.register(event)
-    assert partition.ask(ask.ChangeEvent(with_capacity(partition.event(event).spec, main=3), 2), event).more
-    cancelled = partition.ask(ask.Cancel(first), event)
+    assert partition.submit(
+        commands.ChangeEvent(with_capacity(partition.event(event).spec, main=3), if_version=2), event
+    ).more
+    cancelled = partition.submit(commands.Cancel(first), event)
     assert cancelled.more
     assert kinds(cancelled) == [FactKind.REGISTRATION_PROMOTED, FactKind.REGISTRATION_CANCELLED]
     assert kinds(partition.register(event)) == [
@@ -131,19 +137,19 @@ def test_promotions_beyond_the_per_decision_limit_follow_with_the_next_command(
 
 def test_a_draft_cannot_end(partition: Partition):
     event = partition.create(event_spec(), opened=False)
-    partition.later(ENDS_S)
-    assert partition.ask(ask.EndEvent(), event).decision.refusal is Refusal.NOT_OPEN
-    partition.ask(ask.OpenEvent(), event)
-    assert kinds(partition.ask(ask.EndEvent(), event)) == [FactKind.EVENT_ENDED]
-    assert kinds(partition.ask(ask.EndEvent(), event)) == []
+    partition.advance_time(ENDS_S)
+    assert partition.submit(commands.EndEvent(), event).decision.refusal is Refusal.NOT_OPEN
+    partition.submit(commands.OpenEvent(), event)
+    assert kinds(partition.submit(commands.EndEvent(), event)) == [FactKind.EVENT_ENDED]
+    assert kinds(partition.submit(commands.EndEvent(), event)) == []
 
 
 def test_an_event_ends_at_its_end_and_not_a_millisecond_before(partition: Partition):
     event = partition.create(event_spec())
     partition.now_ms = partition.event(event).spec.ends_ms() - 1
-    assert partition.ask(ask.EndEvent(), event).decision.refusal is Refusal.NOT_ENDED_YET
+    assert partition.submit(commands.EndEvent(), event).decision.refusal is Refusal.NOT_ENDED_YET
     partition.now_ms += 1
-    assert partition.ask(ask.EndEvent(), event).decision.refusal is None
+    assert partition.submit(commands.EndEvent(), event).decision.refusal is None
     assert partition.event(event).status is EventStatus.ENDED
 
 
@@ -151,9 +157,9 @@ def test_cancelled_checked_in_ticket_does_not_block_a_transfer(partition: Partit
     event = partition.create(event_spec())
     registration = partition.registered(event, "std", "std")
     ticket = partition.registration(registration).seats[0].number
-    partition.ask(ask.CheckIn(ticket, 1, "scan"), event)
-    partition.ask(ask.Cancel(registration, ticket), event)
-    transferred = partition.ask(ask.Transfer(registration, "bob", sealed("cmd_1")), event)
+    partition.submit(commands.CheckIn(ticket, holder=1, scan_id="scan"), event)
+    partition.submit(commands.Cancel(registration, ticket), event)
+    transferred = partition.submit(commands.Transfer(registration, "bob", dummy_payload("cmd_1")), event)
     assert kinds(transferred) == [FactKind.REGISTRATION_TRANSFERRED]
 
 
@@ -164,11 +170,13 @@ def test_transfer_fact_includes_the_previous_registration(partition: Partition, 
     registration = partition.registered(event, person="ann")
     before = partition.registration(registration)
     seat = None if whole else before.seats[0].number
-    fact, *received = partition.ask(ask.Transfer(registration, "bob", sealed("cmd_1"), seat), event).facts
+    fact, *received = partition.submit(
+        commands.Transfer(registration, "bob", dummy_payload("cmd_1"), seat), event
+    ).facts
     assert (fact.person, fact.previous, fact.seat) == ("bob", before, seat)
     after = partition.registration(registration)
     assert (after.person, after.holder) == (("bob", 2) if whole else ("ann", 1))
-    splits = not whole and partition.state.rules_version >= TICKETING
+    splits = not whole and partition.state.rules_version >= VERSION_4
     assert [other.registration.person for other in received] == (["bob"] if splits else [])
     assert after.seats[0].holder == (1 if splits else 2)
 
@@ -176,7 +184,7 @@ def test_transfer_fact_includes_the_previous_registration(partition: Partition, 
 def test_hold_extension_is_capped_at_the_maximum_duration(partition: Partition):
     event = partition.create(event_spec(holds=Holds(60)))
     registration = partition.registered(event)
-    partition.ask(ask.ExtendHold(registration, 10**15), event)
+    partition.submit(commands.ExtendHold(registration, 10**15), event)
     deadline_ms = partition.registration(registration).hold_deadline_ms
     assert deadline_ms == partition.now_ms + limits.HOLD_TTL_MAX_S * 1000
 
@@ -185,10 +193,13 @@ def test_extension_never_shortens_a_hold_and_voids_the_earlier_expiry(partition:
     event = partition.create(event_spec(holds=Holds(60)))
     registration = partition.registered(event)
     deadline_ms = partition.registration(registration).hold_deadline_ms
-    partition.ask(ask.ExtendHold(registration, 10), event)
+    partition.submit(commands.ExtendHold(registration, ttl_s=10), event)
     assert partition.registration(registration).hold_deadline_ms == deadline_ms
-    partition.later(60)
-    assert kinds(partition.ask(ask.ExpireHold(registration, 1), event, actor=Actor.SYSTEM)) == []
+    partition.advance_time(60)
+    assert (
+        kinds(partition.submit(commands.ExpireHold(registration, hold_number=1), event, actor=Actor.SYSTEM))
+        == []
+    )
     assert partition.registration(registration).status is RegistrationStatus.HELD
 
 
@@ -196,10 +207,10 @@ def test_hold_can_expire_exactly_from_its_deadline(partition: Partition):
     event = partition.create(event_spec(holds=Holds(60)))
     registration = partition.registered(event)
     partition.now_ms += 59_999
-    early = partition.ask(ask.ExpireHold(registration, 1), event, actor=Actor.SYSTEM)
+    early = partition.submit(commands.ExpireHold(registration, hold_number=1), event, actor=Actor.SYSTEM)
     assert early.decision.refusal is Refusal.HOLD_NOT_DUE
     partition.now_ms += 1
-    due = partition.ask(ask.ExpireHold(registration, 1), event, actor=Actor.SYSTEM)
+    due = partition.submit(commands.ExpireHold(registration, hold_number=1), event, actor=Actor.SYSTEM)
     assert kinds(due) == [FactKind.REGISTRATION_EXPIRED]
 
 
@@ -207,7 +218,7 @@ def test_cancelling_frees_the_use_of_an_access_code(partition: Partition):
     event = partition.create(event_spec(access_codes=(AccessCode("code", uses=1),)))
     first = partition.registered(event, access_code="code")
     assert partition.register(event, access_code="code").decision.refusal is Refusal.ACCESS_CODE_USED_UP
-    partition.ask(ask.Cancel(first), event)
+    partition.submit(commands.Cancel(first), event)
     assert partition.register(event, access_code="code").decision.refusal is None
 
 
@@ -217,7 +228,7 @@ def test_party_larger_than_the_capacity_is_refused_instead_of_waitlisted(partiti
 
 
 def test_party_takes_no_seats_if_any_of_its_pools_is_short(partition: Partition):
-    pools = (PoolSpec("main", 5), PoolSpec("kitchen", 1))
+    pools = (PoolSpec("main", capacity=5), PoolSpec("kitchen", capacity=1))
     spec = event_spec(pools=pools, categories=(category("std"), category("veg", "main", "kitchen")))
     event = partition.create(spec)
     assert partition.register(event, "std", "veg", "veg").decision.refusal is Refusal.FULL
@@ -228,7 +239,7 @@ def test_party_takes_no_seats_if_any_of_its_pools_is_short(partition: Partition)
 
 def test_newcomer_overtakes_a_party_that_does_not_fit_only_in_skip_mode(partition: Partition):
     for mode, refusal in ((WaitlistMode.SKIP, None), (WaitlistMode.STRICT, Refusal.WAITLIST_FULL)):
-        event = partition.create(event_spec(3, slug=mode, waitlist=Waitlist(1, mode)))
+        event = partition.create(event_spec(3, slug=mode, waitlist=Waitlist(size=1, mode=mode)))
         partition.registered(event, "std", "std")
         partition.registered(event, "std", "std")
         assert partition.statuses(event) == ["confirmed", "waitlisted"]
@@ -247,7 +258,7 @@ def strict_event_with_an_idle_seat(partition: Partition) -> str:
 def test_strict_waitlist_leaves_a_free_seat_idle(partition: Partition):
     event = strict_event_with_an_idle_seat(partition)
     assert kinds(partition.register(event, person="dan")) == [FactKind.REGISTRATION_WAITLISTED]
-    assert kinds(partition.ask(ask.ErasePerson("eva"), event)) == [FactKind.PERSON_ERASED]
+    assert kinds(partition.submit(commands.ErasePerson("eva"), event)) == [FactKind.PERSON_ERASED]
     assert partition.statuses(event) == ["confirmed", "waitlisted", "waitlisted", "waitlisted"]
 
 
@@ -255,11 +266,11 @@ def test_strict_waitlist_offers_freed_seats_in_order(partition: Partition):
     event = strict_event_with_an_idle_seat(partition)
     [ann, bob, cyd] = partition.state_of(event).registrations
     seat = partition.registration(ann).seats[0].number
-    freed = partition.ask(ask.Cancel(ann, seat), event)
+    freed = partition.submit(commands.Cancel(ann, seat), event)
     assert [(fact.kind, fact.registration and fact.registration.id) for fact in freed.facts[1:]] == [
         (FactKind.REGISTRATION_PROMOTED, bob)
     ]
-    [last] = partition.ask(ask.Cancel(ann), event).facts[1:]
+    [last] = partition.submit(commands.Cancel(ann), event).facts[1:]
     assert last.registration is not None
     assert (last.registration.id, last.skipped) == (cyd, ())
 
@@ -267,13 +278,13 @@ def test_strict_waitlist_offers_freed_seats_in_order(partition: Partition):
 def test_strict_waitlist_advances_when_the_blocking_party_leaves(partition: Partition):
     event = strict_event_with_an_idle_seat(partition)
     [_, bob, cyd] = partition.state_of(event).registrations
-    left = partition.ask(ask.Cancel(bob), event)
+    left = partition.submit(commands.Cancel(bob), event)
     assert kinds(left) == [FactKind.REGISTRATION_CANCELLED, FactKind.REGISTRATION_PROMOTED]
     assert partition.registration(cyd).status is RegistrationStatus.CONFIRMED
 
 
 def test_strict_waitlist_does_not_block_other_pools(partition: Partition):
-    pools = (PoolSpec("main", 1), PoolSpec("side", 5))
+    pools = (PoolSpec("main", capacity=1), PoolSpec("side", capacity=5))
     spec = event_spec(pools=pools, categories=(category("std"), category("on_side", "side")))
     event = partition.create(replace(spec, waitlist=Waitlist(5)))
     partition.registered(event, "std")
@@ -286,10 +297,12 @@ def test_ticket_keeps_its_price_until_its_type_changes(partition: Partition):
     event = partition.create(event_spec(categories=both))
     registration = partition.registered(event)
     raised = (replace(both[0], price_minor=500), replace(both[1], price_minor=1_000))
-    partition.ask(ask.ChangeEvent(replace(partition.event(event).spec, categories=raised), 2), event)
+    partition.submit(
+        commands.ChangeEvent(replace(partition.event(event).spec, categories=raised), if_version=2), event
+    )
     [ticket] = partition.registration(registration).seats
     assert ticket.price_minor == 100
-    partition.ask(ask.Move(registration, ticket.number, "vip"), event)
+    partition.submit(commands.Move(registration, ticket.number, "vip"), event)
     assert partition.registration(registration).seats[0].price_minor == 1_000
 
 
@@ -297,33 +310,37 @@ def test_lowering_capacity_keeps_existing_registrations(partition: Partition):
     """The pool's ceiling falls with each cancellation until it reaches the new capacity."""
     event = partition.create(event_spec(3))
     holders = [partition.registered(event) for _ in range(3)]
-    partition.ask(ask.ChangeEvent(with_capacity(partition.event(event).spec, main=1), 2), event)
+    partition.submit(
+        commands.ChangeEvent(with_capacity(partition.event(event).spec, main=1), if_version=2), event
+    )
     pool = partition.state_of(event).pools["main"]
     seen = []
     for holder in holders:
         seen.append((pool.taken, pool.ceiling, pool.free))
-        partition.ask(ask.Cancel(holder), event)
+        partition.submit(commands.Cancel(holder), event)
     assert [*seen, (pool.taken, pool.ceiling, pool.free)] == [(3, 3, 0), (2, 2, 0), (1, 1, 0), (0, 1, 1)]
 
 
 def test_unknown_rules_version_raises_instead_of_deciding(partition: Partition):
     with pytest.raises(RulesUnknown):
-        partition.ask(ask.AdoptRules(99))
+        partition.submit(commands.AdoptRules(99))
     partition.state.rules_version = 99
     with pytest.raises(RulesUnknown):
-        partition.ask(ask.CreateEvent(event_spec(), "key_hash"))
+        partition.submit(commands.CreateEvent(event_spec(), "key_hash"))
 
 
 def test_adopting_rules_records_a_fact_and_the_version(partition: Partition):
     version = partition.state.rules_version
-    judgement = partition.ask(ask.AdoptRules(version))
+    judgement = partition.submit(commands.AdoptRules(version))
     assert kinds(judgement) == [FactKind.RULES_ADOPTED]
     assert judgement.decision.rules_version == partition.state.rules_version == version
 
 
 def test_quarantined_decision_records_its_encryption_key(partition: Partition):
     """Erasing the person must be able to find and destroy the key."""
-    envelope = partition.envelope(ask.Register("ann", sealed("cmd_" + "1" * 32), ("std",), 1), "evt_1")
+    envelope = partition.envelope(
+        commands.Register("ann", dummy_payload("cmd_" + "1" * 32), ("std",), form_version=1), "evt_1"
+    )
     first = refuse_record(partition.state, 0, Refusal.QUARANTINED, "raised", envelope).decision
     again = refuse_record(partition.state, 1, Refusal.QUARANTINED, "raised", envelope).decision
     for decision in (first, again):
@@ -352,26 +369,34 @@ def test_repeated_command_is_a_duplicate_or_a_reused_key_depending_on_its_body(p
 
 def test_slug_is_unique_per_organizer(partition: Partition):
     partition.create(event_spec())
-    assert partition.ask(ask.CreateEvent(event_spec(), "key_hash")).decision.refusal is Refusal.SLUG_TAKEN
+    assert (
+        partition.submit(commands.CreateEvent(event_spec(), "key_hash")).decision.refusal
+        is Refusal.SLUG_TAKEN
+    )
     partition.create(event_spec(), organizer="org_2")
 
 
 def test_cancelling_an_event_emits_one_fact_and_blocks_further_changes(partition: Partition):
     event = partition.create(event_spec())
     registrations = [partition.registered(event) for _ in range(5)]
-    assert kinds(partition.ask(ask.CancelEvent(), event)) == [FactKind.EVENT_CANCELLED]
-    assert kinds(partition.ask(ask.CancelEvent(), event)) == []
+    assert kinds(partition.submit(commands.CancelEvent(), event)) == [FactKind.EVENT_CANCELLED]
+    assert kinds(partition.submit(commands.CancelEvent(), event)) == []
     assert partition.statuses(event) == ["confirmed"] * 5
-    for body in (ask.Cancel(registrations[0]), ask.OpenEvent(), ask.CloseEvent(), ask.EndEvent()):
-        assert partition.ask(body, event).decision.refusal is Refusal.EVENT_CANCELLED
+    for body in (
+        commands.Cancel(registrations[0]),
+        commands.OpenEvent(),
+        commands.CloseEvent(),
+        commands.EndEvent(),
+    ):
+        assert partition.submit(body, event).decision.refusal is Refusal.EVENT_CANCELLED
 
 
 def test_change_fact_lists_the_changed_fields_and_a_no_op_emits_nothing(partition: Partition):
     event = partition.create(event_spec())
     spec = replace(partition.event(event).spec, venue=Text("en", {"en": "Hall"}), one_per_email=True)
-    [fact] = partition.ask(ask.ChangeEvent(spec, 2), event).facts
+    [fact] = partition.submit(commands.ChangeEvent(spec, if_version=2), event).facts
     assert fact.reason == "venue,one_per_email"
-    assert partition.ask(ask.ChangeEvent(spec, 3), event).facts == []
+    assert partition.submit(commands.ChangeEvent(spec, if_version=3), event).facts == []
     assert partition.event(event).version == 3
 
 
@@ -380,7 +405,7 @@ def test_ids_come_from_the_command_and_log_time(partition: Partition):
     event_ids = []
     for _ in range(2):
         partition = Partition()
-        envelope: Envelope = partition.envelope(ask.CreateEvent(event_spec(), "key_hash"))
+        envelope: Envelope = partition.envelope(commands.CreateEvent(event_spec(), "key_hash"))
         event_ids.append(judge(partition.state, envelope, 0, partition.now_ms).decision.event)
     assert event_ids[0] == event_ids[1]
     assert event_ids[0].startswith(f"evt_{partition.now_ms:012x}0000")
@@ -388,17 +413,17 @@ def test_ids_come_from_the_command_and_log_time(partition: Partition):
 
 def test_attendee_can_be_removed_from_a_cancelled_registration(partition: Partition):
     """The remaining data is re-encrypted. That needs the current version, and notifies nobody."""
-    partition.ask(ask.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
+    partition.submit(commands.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
     event = partition.create(event_spec())
     registration = partition.registered(event, "std", "std")
-    partition.ask(ask.Cancel(registration), event)
-    partition.ask(ask.CancelEvent(), event)
+    partition.submit(commands.Cancel(registration), event)
+    partition.submit(commands.CancelEvent(), event)
     stored = partition.registration(registration)
-    remaining_data = sealed("cmd_" + "1" * 32)
+    remaining_data = dummy_payload("cmd_" + "1" * 32)
 
     def remove_attendee(version: int) -> Judgement:
         envelope = partition.envelope(
-            ask.RemoveAttendee(stored.id, stored.person, remaining_data), event, actor=Actor.SYSTEM
+            commands.RemoveAttendee(stored.id, stored.person, remaining_data), event, actor=Actor.SYSTEM
         )
         return partition.judge(replace(envelope, version=version))
 
@@ -412,20 +437,20 @@ def test_attendee_can_be_removed_from_a_cancelled_registration(partition: Partit
 
 def test_key_in_use_is_attributed_to_a_guest_only_if_all_its_data_is_theirs(partition: Partition):
     """Erasing a person destroys the keys that their decisions name, so a refusal must name no key."""
-    partition.ask(ask.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
+    partition.submit(commands.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
     event = partition.create(event_spec())
     registration = partition.registration(partition.registered(event))
     key_id = registration.box.key_id
 
     def attribute_key(whole: bool = False) -> tuple[Refusal | None, str | None, str | None]:
-        body = ask.AttributeKey("guest", key_id, registration.id, whole)
-        decision = partition.ask(body, event, actor=Actor.SYSTEM).decision
+        body = commands.AttributeKey("guest", key_id, registration.id, whole)
+        decision = partition.submit(body, event, actor=Actor.SYSTEM).decision
         return decision.refusal, decision.person, decision.key_id
 
     assert attribute_key() == (Refusal.VERSION_CONFLICT, "guest", None)
     assert attribute_key(whole=True) == (None, "guest", key_id)
     envelope = partition.envelope(
-        ask.RemoveAttendee(registration.id, registration.person, sealed("cmd_" + "1" * 32)), event
+        commands.RemoveAttendee(registration.id, registration.person, dummy_payload("cmd_" + "1" * 32)), event
     )
     envelope.version = registration.version
     partition.judge(replace(envelope, actor=Actor.SYSTEM))

@@ -5,10 +5,10 @@ Registrations paid that way are deleted when test mode ends.
 
 import pytest
 
-from tests.support.domain.conference import by_contact, conference, registration_after
+from tests.support.domain.conference import conference, registration_after, submit_as_buyer
 from tests.support.domain.online_payments import FIRST_PAYMENT, open_payment, record_provider_payment
 from tests.support.domain.partition import Partition, kinds, under_rules
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import FactKind
@@ -30,7 +30,7 @@ def event(partition):
 
 
 def pay_in_test_mode(partition, registration, amount_minor=30_000, payment=FIRST_PAYMENT):
-    body = ask.RecordPayment(
+    body = commands.RecordPayment(
         registration.id,
         registration.person,
         amount_minor,
@@ -39,11 +39,11 @@ def pay_in_test_mode(partition, registration, amount_minor=30_000, payment=FIRST
         question=payment,
         practice=True,
     )
-    return partition.ask(body, registration.event, actor=Actor.SYSTEM)
+    return partition.submit(body, registration.event, actor=Actor.SYSTEM)
 
 
 def end_test_mode(partition, registration):
-    return partition.ask(ask.EndTestMode(registration.id), registration.event, actor=Actor.SYSTEM)
+    return partition.submit(commands.EndTestMode(registration.id), registration.event, actor=Actor.SYSTEM)
 
 
 def register_online(partition, event, *tickets):
@@ -52,21 +52,23 @@ def register_online(partition, event, *tickets):
 
 def test_test_ticket_is_refused_at_check_in_even_after_its_deletion(partition: Partition, event: str):
     registration = register_online(partition, event)
-    by_contact(partition, registration, ask.OpenPayment(registration.id, FIRST_PAYMENT, practice=True))
+    submit_as_buyer(
+        partition, registration, commands.OpenPayment(registration.id, FIRST_PAYMENT, practice=True)
+    )
     after = registration_after(pay_in_test_mode(partition, registration))
-    assert (after.status, after.is_practice) == (RegistrationStatus.CONFIRMED, True)
-    scan = ask.CheckIn(after.seats[0].number, 1, "scan")
-    assert partition.ask(scan, event).decision.refusal is Refusal.PRACTICE_TICKET
+    assert (after.status, after.is_test_mode) == (RegistrationStatus.CONFIRMED, True)
+    scan = commands.CheckIn(after.seats[0].number, holder=1, scan_id="scan")
+    assert partition.submit(scan, event).decision.refusal is Refusal.PRACTICE_TICKET
     end_test_mode(partition, registration)
-    assert partition.ask(scan, event).decision.refusal is Refusal.PRACTICE_TICKET
+    assert partition.submit(scan, event).decision.refusal is Refusal.PRACTICE_TICKET
 
 
 def test_invoice_is_refused_for_a_test_ticket(partition: Partition, event: str):
     """Deleting the registration would leave a gap in the invoice numbers."""
     registration = register_online(partition, event)
     pay_in_test_mode(partition, registration)
-    judgement = by_contact(
-        partition, registration, ask.IssueInvoice(registration.id, "A-", "en", registration.box)
+    judgement = submit_as_buyer(
+        partition, registration, commands.IssueInvoice(registration.id, "A-", "en", registration.box)
     )
     assert judgement.decision.refusal is Refusal.PAYMENT_REFUSED
 
@@ -76,11 +78,13 @@ def test_invoiced_order_cannot_be_paid_in_test_mode(partition: Partition, event:
     confirmed = registration_after(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
     held = register_online(partition, event)
     for order in (confirmed, held):
-        by_contact(partition, order, ask.IssueInvoice(order.id, "A-", "en", order.box))
-        begun = by_contact(partition, order, ask.OpenPayment(order.id, FIRST_PAYMENT, practice=True))
+        submit_as_buyer(partition, order, commands.IssueInvoice(order.id, "A-", "en", order.box))
+        begun = submit_as_buyer(
+            partition, order, commands.OpenPayment(order.id, FIRST_PAYMENT, practice=True)
+        )
         assert begun.decision.refusal is Refusal.PAYMENT_REFUSED
         assert pay_in_test_mode(partition, order).decision.refusal is Refusal.PAYMENT_REFUSED
-        assert not partition.registration(order.id).is_practice
+        assert not partition.registration(order.id).is_test_mode
 
 
 def test_ending_test_mode_silently_deletes_test_tickets_and_frees_their_seats(
@@ -97,8 +101,8 @@ def test_ending_test_mode_silently_deletes_test_tickets_and_frees_their_seats(
     assert kinds(judgement) == [FactKind.REGISTRATION_DELETED, FactKind.REGISTRATION_PROMOTED]
     assert addressees(judgement.facts[0]) == []
     assert partition.registration(waitlisted.id).status is RegistrationStatus.CONFIRMED
-    for body in (ask.Cancel(registration.id), ask.EndTestMode(registration.id)):
-        assert partition.ask(body, event).decision.refusal is Refusal.UNKNOWN_REGISTRATION
+    for body in (commands.Cancel(registration.id), commands.EndTestMode(registration.id)):
+        assert partition.submit(body, event).decision.refusal is Refusal.UNKNOWN_REGISTRATION
     assert pay_in_test_mode(partition, registration).decision.refusal is Refusal.UNKNOWN_REGISTRATION
 
 
@@ -114,37 +118,45 @@ def test_real_and_test_online_payments_cannot_be_mixed(partition: Partition, eve
     real_order, test_order = register_online(partition, event), register_online(partition, event)
     open_payment(partition, real_order)
     record_provider_payment(partition, real_order, 30_000)
-    by_contact(partition, real_order, ask.ChooseAddOn(real_order.id, real_order.seats[0].number, "rust"))
-    begun = by_contact(partition, real_order, ask.OpenPayment(real_order.id, FIRST_PAYMENT, practice=True))
+    submit_as_buyer(
+        partition, real_order, commands.ChooseAddOn(real_order.id, real_order.seats[0].number, "rust")
+    )
+    begun = submit_as_buyer(
+        partition, real_order, commands.OpenPayment(real_order.id, FIRST_PAYMENT, practice=True)
+    )
     assert begun.decision.refusal is Refusal.PAYMENT_REFUSED
     assert pay_in_test_mode(partition, real_order).decision.refusal is Refusal.PAYMENT_REFUSED
     pay_in_test_mode(partition, test_order)
-    by_contact(partition, test_order, ask.ChooseAddOn(test_order.id, test_order.seats[0].number, "rust"))
+    submit_as_buyer(
+        partition, test_order, commands.ChooseAddOn(test_order.id, test_order.seats[0].number, "rust")
+    )
     assert open_payment(partition, test_order).decision.refusal is Refusal.PAYMENT_REFUSED
 
 
 def test_transferred_test_ticket_remains_a_test_ticket(partition: Partition, event: str):
     registration = register_online(partition, event, "std", "std")
     pay_in_test_mode(partition, registration, 60_000)
-    judgement = by_contact(
+    judgement = submit_as_buyer(
         partition,
         registration,
-        ask.Transfer(registration.id, "someone", registration.box, seat=registration.seats[0].number),
+        commands.Transfer(registration.id, "someone", registration.box, seat=registration.seats[0].number),
     )
-    assert [fact.registration.is_practice for fact in judgement.facts] == [True, True]
+    assert [fact.registration.is_test_mode for fact in judgement.facts] == [True, True]
 
 
 def test_test_payment_also_marks_a_ticket_transferred_during_checkout(partition: Partition, event: str):
     registration = register_online(partition, event, "std", "std")
-    by_contact(partition, registration, ask.OpenPayment(registration.id, FIRST_PAYMENT, practice=True))
-    by_contact(
+    submit_as_buyer(
+        partition, registration, commands.OpenPayment(registration.id, FIRST_PAYMENT, practice=True)
+    )
+    submit_as_buyer(
         partition,
         registration,
-        ask.Transfer(registration.id, "someone", registration.box, seat=registration.seats[0].number),
+        commands.Transfer(registration.id, "someone", registration.box, seat=registration.seats[0].number),
     )
     judgement = pay_in_test_mode(partition, registration, 60_000)
     assert {fact.registration.id for fact in judgement.facts} > {registration.id}
-    assert all(fact.registration.is_practice for fact in judgement.facts)
+    assert all(fact.registration.is_test_mode for fact in judgement.facts)
 
 
 def test_real_bank_transfer_turns_a_test_ticket_into_a_real_one():
@@ -153,9 +165,15 @@ def test_real_bank_transfer_turns_a_test_ticket_into_a_real_one():
     event = partition.create(conference(payment=PaymentTerms(at_door=True, online=OnlinePayment())))
     registration = register_online(partition, event)
     pay_in_test_mode(partition, registration)
-    transfer = ask.RecordPayment(registration.id, registration.person, 30_000, "bank 1", MoneySource.TRANSFER)
-    after = registration_after(partition.ask(transfer, event))
-    assert (after.is_practice, after.payment.paid_minor) == (False, 30_000)
+    transfer = commands.RecordPayment(
+        registration.id,
+        registration.person,
+        amount_minor=30_000,
+        reference="bank 1",
+        source=MoneySource.TRANSFER,
+    )
+    after = registration_after(partition.submit(transfer, event))
+    assert (after.is_test_mode, after.payment.paid_minor) == (False, 30_000)
     assert [payment.source for payment in after.account.payments] == [MoneySource.TRANSFER]
     assert end_test_mode(partition, registration).facts == []
     assert partition.registration(registration.id).status is RegistrationStatus.CONFIRMED

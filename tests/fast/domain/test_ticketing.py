@@ -14,23 +14,23 @@ from tests.support.domain.conference import (
     DAY_S,
     TRANSFER,
     addons,
-    by_contact,
     by_ticket,
     conference,
     registration_after,
+    submit_as_buyer,
     with_workshop,
 )
 from tests.support.domain.partition import (
     Partition,
     category,
+    dummy_payload,
     event_spec,
     kinds,
-    sealed,
     under_rules,
     with_capacity,
 )
-from tests.support.rules_versions import TICKETING
-from veltrix.domain import commands as ask
+from tests.support.rules_versions import VERSION_4
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
 from veltrix.domain.events.event import (
@@ -68,8 +68,8 @@ def ticket_of_type(registration: Registration, key: str) -> Ticket:
 
 
 def record_payment(partition: Partition, registration: Registration, amount_minor: int) -> Judgement:
-    body = ask.RecordPayment(registration.id, registration.person, amount_minor)
-    return partition.ask(body, registration.event)
+    body = commands.RecordPayment(registration.id, registration.person, amount_minor)
+    return partition.submit(body, registration.event)
 
 
 # -- the waitlist --------------------------------------------------------------------------------
@@ -103,9 +103,9 @@ def test_nothing_is_reserved_for_a_waiting_party(partition: Partition):
     partition.registered(event, "std")
     late = partition.registered(event, "std")
     assert partition.registration(late).status is RegistrationStatus.WAITLISTED
-    partition.ask(ask.Cancel(first), event)
+    partition.submit(commands.Cancel(first), event)
     assert partition.registration(waiting).status is RegistrationStatus.CONFIRMED
-    partition.ask(ask.Cancel(other), event)
+    partition.submit(commands.Cancel(other), event)
     assert partition.registration(late).status is RegistrationStatus.CONFIRMED
 
 
@@ -115,7 +115,7 @@ def test_nothing_is_reserved_for_a_waiting_party(partition: Partition):
 def test_small_party_overtakes_a_larger_one_only_in_skip_mode(
     partition: Partition, mode: WaitlistMode, status: str
 ):
-    event = partition.create(event_spec(3, waitlist=Waitlist(5, mode)))
+    event = partition.create(event_spec(3, waitlist=Waitlist(size=5, mode=mode)))
     for party in (("std", "std"), ("std", "std"), ("std",)):
         partition.register(event, *party)
     assert partition.statuses(event) == ["confirmed", "waitlisted", status]
@@ -126,9 +126,11 @@ def test_newcomer_does_not_overtake_pending_promotions(partition: Partition):
     event = partition.create(event_spec(1, waitlist=Waitlist(200)))
     for _ in range(131):
         partition.register(event)
-    assert partition.ask(ask.ChangeEvent(with_capacity(partition.event(event).spec, main=130), 2), event).more
+    assert partition.submit(
+        commands.ChangeEvent(with_capacity(partition.event(event).spec, main=130), if_version=2), event
+    ).more
     newcomer = partition.registered(event)
-    while partition.ask(ask.ContinuePromotions(), event, actor=Actor.SYSTEM).more:
+    while partition.submit(commands.ContinuePromotions(), event, actor=Actor.SYSTEM).more:
         pass
     assert partition.statuses(event) == [*["confirmed"] * 130, "waitlisted", "waitlisted"]
     assert partition.registration(newcomer).status is RegistrationStatus.WAITLISTED
@@ -137,7 +139,7 @@ def test_newcomer_does_not_overtake_pending_promotions(partition: Partition):
 def test_full_workshop_blocks_the_conference_only_under_old_rules():
     """Logs decided before rules version 4 must replay unchanged."""
     spec = conference(categories=(category("std"), category("both", "main", "rust")))
-    before, after = under_rules(3), under_rules(TICKETING)
+    before, after = under_rules(3), under_rules(VERSION_4)
     for partition in (before, after):
         event = partition.create(spec)
         for kind in ("both", "both", "std"):
@@ -152,8 +154,8 @@ def test_first_command_after_an_upgrade_promotes_parties_blocked_by_old_rules():
     event = partition.create(conference(categories=(category("std"), category("both", "main", "rust"))))
     for kind in ("both", "both", "std"):
         partition.register(event, kind)
-    partition.ask(ask.AdoptRules(TICKETING), actor=Actor.SYSTEM)
-    partition.ask(ask.ContinuePromotions(), event, actor=Actor.SYSTEM)
+    partition.submit(commands.AdoptRules(VERSION_4), actor=Actor.SYSTEM)
+    partition.submit(commands.ContinuePromotions(), event, actor=Actor.SYSTEM)
     assert partition.statuses(event) == ["confirmed", "waitlisted", "confirmed"]
 
 
@@ -168,10 +170,10 @@ def test_addon_waitlist_position_dates_from_the_request(partition: Partition):
     anna = with_workshop(partition, event)
     assert (anna.status, addons(anna)) == (RegistrationStatus.WAITLISTED, {"rust": AddOnStatus.WAITING})
     spec = with_capacity(partition.event(event).spec, main=3)
-    partition.ask(ask.ChangeEvent(spec, 2), event)
-    partition.ask(ask.ChangeEvent(with_capacity(spec, main=4), 3), event)
+    partition.submit(commands.ChangeEvent(spec, if_version=2), event)
+    partition.submit(commands.ChangeEvent(with_capacity(spec, main=4), if_version=3), event)
     ben = with_workshop(partition, event)
-    partition.ask(ask.Cancel(first.id), event)
+    partition.submit(commands.Cancel(first.id), event)
     assert addons(partition.registration(anna.id)) == {"rust": AddOnStatus.GIVEN}
     assert addons(partition.registration(ben.id)) == {"rust": AddOnStatus.WAITING}
 
@@ -182,7 +184,7 @@ def test_an_addon_is_given_only_once_its_ticket_has_a_seat(partition: Partition)
     first = partition.registered(event)
     waiting = with_workshop(partition, event)
     assert partition.state_of(event).pools["rust"].taken == 0
-    cancelled = partition.ask(ask.Cancel(first), event)
+    cancelled = partition.submit(commands.Cancel(first), event)
     assert kinds(cancelled) == [
         FactKind.REGISTRATION_CANCELLED,
         FactKind.REGISTRATION_PROMOTED,
@@ -202,8 +204,8 @@ def test_earlier_request_gets_the_workshop_when_ticket_and_workshop_free_up_toge
         for registration in registrations.values()
         if registration and registration.id not in (first.id, anna.id)
     )
-    partition.ask(ask.ChooseAddOn(second.id, second.seats[0].number, "rust"), event)
-    partition.ask(ask.Cancel(first.id), event)
+    partition.submit(commands.ChooseAddOn(second.id, second.seats[0].number, "rust"), event)
+    partition.submit(commands.Cancel(first.id), event)
     assert addons(partition.registration(anna.id)) == {"rust": AddOnStatus.GIVEN}
     assert addons(partition.registration(second.id)) == {"rust": AddOnStatus.WAITING}
 
@@ -223,9 +225,9 @@ def test_waitlisted_addon_counts_as_the_one_choice_of_its_group(partition: Parti
     with_workshop(partition, event)
     waiting = with_workshop(partition, event)
     ticket, workshop = waiting.seats
-    both = by_contact(partition, waiting, ask.ChooseAddOn(waiting.id, ticket.number, "cook"))
+    both = submit_as_buyer(partition, waiting, commands.ChooseAddOn(waiting.id, ticket.number, "cook"))
     assert both.decision.refusal is Refusal.ADDON_NOT_ALLOWED
-    moved = by_contact(partition, waiting, ask.Move(waiting.id, workshop.number, "cook"))
+    moved = submit_as_buyer(partition, waiting, commands.Move(waiting.id, workshop.number, "cook"))
     assert kinds(moved) == [FactKind.REGISTRATION_MOVED, FactKind.ADDON_PROMOTED]
     assert addons(partition.registration(waiting.id)) == {"cook": AddOnStatus.GIVEN}
 
@@ -266,7 +268,7 @@ def test_cancelling_a_ticket_ends_its_addons(partition: Partition):
     event = partition.create(conference())
     chosen = ((0, "rust"), (0, "dinner"), (1, "rust"))
     party = registration_after(partition.register(event, "std", "std", addons=chosen))
-    partition.ask(ask.Cancel(party.id, party.seats[0].number), event)
+    partition.submit(commands.Cancel(party.id, party.seats[0].number), event)
     after = partition.registration(party.id)
     assert [(ticket.category, ticket.has_place) for ticket in after.seats] == [
         *(("std", False), ("std", True)),
@@ -280,9 +282,11 @@ def test_repeatedly_choosing_and_cancelling_an_addon_reuses_its_number(partition
     registration = partition.registration(partition.registered(event))
     [ticket] = registration.seats
     for _ in range(3):
-        chosen = by_contact(partition, registration, ask.ChooseAddOn(registration.id, ticket.number, "rust"))
+        chosen = submit_as_buyer(
+            partition, registration, commands.ChooseAddOn(registration.id, ticket.number, "rust")
+        )
         seat = ticket_of_type(registration_after(chosen), "rust").number
-        by_contact(partition, registration, ask.Cancel(registration.id, seat))
+        submit_as_buyer(partition, registration, commands.Cancel(registration.id, seat))
     assert [item.number for item in partition.registration(registration.id).seats] == [1, 2]
 
 
@@ -290,8 +294,14 @@ def test_one_ticket_code_covers_the_addons(partition: Partition):
     """A workshop has no code of its own that could open the main door."""
     event = partition.create(conference())
     ticket, workshop = with_workshop(partition, event).seats
-    assert partition.ask(ask.CheckIn(workshop.number, 1, "a"), event).decision.refusal is Refusal.UNKNOWN_SEAT
-    assert partition.ask(ask.CheckIn(ticket.number, 1, "b"), event).decision.refusal is None
+    assert (
+        partition.submit(commands.CheckIn(workshop.number, holder=1, scan_id="a"), event).decision.refusal
+        is Refusal.UNKNOWN_SEAT
+    )
+    assert (
+        partition.submit(commands.CheckIn(ticket.number, holder=1, scan_id="b"), event).decision.refusal
+        is None
+    )
 
 
 # -- codes ---------------------------------------------------------------------------------------
@@ -318,13 +328,13 @@ def test_speaker_code_locks_only_the_speaker_ticket_type(partition: Partition):
 
 def test_a_code_that_lowers_all_prices_unlocks_nothing(partition: Partition):
     """Otherwise whoever reads a newsletter could register as a speaker."""
-    sale = AccessCode("sale", discount=Discount(DiscountKind.PERCENT, 1_000), locks=False)
+    sale = AccessCode("sale", discount=Discount(DiscountKind.PERCENT, value=1_000), locks=False)
     event = partition.create(spec_with_speakers(SPEAKERS, sale))
     refused = partition.register(event, "speaker", access_code="sale").decision.refusal
     assert refused is Refusal.ACCESS_CODE_INVALID
     registration = partition.registration(partition.registered(event, "std", access_code="sale"))
-    moved = by_contact(
-        partition, registration, ask.Move(registration.id, registration.seats[0].number, "speaker")
+    moved = submit_as_buyer(
+        partition, registration, commands.Move(registration.id, registration.seats[0].number, "speaker")
     )
     assert moved.decision.refusal is Refusal.CATEGORY_NOT_ON_SALE
 
@@ -352,7 +362,7 @@ def test_ticket_with_addons_consumes_one_code_use_until_cancelled(partition: Par
     partition.registered(event, "speaker", access_code="speakers", addons=dinner)
     third = partition.register(event, "speaker", access_code="speakers")
     assert third.decision.refusal is Refusal.ACCESS_CODE_USED_UP
-    partition.ask(ask.Cancel(first), event)
+    partition.submit(commands.Cancel(first), event)
     assert partition.register(event, "speaker", access_code="speakers").decision.refusal is None
 
 
@@ -361,22 +371,22 @@ def test_the_code_of_a_ticket_still_counts_when_addons_are_chosen(partition: Par
     event = partition.create(spec_with_speakers())
     registration = partition.registration(partition.registered(event, "speaker", access_code="speakers"))
     other = partition.registration(partition.registered(event, "std"))
-    chosen = ask.ChooseAddOn(registration.id, registration.seats[0].number, "speakers-dinner")
-    assert by_contact(partition, registration, chosen).decision.refusal is None
+    chosen = commands.ChooseAddOn(registration.id, registration.seats[0].number, "speakers-dinner")
+    assert submit_as_buyer(partition, registration, chosen).decision.refusal is None
     assert partition.state_of(event).code_uses == {"speakers": 1}
-    moved = by_contact(partition, other, ask.Move(other.id, other.seats[0].number, "speaker"))
+    moved = submit_as_buyer(partition, other, commands.Move(other.id, other.seats[0].number, "speaker"))
     assert moved.decision.refusal is Refusal.CATEGORY_NOT_ON_SALE
 
 
 @pytest.mark.parametrize(
     ("discount", "price_minor"),
     [
-        (Discount(DiscountKind.PERCENT, 2_000), 24_000),
-        (Discount(DiscountKind.PERCENT, 3_333), 20_001),
-        (Discount(DiscountKind.AMOUNT, 5_000), 25_000),
-        (Discount(DiscountKind.AMOUNT, 50_000), 0),
-        (Discount(DiscountKind.PRICE, 9_900), 9_900),
-        (Discount(DiscountKind.PRICE, 50_000), 30_000),
+        (Discount(DiscountKind.PERCENT, value=2_000), 24_000),
+        (Discount(DiscountKind.PERCENT, value=3_333), 20_001),
+        (Discount(DiscountKind.AMOUNT, value=5_000), 25_000),
+        (Discount(DiscountKind.AMOUNT, value=50_000), 0),
+        (Discount(DiscountKind.PRICE, value=9_900), 9_900),
+        (Discount(DiscountKind.PRICE, value=50_000), 30_000),
     ],
     ids=str,
 )
@@ -392,7 +402,7 @@ def test_code_discounts_only_its_ticket_types_and_never_below_zero_or_upward(
 
 def test_a_discount_reaches_as_many_tickets_as_uses_are_left(partition: Partition):
     """Two of three tickets are cheaper; then the code is used up."""
-    code = AccessCode("code", uses=2, discount=Discount(DiscountKind.PRICE, 0), locks=False)
+    code = AccessCode("code", uses=2, discount=Discount(DiscountKind.PRICE, value=0), locks=False)
     event = partition.create(spec_with_speakers(code))
     party = registration_after(partition.register(event, "std", "std", "std", access_code="code"))
     assert [ticket.price_minor for ticket in party.seats] == [0, 0, 30_000]
@@ -403,15 +413,17 @@ def test_a_discount_reaches_as_many_tickets_as_uses_are_left(partition: Partitio
 
 def test_expired_code_is_refused(partition: Partition):
     closes_ms = partition.now_ms + 1_000
-    event = partition.create(spec_with_speakers(replace(SPEAKERS, valid=Window(None, closes_ms))))
+    event = partition.create(
+        spec_with_speakers(replace(SPEAKERS, valid=Window(opens_ms=None, closes_ms=closes_ms)))
+    )
     assert partition.register(event, "speaker", access_code="speakers").decision.refusal is None
-    partition.later(1)
+    partition.advance_time(1)
     late = partition.register(event, "speaker", access_code="speakers")
     assert late.decision.refusal is Refusal.ACCESS_CODE_INVALID
 
 
 def test_each_code_of_a_batch_is_valid_for_one_ticket(partition: Partition):
-    batch = CodeBatch("press", 5_000, replace(SPEAKERS, hash="", uses=None))
+    batch = CodeBatch("press", count=5_000, effect=replace(SPEAKERS, hash="", uses=None))
     event = partition.create(replace(spec_with_speakers(), access_codes=(), code_batches=(batch,)))
     first = partition.registered(event, "speaker", access_code="press/4711")
     again = partition.register(event, "speaker", access_code="press/4711")
@@ -420,7 +432,7 @@ def test_each_code_of_a_batch_is_valid_for_one_ticket(partition: Partition):
     for unknown in ("press/5000", "press/04711", "press/-1", "press/", "other/1"):
         refusal = partition.register(event, "speaker", access_code=unknown).decision.refusal
         assert refusal is Refusal.ACCESS_CODE_INVALID
-    partition.ask(ask.Cancel(first), event)
+    partition.submit(commands.Cancel(first), event)
     assert partition.register(event, "speaker", access_code="press/4711").decision.refusal is None
 
 
@@ -440,20 +452,20 @@ def test_an_attendee_changes_only_their_own_ticket(partition: Partition):
     event = partition.create(conference())
     party = register_two_friends(partition, event)
     annas, bens, *_ = party.seats
-    corrected = ask.ChangeAnswers(party.id, "ben", sealed("cmd_" + "1" * 32), 1)
+    corrected = commands.ChangeAnswers(party.id, "ben", dummy_payload("cmd_" + "1" * 32), form_version=1)
     assert by_ticket(partition, party, bens, corrected).decision.refusal is None
     after = partition.registration(party.id)
     assert (after.box, after.seats[1].box) == (party.box, corrected.box)
     for body, refusal in (
-        (ask.Cancel(party.id, annas.number), Refusal.UNKNOWN_SEAT),
-        (ask.Cancel(party.id), Refusal.UNKNOWN_SEAT),
-        (ask.Transfer(party.id, "cleo", sealed("cmd_1"), annas.number), Refusal.UNKNOWN_SEAT),
-        (ask.Transfer(party.id, "cleo", sealed("cmd_1")), Refusal.UNKNOWN_SEAT),
-        (ask.ChooseAddOn(party.id, bens.number, "dinner"), Refusal.ORGANIZER_MUST_CHANGE),
-        (ask.Move(party.id, bens.number, "student"), Refusal.ORGANIZER_MUST_CHANGE),
+        (commands.Cancel(party.id, annas.number), Refusal.UNKNOWN_SEAT),
+        (commands.Cancel(party.id), Refusal.UNKNOWN_SEAT),
+        (commands.Transfer(party.id, "cleo", dummy_payload("cmd_1"), annas.number), Refusal.UNKNOWN_SEAT),
+        (commands.Transfer(party.id, "cleo", dummy_payload("cmd_1")), Refusal.UNKNOWN_SEAT),
+        (commands.ChooseAddOn(party.id, bens.number, "dinner"), Refusal.ORGANIZER_MUST_CHANGE),
+        (commands.Move(party.id, bens.number, "student"), Refusal.ORGANIZER_MUST_CHANGE),
     ):
         assert by_ticket(partition, party, bens, body).decision.refusal is refusal
-    assert by_ticket(partition, party, bens, ask.Cancel(party.id, bens.number)).decision.refusal is None
+    assert by_ticket(partition, party, bens, commands.Cancel(party.id, bens.number)).decision.refusal is None
     assert [ticket.active for ticket in partition.registration(party.id).seats] == [True, False, True, False]
 
 
@@ -462,18 +474,18 @@ def test_transfer_moves_a_ticket_and_its_addons_to_a_new_registration(partition:
     event = partition.create(conference())
     ahead = registration_after(partition.register(event, "std", addons=((0, "rust"),)))
     anna = with_workshop(partition, event, "rust", "dinner", person="anna")
-    transfer = ask.Transfer(anna.id, "cleo", sealed("cmd_" + "1" * 32), anna.seats[0].number)
-    judgement = by_contact(partition, anna, transfer)
+    transfer = commands.Transfer(anna.id, "cleo", dummy_payload("cmd_" + "1" * 32), anna.seats[0].number)
+    judgement = submit_as_buyer(partition, anna, transfer)
     assert kinds(judgement) == [FactKind.REGISTRATION_TRANSFERRED, FactKind.REGISTRATION_RECEIVED]
     cleo = registration_after(judgement)
     assert (cleo.person, cleo.box, cleo.status) == ("cleo", transfer.box, RegistrationStatus.CONFIRMED)
     assert addons(cleo) == {"rust": AddOnStatus.WAITING, "dinner": AddOnStatus.GIVEN}
     assert partition.registration(anna.id).status is RegistrationStatus.CANCELLED
-    by_contact(partition, anna, ask.Cancel(anna.id))
+    submit_as_buyer(partition, anna, commands.Cancel(anna.id))
     for ticket in anna.seats:
-        refused = by_contact(partition, anna, ask.Cancel(anna.id, ticket.number))
+        refused = submit_as_buyer(partition, anna, commands.Cancel(anna.id, ticket.number))
         assert refused.decision.refusal is Refusal.NOT_ACTIVE
-    partition.ask(ask.Cancel(ahead.id), event)
+    partition.submit(commands.Cancel(ahead.id), event)
     assert addons(partition.registration(cleo.id))["rust"] is AddOnStatus.GIVEN
 
 
@@ -482,7 +494,9 @@ def test_transferred_ticket_takes_its_share_of_the_payment(partition: Partition)
     party = register_two_friends(partition, event)
     record_payment(partition, party, 70_000)
     cleo = registration_after(
-        partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1"), party.seats[1].number), event)
+        partition.submit(
+            commands.Transfer(party.id, "cleo", dummy_payload("cmd_1"), party.seats[1].number), event
+        )
     )
     for registration in (partition.registration(party.id), cleo):
         assert (registration.payment.method, registration.payment.paid_minor) == (
@@ -495,7 +509,9 @@ def test_transferred_ticket_takes_its_share_of_the_payment(partition: Partition)
 def test_transferring_a_registration_leaves_guests_tickets_unchanged(partition: Partition):
     event = partition.create(conference())
     party = register_two_friends(partition, event)
-    after = registration_after(partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1")), event))
+    after = registration_after(
+        partition.submit(commands.Transfer(party.id, "cleo", dummy_payload("cmd_1")), event)
+    )
     assert (after.person, after.holder) == ("cleo", 2)
     assert [ticket.holder for ticket in after.tickets()] == [2, 1]
     assert after.seats[1].box == party.seats[1].box
@@ -505,7 +521,9 @@ def test_transfer_within_a_waitlisted_party_changes_only_the_attendee(partition:
     event = partition.create(conference(2, payment=PaymentTerms(transfer=TRANSFER)))
     partition.registered(event)
     party = register_two_friends(partition, event)
-    judgement = partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1"), party.seats[1].number), event)
+    judgement = partition.submit(
+        commands.Transfer(party.id, "cleo", dummy_payload("cmd_1"), party.seats[1].number), event
+    )
     assert kinds(judgement) == [FactKind.REGISTRATION_TRANSFERRED]
     assert [(ticket.person or None, ticket.holder) for ticket in registration_after(judgement).tickets()] == [
         (None, 1),
@@ -518,22 +536,27 @@ def test_event_can_forbid_transfers_and_cancellations_by_registrants(partition: 
     event = partition.create(conference(1, passing_on=False, returning=False))
     registration = partition.registration(partition.registered(event))
     waiting = partition.registration(partition.registered(event))
-    for body in (ask.Cancel(registration.id), ask.Transfer(registration.id, "cleo", sealed("cmd_1"))):
-        assert by_contact(partition, registration, body).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
-    assert by_contact(partition, waiting, ask.Cancel(waiting.id)).decision.refusal is None
-    assert partition.ask(ask.Cancel(registration.id), event).decision.refusal is None
+    for body in (
+        commands.Cancel(registration.id),
+        commands.Transfer(registration.id, "cleo", dummy_payload("cmd_1")),
+    ):
+        assert (
+            submit_as_buyer(partition, registration, body).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+        )
+    assert submit_as_buyer(partition, waiting, commands.Cancel(waiting.id)).decision.refusal is None
+    assert partition.submit(commands.Cancel(registration.id), event).decision.refusal is None
 
 
 def test_only_organizers_can_cancel_after_the_return_deadline(partition: Partition):
     event = partition.create(conference(2, returning_until=48))
     first, second = (partition.registration(partition.registered(event)) for _ in range(2))
     ends_s = (partition.event(event).spec.starts_ms() - partition.now_ms) // 1000 - 48 * 3600
-    partition.later(ends_s - 1)
-    assert by_contact(partition, first, ask.Cancel(first.id)).decision.refusal is None
-    partition.later(1)
-    late = by_contact(partition, second, ask.Cancel(second.id))
+    partition.advance_time(ends_s - 1)
+    assert submit_as_buyer(partition, first, commands.Cancel(first.id)).decision.refusal is None
+    partition.advance_time(1)
+    late = submit_as_buyer(partition, second, commands.Cancel(second.id))
     assert late.decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
-    assert partition.ask(ask.Cancel(second.id), event).decision.refusal is None
+    assert partition.submit(commands.Cancel(second.id), event).decision.refusal is None
 
 
 def test_transfer_respects_one_per_email_unless_it_is_to_oneself(partition: Partition):
@@ -541,9 +564,9 @@ def test_transfer_respects_one_per_email_unless_it_is_to_oneself(partition: Part
     anna = partition.registration(partition.registered(event, person="anna"))
     partition.registered(event, person="ben")
     seat = anna.seats[0].number
-    to_ben = partition.ask(ask.Transfer(anna.id, "ben", sealed("cmd_1"), seat), event)
+    to_ben = partition.submit(commands.Transfer(anna.id, "ben", dummy_payload("cmd_1"), seat), event)
     assert to_ben.decision.refusal is Refusal.ALREADY_REGISTERED
-    to_anna = partition.ask(ask.Transfer(anna.id, "anna", sealed("cmd_1"), seat), event)
+    to_anna = partition.submit(commands.Transfer(anna.id, "anna", dummy_payload("cmd_1"), seat), event)
     assert kinds(to_anna) == [FactKind.REGISTRATION_TRANSFERRED]
     assert registration_after(to_anna).seats[0].holder == 2
 
@@ -574,7 +597,7 @@ def test_only_orders_paid_by_bank_transfer_are_held(partition: Partition, bank_t
 
 def test_only_full_payment_confirms_a_held_ticket(partition: Partition, bank_transfer_event: str):
     held = registration_after(partition.register(bank_transfer_event, "std"))
-    by_registrant = by_contact(partition, held, ask.ConfirmHold(held.id))
+    by_registrant = submit_as_buyer(partition, held, commands.ConfirmHold(held.id))
     assert by_registrant.decision.refusal is Refusal.ORGANIZER_MUST_CONFIRM
     part = record_payment(partition, held, 10_000)
     assert kinds(part) == [FactKind.REGISTRATION_PAYMENT_RECORDED]
@@ -587,10 +610,10 @@ def test_registrant_cannot_confirm_an_unpaid_hold_after_payments_are_disabled(
 ):
     held = registration_after(partition.register(bank_transfer_event, "std"))
     spec = replace(partition.event(bank_transfer_event).spec, payment=None, holds=Holds(600))
-    partition.ask(ask.ChangeEvent(spec, 2), bank_transfer_event)
-    by_registrant = by_contact(partition, held, ask.ConfirmHold(held.id))
+    partition.submit(commands.ChangeEvent(spec, if_version=2), bank_transfer_event)
+    by_registrant = submit_as_buyer(partition, held, commands.ConfirmHold(held.id))
     assert by_registrant.decision.refusal is Refusal.ORGANIZER_MUST_CONFIRM
-    assert kinds(partition.ask(ask.ConfirmHold(held.id), bank_transfer_event)) == [
+    assert kinds(partition.submit(commands.ConfirmHold(held.id), bank_transfer_event)) == [
         FactKind.REGISTRATION_CONFIRMED
     ]
 
@@ -605,8 +628,10 @@ def test_waitlisted_addon_keeps_the_price_at_the_time_of_request(
     doubled = tuple(
         replace(ticket_type, price_minor=ticket_type.price_minor * 2) for ticket_type in spec.categories
     )
-    partition.ask(ask.ChangeEvent(replace(spec, categories=doubled), 2), bank_transfer_event)
-    partition.ask(ask.Cancel(first.id), bank_transfer_event)
+    partition.submit(
+        commands.ChangeEvent(replace(spec, categories=doubled), if_version=2), bank_transfer_event
+    )
+    partition.submit(commands.Cancel(first.id), bank_transfer_event)
     assert partition.registration(second.id).total_minor() == 35_000
 
 
@@ -621,7 +646,7 @@ def test_priced_tickets_are_refused_after_the_bank_transfer_cutoff():
     free = replace(category("free"), price_minor=0)
     spec = conference(payment=PaymentTerms(transfer=replace(TRANSFER, ends_days=5)))
     event = partition.create(replace(spec, categories=(*spec.categories, free)))
-    partition.later((spec.starts_ms() - partition.now_ms) / 1000 - 4 * 86_400)
+    partition.advance_time((spec.starts_ms() - partition.now_ms) / 1000 - 4 * 86_400)
     assert partition.register(event, "std").decision.refusal is Refusal.PAYMENT_REFUSED
     assert registration_after(partition.register(event, "free")).status is RegistrationStatus.CONFIRMED
     late = registration_after(partition.register(event, "std", actor=Actor.ORGANIZER))
@@ -633,17 +658,21 @@ def test_unpaid_addon_expires_without_affecting_its_paid_ticket(
 ):
     registration = buy_ticket(partition, bank_transfer_event)
     chosen = registration_after(
-        by_contact(
-            partition, registration, ask.ChooseAddOn(registration.id, registration.seats[0].number, "rust")
+        submit_as_buyer(
+            partition,
+            registration,
+            commands.ChooseAddOn(registration.id, registration.seats[0].number, "rust"),
         )
     )
     assert (chosen.status, addons(chosen)) == (RegistrationStatus.CONFIRMED, {"rust": AddOnStatus.HELD})
-    expiry = ask.ExpireHold(chosen.id, chosen.hold_number)
-    partition.later(14 * DAY_S - 1)
-    early = partition.ask(expiry, bank_transfer_event, actor=Actor.SYSTEM)
+    expiry = commands.ExpireHold(chosen.id, chosen.hold_number)
+    partition.advance_time(14 * DAY_S - 1)
+    early = partition.submit(expiry, bank_transfer_event, actor=Actor.SYSTEM)
     assert early.decision.refusal is Refusal.HOLD_NOT_DUE
-    partition.later(1)
-    assert kinds(partition.ask(expiry, bank_transfer_event, actor=Actor.SYSTEM)) == [FactKind.ADDON_EXPIRED]
+    partition.advance_time(1)
+    assert kinds(partition.submit(expiry, bank_transfer_event, actor=Actor.SYSTEM)) == [
+        FactKind.ADDON_EXPIRED
+    ]
     after = partition.registration(registration.id)
     assert (after.status, addons(after)) == (RegistrationStatus.CONFIRMED, {"rust": AddOnStatus.EXPIRED})
     assert after.hold_deadline_ms is None
@@ -653,14 +682,14 @@ def test_unpaid_addon_expires_without_affecting_its_paid_ticket(
 def test_each_addon_has_its_own_deadline(partition: Partition, bank_transfer_event: str):
     registration = buy_ticket(partition, bank_transfer_event)
     ticket = registration.seats[0].number
-    by_contact(partition, registration, ask.ChooseAddOn(registration.id, ticket, "rust"))
-    partition.later(DAY_S)
+    submit_as_buyer(partition, registration, commands.ChooseAddOn(registration.id, ticket, "rust"))
+    partition.advance_time(DAY_S)
     chosen = registration_after(
-        by_contact(partition, registration, ask.ChooseAddOn(registration.id, ticket, "dinner"))
+        submit_as_buyer(partition, registration, commands.ChooseAddOn(registration.id, ticket, "dinner"))
     )
-    partition.later(13 * DAY_S)
-    partition.ask(
-        ask.ExpireHold(registration.id, chosen.hold_number), bank_transfer_event, actor=Actor.SYSTEM
+    partition.advance_time(13 * DAY_S)
+    partition.submit(
+        commands.ExpireHold(registration.id, chosen.hold_number), bank_transfer_event, actor=Actor.SYSTEM
     )
     after = partition.registration(registration.id)
     assert addons(after) == {"rust": AddOnStatus.EXPIRED, "dinner": AddOnStatus.HELD}
@@ -674,8 +703,8 @@ def test_each_addon_has_its_own_deadline(partition: Partition, bank_transfer_eve
 
 def test_an_addon_does_not_extend_the_hold_of_a_ticket(partition: Partition, bank_transfer_event: str):
     held = registration_after(partition.register(bank_transfer_event, "std"))
-    partition.later(DAY_S)
-    chosen = by_contact(partition, held, ask.ChooseAddOn(held.id, held.seats[0].number, "rust"))
+    partition.advance_time(DAY_S)
+    chosen = submit_as_buyer(partition, held, commands.ChooseAddOn(held.id, held.seats[0].number, "rust"))
     assert registration_after(chosen).hold_deadline_ms == held.hold_deadline_ms
 
 
@@ -683,8 +712,8 @@ def test_late_payment_reinstates_ticket_and_addon_if_still_available(
     partition: Partition, bank_transfer_event: str
 ):
     held = with_workshop(partition, bank_transfer_event)
-    partition.later(14 * DAY_S)
-    partition.ask(ask.ExpireHold(held.id, 1), bank_transfer_event, actor=Actor.SYSTEM)
+    partition.advance_time(14 * DAY_S)
+    partition.submit(commands.ExpireHold(held.id, hold_number=1), bank_transfer_event, actor=Actor.SYSTEM)
     late = record_payment(partition, held, 35_000)
     assert [(fact.kind, fact.reason) for fact in late.facts] == [
         (FactKind.REGISTRATION_CONFIRMED, LATE_PAYMENT)
@@ -696,13 +725,13 @@ def test_late_payment_for_a_resold_seat_is_refundable(partition: Partition):
     event = partition.create(conference(1, payment=PaymentTerms(transfer=TRANSFER)))
     held = registration_after(partition.register(event, "std"))
     partition.registered(event)
-    partition.later(14 * DAY_S)
-    partition.ask(ask.ExpireHold(held.id, 1), event, actor=Actor.SYSTEM)
+    partition.advance_time(14 * DAY_S)
+    partition.submit(commands.ExpireHold(held.id, hold_number=1), event, actor=Actor.SYSTEM)
     after = registration_after(record_payment(partition, held, 30_000))
     assert (after.status, after.total_minor()) == (RegistrationStatus.EXPIRED, 0)
     assert (after.payment.method, after.payment.paid_minor) == (PaymentMethod.TRANSFER, 30_000)
     assert registration_after(record_payment(partition, held, -30_000)).payment == Payment(
-        PaymentMethod.TRANSFER, 0
+        PaymentMethod.TRANSFER, paid_minor=0
     )
     assert record_payment(partition, held, -1).decision.refusal is Refusal.PAYMENT_REFUSED
 
@@ -712,8 +741,8 @@ def test_late_payment_reinstates_the_ticket_without_a_resold_addon(
 ):
     held = with_workshop(partition, bank_transfer_event)
     with_workshop(partition, bank_transfer_event)
-    partition.later(14 * DAY_S)
-    partition.ask(ask.ExpireHold(held.id, 1), bank_transfer_event, actor=Actor.SYSTEM)
+    partition.advance_time(14 * DAY_S)
+    partition.submit(commands.ExpireHold(held.id, hold_number=1), bank_transfer_event, actor=Actor.SYSTEM)
     after = registration_after(record_payment(partition, held, 35_000))
     assert (after.status, addons(after)) == (RegistrationStatus.CONFIRMED, {"rust": AddOnStatus.EXPIRED})
     assert after.total_minor() == 30_000
@@ -722,7 +751,7 @@ def test_late_payment_reinstates_the_ticket_without_a_resold_addon(
 def test_cancelling_the_unpaid_ticket_confirms_the_paid_one(partition: Partition, bank_transfer_event: str):
     party = registration_after(partition.register(bank_transfer_event, "std", "std"))
     record_payment(partition, party, 30_000)
-    cancelled = by_contact(partition, party, ask.Cancel(party.id, party.seats[1].number))
+    cancelled = submit_as_buyer(partition, party, commands.Cancel(party.id, party.seats[1].number))
     assert kinds(cancelled) == [FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_CONFIRMED]
 
 
@@ -731,8 +760,8 @@ def test_paid_ticket_is_upgraded_only_by_the_organizer_but_downgraded_by_its_hol
 ):
     held = registration_after(partition.register(bank_transfer_event, "student"))
     registration = registration_after(record_payment(partition, held, 10_000))
-    up = ask.Move(registration.id, registration.seats[0].number, "std")
-    assert by_contact(partition, registration, up).decision.refusal is Refusal.PAYMENT_REFUSED
-    assert registration_after(partition.ask(up, bank_transfer_event)).total_minor() == 30_000
-    down = ask.Move(registration.id, registration.seats[0].number, "student")
-    assert registration_after(by_contact(partition, registration, down)).total_minor() == 10_000
+    up = commands.Move(registration.id, registration.seats[0].number, "std")
+    assert submit_as_buyer(partition, registration, up).decision.refusal is Refusal.PAYMENT_REFUSED
+    assert registration_after(partition.submit(up, bank_transfer_event)).total_minor() == 30_000
+    down = commands.Move(registration.id, registration.seats[0].number, "student")
+    assert registration_after(submit_as_buyer(partition, registration, down)).total_minor() == 10_000

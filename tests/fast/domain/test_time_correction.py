@@ -12,14 +12,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.domain.partition import NOW_MS, Partition, event_spec, kinds
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import corrected_time
 from veltrix.domain.events.event import EventStatus, Holds, Waitlist, Window
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.notices import addressees, had_part
+from veltrix.domain.notices import addressees, existed_at_change
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules_versions import Since
@@ -37,22 +36,22 @@ def partition(request: pytest.FixtureRequest) -> Partition:
 
 def set_clocks_back(partition: Partition, *, by_s: float) -> None:
     """Set all clocks back, and log time with them."""
-    partition.later(-by_s)
-    judgement = partition.ask(ask.CorrectTime(partition.now_ms), actor=Actor.SYSTEM)
+    partition.advance_time(-by_s)
+    judgement = partition.submit(commands.CorrectTime(partition.now_ms), actor=Actor.SYSTEM)
     assert (judgement.decision.outcome, judgement.facts) == (Outcome.ACCEPTED, [])
 
 
 def correct_hold(partition: Partition, event: str, registration: str, ahead_s: float) -> list[Fact]:
     """Send `CorrectHold` for a hold created while the clock was `ahead_s` ahead, and return the facts."""
     number = partition.registration(registration).hold_number
-    body = ask.CorrectHold(registration, number, round(ahead_s * 1000))
-    return partition.ask(body, event, actor=Actor.SYSTEM).facts
+    body = commands.CorrectHold(registration, number, round(ahead_s * 1000))
+    return partition.submit(body, event, actor=Actor.SYSTEM).facts
 
 
 def test_correction_sets_log_time_back_and_reopens_a_sales_window(partition: Partition):
-    partition.later(DAY_S)
+    partition.advance_time(DAY_S)
     closes_ms = NOW_MS + 3600_000
-    event = partition.create(event_spec(windows=(Window(None, closes_ms),)))
+    event = partition.create(event_spec(windows=(Window(opens_ms=None, closes_ms=closes_ms),)))
     assert partition.register(event).decision.refusal is Refusal.WINDOW_OVER
     set_clocks_back(partition, by_s=DAY_S)
     assert partition.state.log_time_ms == NOW_MS
@@ -82,19 +81,19 @@ def test_small_difference_does_not_set_log_time_back():
 def test_older_rules_refuse_a_time_correction_as_unknown():
     partition = Partition(PartitionState(0, rules_version=Since.TIME_CORRECTION - 1))
     partition.create(event_spec())
-    partition.later(-DAY_S)
-    judgement = partition.ask(ask.CorrectTime(partition.now_ms), actor=Actor.SYSTEM)
+    partition.advance_time(-DAY_S)
+    judgement = partition.submit(commands.CorrectTime(partition.now_ms), actor=Actor.SYSTEM)
     assert judgement.decision.refusal is Refusal.UNKNOWN_VERSION
     assert partition.state.log_time_ms == NOW_MS
 
 
 def test_duplicate_correction_does_not_set_log_time_back_again(partition: Partition):
     partition.create(event_spec())
-    partition.later(DAY_S)
+    partition.advance_time(DAY_S)
     partition.create(event_spec(slug="wrong"))
     set_clocks_back(partition, by_s=DAY_S)
     envelope, _ = partition.log[-1]
-    partition.later(3600)
+    partition.advance_time(3600)
     partition.create(event_spec(slug="later"))
     assert partition.judge(envelope).decision.outcome is Outcome.DUPLICATE
     assert partition.state.log_time_ms == NOW_MS + 3_600_000
@@ -102,10 +101,10 @@ def test_duplicate_correction_does_not_set_log_time_back_again(partition: Partit
 
 def test_hold_created_under_the_wrong_time_keeps_its_length(partition: Partition):
     """The registrant is sent the corrected deadline, not a notice of an extension."""
-    partition.later(DAY_S)
+    partition.advance_time(DAY_S)
     event = partition.create(event_spec(holds=Holds(600)))
     registration = partition.registered(event)
-    partition.later(60)
+    partition.advance_time(60)
     set_clocks_back(partition, by_s=DAY_S)
     [fact] = correct_hold(partition, event, registration, DAY_S)
     held = partition.registration(registration)
@@ -118,7 +117,7 @@ def test_hold_created_under_the_wrong_time_keeps_its_length(partition: Partition
 def test_hold_created_under_the_correct_time_is_unchanged(partition: Partition):
     event = partition.create(event_spec(holds=Holds(2 * DAY_S)))
     registration = partition.registered(event)
-    partition.later(DAY_S)
+    partition.advance_time(DAY_S)
     partition.create(event_spec(slug="wrong"))
     set_clocks_back(partition, by_s=DAY_S)
     assert correct_hold(partition, event, registration, DAY_S) == []
@@ -127,10 +126,10 @@ def test_hold_created_under_the_correct_time_is_unchanged(partition: Partition):
 
 def test_hold_restarts_in_full_if_the_clock_error_is_unknown(partition: Partition):
     """Only the process that corrected the time knows the error. Too long a hold is the safer mistake."""
-    partition.later(DAY_S)
+    partition.advance_time(DAY_S)
     event = partition.create(event_spec(holds=Holds(600)))
     registration = partition.registered(event)
-    partition.later(60)
+    partition.advance_time(60)
     set_clocks_back(partition, by_s=DAY_S)
     assert correct_hold(partition, event, registration, 0)
     assert partition.registration(registration).hold_deadline_ms == NOW_MS + 60_000 + 600_000
@@ -138,7 +137,7 @@ def test_hold_restarts_in_full_if_the_clock_error_is_unknown(partition: Partitio
 
 def test_hold_shortened_by_the_event_end_regains_its_length(partition: Partition):
     """By the wrong clock the event was nearly over, by the right one it is not."""
-    partition.later(-partition.now_ms / 1000 + event_spec().ends_ms() / 1000 - 60)
+    partition.advance_time(-partition.now_ms / 1000 + event_spec().ends_ms() / 1000 - 60)
     event = partition.create(event_spec(holds=Holds(600)))
     registration = partition.registered(event)
     assert partition.registration(registration).hold_deadline_ms == event_spec().ends_ms()
@@ -151,9 +150,9 @@ def test_correction_does_not_undo_expiries_or_the_end_of_an_event(partition: Par
     event = partition.create(event_spec(holds=Holds(60)))
     registration = partition.registered(event)
     over_s = (event_spec().ends_ms() - partition.now_ms) / 1000
-    partition.later(over_s)
-    partition.ask(ask.ExpireHold(registration, 1), event, actor=Actor.SYSTEM)
-    partition.ask(ask.EndEvent(), event, actor=Actor.SYSTEM)
+    partition.advance_time(over_s)
+    partition.submit(commands.ExpireHold(registration, hold_number=1), event, actor=Actor.SYSTEM)
+    partition.submit(commands.EndEvent(), event, actor=Actor.SYSTEM)
     set_clocks_back(partition, by_s=over_s)
     assert partition.statuses(event) == ["expired"]
     assert partition.event(event).status is EventStatus.ENDED
@@ -163,22 +162,30 @@ def test_waitlist_resumes_if_the_event_only_seemed_to_be_over(partition: Partiti
     event = partition.create(event_spec(1, waitlist=Waitlist(5)))
     first, second = partition.registered(event), partition.registered(event)
     over_s = (event_spec().ends_ms() - partition.now_ms) / 1000
-    partition.later(over_s)
-    partition.ask(ask.Cancel(first), event)
+    partition.advance_time(over_s)
+    partition.submit(commands.Cancel(first), event)
     assert partition.state_of(event).settled
     set_clocks_back(partition, by_s=over_s)
-    assert kinds(partition.ask(ask.OpenEvent(), event)) == [FactKind.REGISTRATION_PROMOTED]
+    assert kinds(partition.submit(commands.OpenEvent(), event)) == [FactKind.REGISTRATION_PROMOTED]
     assert partition.registration(second).status is RegistrationStatus.CONFIRMED
 
 
 def test_cancellation_notice_goes_by_log_order_not_by_time(partition: Partition):
-    partition.later(DAY_S)
+    partition.advance_time(DAY_S)
     event = partition.create(event_spec())
     early = partition.registered(event)
     set_clocks_back(partition, by_s=DAY_S)
-    judgement = partition.ask(ask.CancelEvent(), event)
+    judgement = partition.submit(commands.CancelEvent(), event)
     decision, [fact] = judgement.decision, judgement.facts
-    numbered = NumberedFact(0, 1, decision.offset, decision.command, decision.log_time_ms, "", fact)
-    assert had_part(partition.registration(early), numbered)
+    numbered = NumberedFact(
+        partition=0,
+        seq=1,
+        offset=decision.offset,
+        command=decision.command,
+        log_time_ms=decision.log_time_ms,
+        trace="",
+        fact=fact,
+    )
+    assert existed_at_change(partition.registration(early), numbered)
     later = replace(partition.registration(early), arrival=decision.offset + 1)
-    assert not had_part(later, numbered)
+    assert not existed_at_change(later, numbered)

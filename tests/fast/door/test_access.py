@@ -1,6 +1,6 @@
 """Tests of helper links, which authorize volunteers' phones for check-in, and of walk-in sales."""
 
-from tests.support.platform import quick, running_platform
+from tests.support.platform import fast_settings, running_platform
 from veltrix.door.access import DOOR_DEVICE_PREFIX
 
 
@@ -45,7 +45,7 @@ async def test_helper_link_rejects_unknown_lists_and_a_past_expiry():
 
 
 async def test_walk_in_sale_is_idempotent_and_respects_capacity():
-    async with running_platform(quick()) as platform:
+    async with running_platform(fast_settings()) as platform:
         event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 1}])
         door = platform.client(await platform.new_key("door"))
         path, body = f"/v1/events/{event}/walk-ins", {"category": "std", "scan_id": "a", "paid": True}
@@ -75,8 +75,8 @@ async def test_walk_in_is_checked_in_without_a_hold():
 
 
 async def test_undoing_a_walk_in_frees_the_seat_and_reverses_check_in_and_payment():
-    async with running_platform(quick()) as platform:
-        await platform.adopted()
+    async with running_platform(fast_settings()) as platform:
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 1}])
         door = platform.client(await platform.new_key("door"))
         path = f"/v1/events/{event}/walk-ins"
@@ -97,8 +97,8 @@ async def test_undoing_a_walk_in_frees_the_seat_and_reverses_check_in_and_paymen
 
 
 async def test_group_walk_in_is_sold_checked_in_and_undone_as_one_order():
-    async with running_platform(quick()) as platform:
-        await platform.adopted()
+    async with running_platform(fast_settings()) as platform:
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 4}])
         door = platform.client(await platform.new_key("door"))
         path = f"/v1/events/{event}/walk-ins"

@@ -55,7 +55,7 @@ class Till:
 @asynccontextmanager
 async def two_tills(rules=NEWEST_RULES, **settings):
     async with running_platform(rules_version=rules) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**({"payment": {"transfer": ACCOUNT}} | TWENTY_SEATS | settings))
         yield platform, *[Till(platform.client(await platform.new_key("door")), event) for _ in range(2)]
 
@@ -232,7 +232,7 @@ async def test_refused_requests_do_not_appear_in_the_totals():
 
 def test_card_terminal_payment_needs_rules_12():
     """Earlier releases cannot decode the command."""
-    assert required_rules(RecordPayment("", "", 1, source=MoneySource.TERMINAL)) == 12
+    assert required_rules(RecordPayment("", "", amount_minor=1, source=MoneySource.TERMINAL)) == 12
 
 
 @pytest.mark.parametrize(("rules", "is_refused"), [(12, False), (13, True)])

@@ -31,7 +31,7 @@ ADA = Person(
     answers={"diet": "none", "news": True},
     seat_answers=[{"size": "M"}, None],
     metadata={"campaign": "x"},
-    consents=[Consent("terms", "1", None)],
+    consents=[Consent("terms", "1", time=None)],
 )
 
 

@@ -122,7 +122,7 @@ def test_commands_and_facts_of_a_random_scenario_round_trip(random: Random):
         partition.envelope(CreateEvent(any_spec(random, "conf", NEWEST_RULES), "key_hash"))
     )
     asker = CommandGenerator(partition, [created.decision.event])
-    judgements = [created, partition.ask(OpenEvent(), created.decision.event)]
+    judgements = [created, partition.submit(OpenEvent(), created.decision.event)]
     for _ in range(20):
         envelope = asker.envelope(any_intent(random, NEWEST_RULES))
         if envelope is not None:
@@ -132,5 +132,13 @@ def test_commands_and_facts_of_a_random_scenario_round_trip(random: Random):
     for judgement in judgements:
         decision = judgement.decision
         for seq, fact in enumerate(judgement.facts, decision.first_seq):
-            numbered = NumberedFact(0, seq, decision.offset, decision.command, decision.log_time_ms, "", fact)
+            numbered = NumberedFact(
+                partition=0,
+                seq=seq,
+                offset=decision.offset,
+                command=decision.command,
+                log_time_ms=decision.log_time_ms,
+                trace="",
+                fact=fact,
+            )
             assert decode_fact(encode_fact(numbered)) == numbered

@@ -4,7 +4,7 @@ import asyncio
 import re
 
 from tests.support.console.browsing import running_console
-from tests.support.invitations import GRACE, PAID, running_host
+from tests.support.invitations import GRACE, PAID, inviting_organizer
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import in_simulated_time
 from tests.support.payments.shop import online_shop
@@ -39,7 +39,7 @@ async def get_page(platform, path):
 @in_simulated_time
 async def test_mail_and_pages_say_what_changed():
     """Pages keep an earlier change. Later buyers, and silent corrections, get no announcement."""
-    async with running_host(
+    async with inviting_organizer(
         venue="Customs House", starts_at="2031-10-04T19:00", ends_at="2031-10-04T22:00"
     ) as host:
         platform, event = host.platform, host.event
@@ -68,7 +68,7 @@ async def test_mail_and_pages_say_what_changed():
 @in_simulated_time
 async def test_applicants_and_unanswered_invitees_are_notified_without_the_link():
     """Neither the change note nor the previous venue may reveal the join link."""
-    async with running_host(venue=LINK, needs_approval=True) as host:
+    async with inviting_organizer(venue=LINK, needs_approval=True) as host:
         await host.decline(await host.invite(GRACE))
         await host.invite("Bob <bob@example.org>")
         link = (await host.platform.register(host.event, person("Bob"))).json()["link"]
@@ -128,13 +128,13 @@ async def test_earlier_rules_change_an_event_but_refuse_a_note():
 
 async def test_the_console_preselects_refunds_only_for_a_new_start():
     """The dialog shows the previous value, and takes a note or saves silently."""
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**PAID, venue="Room 1"), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**PAID, venue="Room 1"), await sign_in()
         await platform.register(event, person("Ada"))
         path = f"/console/events/{event}/settings"
         for part, fields in (("time", {"begins": "2030-01-01T10:00"}), ("venue", {"venue": "Room 2"})):
             await member.open(f"{path}/{part}")
-            html = (await member.client.post(f"{path}/{part}", data=member.hidden() | fields)).text
+            html = (await member.client.post(f"{path}/{part}", data=member.hidden_fields() | fields)).text
             assert ("checked" in re.search('<input[^>]*name="full_refund"[^>]*>', html)[0]) == (
                 part == "time"
             )

@@ -86,13 +86,13 @@ def test_a_late_payment_brings_back_no_ticket_for_a_cancelled_day():
     partition = under_rules()
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
     ticket = category("std", price_minor=3000, valid_days=("day-2",))
-    terms = PaymentTerms(transfer=BankTransfer("Club", IBAN, 1))
+    terms = PaymentTerms(transfer=BankTransfer("Club", IBAN, days=1))
     event = partition.create(event_spec(categories=(ticket,), payment=terms).with_days(days))
     held = partition.registration(partition.registered(event))
-    partition.later(9 * 86_400)
-    partition.ask(ExpireHold(held.id, held.hold_number), event, actor=Actor.SYSTEM)
-    partition.ask(CancelDay("day-2"), event)
-    assert partition.ask(RecordPayment(held.id, held.person, 3000), event).facts
+    partition.advance_time(9 * 86_400)
+    partition.submit(ExpireHold(held.id, held.hold_number), event, actor=Actor.SYSTEM)
+    partition.submit(CancelDay("day-2"), event)
+    assert partition.submit(RecordPayment(held.id, held.person, amount_minor=3000), event).facts
     assert partition.registration(held.id).status == "expired"
 
 
@@ -106,7 +106,7 @@ async def test_the_impact_of_a_day_names_its_time_slots_separately():
     ]
     addons = [{"category": "workshop", "slot": slot} for slot in ("fiddle/1", "banjo/1")]
     async with running_console() as (platform, _, sign_in):
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(
             **FESTIVAL | {"categories": [*FESTIVAL["categories"], workshop], "programme": programme}
         )

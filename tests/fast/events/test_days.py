@@ -12,7 +12,7 @@ from tests.support.clock import wall_clock
 from tests.support.invoices import business
 from tests.support.payments.refunds import BO, buy_online, cancel_as_attendee, wait_for_recorded_refund
 from tests.support.payments.shop import create_held_order, eventually, online_shop
-from tests.support.platform import EVENT, person, running_platform, strong_key
+from tests.support.platform import EVENT, new_idempotency_key, person, running_platform
 from veltrix.domain.notices import addressees, buyer_notices
 from veltrix.events.copies import copy_request_body, shift_event
 from veltrix.texts import texts
@@ -88,7 +88,7 @@ async def notices_since_cancellation(platform):
 async def test_recurrence_rule_expands_to_days_with_the_same_local_times():
     """The days cross a daylight saving change. A copy of the event has shifted days."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         body = WITHOUT_TIMES | {"days": RULE | {"without": ["2031-03-20"]}}
         event = (await platform.organizer.post("/v1/events", json=body)).json()
         assert [day["key"] for day in event["days"]] == [f"day-{number}" for number in range(1, 8)]
@@ -139,14 +139,14 @@ async def test_invalid_days_report_the_field_and_the_fault():
 async def test_days_need_the_current_rules():
     """Release 0.7.0 (rules 10) would drop the days."""
     async with running_platform(rules_version=10) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         response = await platform.organizer.post("/v1/events", json=EVENT | COURSE)
         assert response.json()["type"].endswith("upgrade_in_progress")
 
 
 async def test_day_can_be_removed_only_before_anyone_registers():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**COURSE)
         path = f"/v1/events/{event}"
         shorter = await platform.organizer.patch(path, json={"days": RULE | {"rule": "FREQ=WEEKLY;COUNT=3"}})
@@ -194,7 +194,7 @@ async def test_moving_and_cancelling_change_the_span_and_the_feed():
 async def test_attendance_is_listed_and_exported_by_day():
     """A scan without a list counts for the current day. Attendees stay listed after cancelling."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**COURSE)
         path = f"/v1/events/{event}"
         registration = (await platform.register(event)).json()["registration"]
@@ -202,7 +202,7 @@ async def test_attendance_is_listed_and_exported_by_day():
         await platform.register(event, person("Bo"))
 
         async def scan(**fields):
-            body = {"ticket": ticket, "scan_id": strong_key(), **fields}
+            body = {"ticket": ticket, "scan_id": new_idempotency_key(), **fields}
             response = await platform.organizer.post(f"{path}/check-ins", json=body)
             return "admitted" if response.is_success else response.json()["refusal"]
 
@@ -242,7 +242,7 @@ async def test_attendance_is_listed_and_exported_by_day():
 
 async def test_a_bulk_check_in_counts_for_the_current_day():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**COURSE)
         path, check_in = f"/v1/events/{event}", {"action": "check_in", "at_once": True}
         await platform.register(event)
@@ -329,7 +329,7 @@ async def test_the_refund_job_is_not_misled_by_a_stale_read(monkeypatch):
 async def test_page_of_a_started_course_shows_past_and_remaining_days():
     transfer = {"account_holder": "Acme", "iban": "DE02120300000000202051"}
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**COURSE, payment={"transfer": transfer})
         set_clock(platform, "03-25")
         page = " ".join((await platform.public.get(f"/e/{event}")).text.split())
@@ -343,7 +343,7 @@ async def test_the_calendar_file_has_only_the_tickets_days():
     categories = [{"key": "std"}, {"key": "full"}]
     lists = [{"key": "day-2", "title": "Workshop", "categories": ["full"]}]
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**COURSE | {"categories": categories}, check_in_lists=lists)
         link = (await platform.register(event)).json()["link"]
         assert (await platform.public.get(f"/r/{link}/calendar.ics")).text.count("BEGIN:VEVENT") == 7

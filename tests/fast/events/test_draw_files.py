@@ -10,7 +10,7 @@ import pytest
 
 from tests.support.drand import PUBLIC_KEY, Fault, drand_double
 from tests.support.draws import draw_body, open_draw
-from tests.support.platform import EVENT, person, quick, running_platform
+from tests.support.platform import EVENT, fast_settings, person, running_platform
 from veltrix.adapters.drand.relays import DrandRelays
 from veltrix.domain import limits
 from veltrix.domain.draws import protocol
@@ -100,7 +100,7 @@ async def test_published_files_reproduce_the_drawn_order(tmp_path):
     """Unconfirmed, withdrawn and late entries are not listed. Erasing a listed person changes no file."""
     with drand_double(lambda: platform.clock.now_ms()) as double:  # noqa: PLW0108 - the variable is bound later
         beacon = DrandRelays([double.url], PUBLIC_KEY, 60)
-        async with running_platform(quick(beacon_public_key=PUBLIC_KEY), beacon=beacon) as platform:
+        async with running_platform(fast_settings(beacon_public_key=PUBLIC_KEY), beacon=beacon) as platform:
             draw = await open_draw(platform)
             entries = [await draw.enter(name) for name in NAMES]
             await draw.request("Unconfirmed")
@@ -173,7 +173,7 @@ async def test_without_a_relay_entries_close_and_the_round_waits(gives_up, tmp_p
     """The organizer sees a task until a relay is reachable again or the beacon is given up."""
     with drand_double(lambda: platform.clock.now_ms()) as double:  # noqa: PLW0108 - the variable is bound later
         double.fault, beacon = Fault.DOWN, DrandRelays([double.url], PUBLIC_KEY, 60)
-        async with running_platform(quick(beacon_public_key=PUBLIC_KEY), beacon=beacon) as platform:
+        async with running_platform(fast_settings(beacon_public_key=PUBLIC_KEY), beacon=beacon) as platform:
             draw = await open_draw(platform)
             path = f"/v1/events/{draw.event}/draw"
             await draw.enter()
@@ -196,7 +196,7 @@ async def test_without_a_relay_entries_close_and_the_round_waits(gives_up, tmp_p
 async def test_only_public_draws_have_files(file):
     """A draft's files are hidden even from its organizer, because a proxy could cache the response."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         draft = (
             await platform.organizer.post("/v1/events", json=EVENT | {"draw": draw_body(platform)})
         ).json()["id"]

@@ -102,7 +102,7 @@ async def test_restarted_service_resumes_a_draw_whose_follow_up_command_was_lost
         async def lose(_, continuation):
             lost.append(continuation)
 
-        monkeypatch.setattr(Processor, "_continue", lose)
+        monkeypatch.setattr(Processor, "_append_continuation", lose)
         await draw.close()
         await until(lambda: lost)
         await platform.service.stop()

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.support.domain.partition import event_spec
-from tests.support.platform import EVENT, person, running_platform, strong_key
+from tests.support.platform import EVENT, new_idempotency_key, person, running_platform
 from veltrix.domain.identifiers import partition_of
 from veltrix.events.operations import EventOperations
 from veltrix.schemas.plausibility import check_plausible
@@ -195,7 +195,7 @@ async def test_an_event_is_changed_by_a_merge_patch():
 async def test_repeated_patch_is_replayed_despite_its_stale_if_match():
     async with running_platform() as platform:
         event = await platform.open_event()
-        headers = {"idempotency-key": strong_key(), "if-match": '"2"'}
+        headers = {"idempotency-key": new_idempotency_key(), "if-match": '"2"'}
         first = await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "x"}, headers=headers)
         again = await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "x"}, headers=headers)
         assert first.json() == again.json()

@@ -5,9 +5,9 @@ import re
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.messaging.office import message_harness
+from tests.support.messaging.harness import message_harness
 from tests.support.notification.mails import parse_mail
-from tests.support.platform import EVENT, person, running_platform, strong_key
+from tests.support.platform import EVENT, new_idempotency_key, person, running_platform
 from tests.support.registrations.streams import StreamClient
 
 SECRET = "s3cr3tr00m"
@@ -25,17 +25,17 @@ ONLINE = {
 }
 
 
-async def register_and_get_link(office, name, **options):
-    return (await office.platform.register(office.event, person(name, **options))).json()["link"]
+async def register_and_get_link(harness, name, **options):
+    return (await harness.platform.register(harness.event, person(name, **options))).json()["link"]
 
 
-async def new_mails(office):
+async def new_mails(harness):
     """Return the mails sent since the last call, by the local part of the recipient's address."""
-    await office.until(office.notification.settled)
+    await harness.until(harness.notification.settled)
     mails = {}
-    for mail in office.mailbox.sent.values():
+    for mail in harness.mailbox.sent.values():
         mails.setdefault(mail.recipient.partition("@")[0], []).append(parse_mail(mail.content))
-    office.mailbox.sent.clear()
+    harness.mailbox.sent.clear()
     return mails
 
 
@@ -45,33 +45,33 @@ def full_content(mail):
 
 async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
     """Every GET route is read without a key, also with the links of people who have no valid ticket."""
-    async with message_harness(**ONLINE, venue="Boathouse, Quay Street 4") as office:
-        platform, event = office.platform, office.event
+    async with message_harness(**ONLINE, venue="Boathouse, Quay Street 4") as harness:
+        platform, event = harness.platform, harness.event
 
         async def act(link, action, body):
-            path, headers = f"/v1/registrations/{link}/{action}", {"idempotency-key": strong_key()}
+            path, headers = f"/v1/registrations/{link}/{action}", {"idempotency-key": new_idempotency_key()}
             assert (await platform.public.post(path, json=body, headers=headers)).status_code == 200
 
         seats_stream = StreamClient(platform, f"/v1/events/{event}/seats/stream")
         holder, cancelled, previous = [
-            await register_and_get_link(office, name) for name in ("Ada", "Cy", "Pia")
+            await register_and_get_link(harness, name) for name in ("Ada", "Cy", "Pia")
         ]
-        assert all(LINK in mails[0].text for mails in (await new_mails(office)).values())
+        assert all(LINK in mails[0].text for mails in (await new_mails(harness)).values())
         await act(cancelled, "cancel", {})
         await act(previous, "transfer", {"contact": {"name": "Bo", "email": "bo@example.org"}})
-        applicant = await register_and_get_link(office, "Abe", category="asked")
-        unpaid = await register_and_get_link(office, "Una", category="paid", seats=2)
-        waiting = await register_and_get_link(office, "Walt")
+        applicant = await register_and_get_link(harness, "Abe", category="asked")
+        unpaid = await register_and_get_link(harness, "Una", category="paid", seats=2)
+        waiting = await register_and_get_link(harness, "Walt")
         await platform.organizer.patch(f"/v1/events/{event}", json={"starts_at": "2031-05-01T11:00"})
-        await office.write(
+        await harness.write(
             texts={"en": {"subject": "News", "text": "At {{ join_url }}"}}, send={"when": "now"}
         )
 
         async def has_message():
-            return any(b"Subject: News" in mail.content for mail in office.mailbox.sent.values())
+            return any(b"Subject: News" in mail.content for mail in harness.mailbox.sent.values())
 
-        await office.until(has_message)
-        mails = await new_mails(office)
+        await harness.until(has_message)
+        mails = await new_mails(harness)
         assert set(mails) == {"abe", "ada", "bo", "cy", "pia", "una", "walt"}
         for name, received in mails.items():
             assert {SECRET in full_content(mail) for mail in received} == {name in ("ada", "bo")}, name
@@ -112,13 +112,13 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
 
 
 async def test_a_new_link_is_mailed_only_to_holders():
-    async with message_harness(**ONLINE) as office:
-        await register_and_get_link(office, "Ada")
-        await register_and_get_link(office, "Una", category="paid")
-        await new_mails(office)
+    async with message_harness(**ONLINE) as harness:
+        await register_and_get_link(harness, "Ada")
+        await register_and_get_link(harness, "Una", category="paid")
+        await new_mails(harness)
         new_link = "https://meet.example.org/new"
-        await office.platform.organizer.patch(f"/v1/events/{office.event}", json={"join_url": new_link})
-        mails = await new_mails(office)
+        await harness.platform.organizer.patch(f"/v1/events/{harness.event}", json={"join_url": new_link})
+        mails = await new_mails(harness)
         assert set(mails) == {"ada"}
         (mail,) = mails["ada"]
         assert mail.message["subject"] == "New link to join: Party"
@@ -128,11 +128,11 @@ async def test_a_new_link_is_mailed_only_to_holders():
 
 async def test_custom_template_includes_the_link_in_its_ticket_list():
     """Templates that were written before the event went online need no change."""
-    async with message_harness(**ONLINE) as office:
+    async with message_harness(**ONLINE) as harness:
         text = {"subject": "Welcome", "text": "{{ seats }}\n{{ link }}"}
-        assert (await office.platform.organizer.put("/v1/templates/confirmed/en", json=text)).is_success
-        await register_and_get_link(office, "Ada")
-        (mail,) = (await new_mails(office))["ada"]
+        assert (await harness.platform.organizer.put("/v1/templates/confirmed/en", json=text)).is_success
+        await register_and_get_link(harness, "Ada")
+        (mail,) = (await new_mails(harness))["ada"]
         assert (mail.message["subject"], LINK in mail.text) == ("Welcome", True)
 
 
@@ -171,8 +171,8 @@ async def test_join_url_is_refused_under_rules_10():
 
 async def test_the_console_sets_changes_and_removes_the_link():
     """The console asks for confirmation first, because ticket holders will be notified."""
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         await member.open("/console/events/new")
         fields = {"kind": "free", "title": "Webinar", "begins": "2031-05-01T10:00", "time_zone": "UTC"}
         await member.send(fields | {"join_url": LINK})
@@ -199,15 +199,15 @@ async def test_payment_at_the_door_is_rejected_for_an_online_event(venue):
         guest = await platform.organizer.post(
             f"/v1/events/{event}/registrations",
             json=person("Bo", category="paid") | {"arrangement": "pay_later"},
-            headers={"idempotency-key": strong_key()},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         pages = [await platform.public.get(f"/r/{response.json()['link']}") for response in (buyer, guest)]
         assert [SECRET in page.text for page in pages] == [False, True]
 
 
 async def test_the_console_says_why_a_webinar_cannot_be_paid_at_the_door():
-    async with running_console() as (_, _, browser):
-        member = await browser()
+    async with running_console() as (_, _, sign_in):
+        member = await sign_in()
         await member.open("/console/events/new")
         fields = {"kind": "other", "title": "Webinar", "begins": "2031-05-01T10:00", "time_zone": "UTC"}
         page = await member.send(
@@ -218,14 +218,14 @@ async def test_the_console_says_why_a_webinar_cannot_be_paid_at_the_door():
 
 async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
     """The order stays confirmed, and its contact keeps the link."""
-    async with message_harness(**ONLINE) as office:
-        platform, order = office.platform, person("Ada", seats=2)
+    async with message_harness(**ONLINE) as harness:
+        platform, order = harness.platform, person("Ada", seats=2)
         order["seats"] = [
             {"category": "std"},
             {"category": "std", "attendee": {"name": "Gus", "email": "gus@example.org"}},
         ]
-        created = (await platform.register(office.event, order)).json()
-        (mail,) = (await new_mails(office))["gus"]
+        created = (await platform.register(harness.event, order)).json()
+        (mail,) = (await new_mails(harness))["gus"]
         guest = re.search(r"/r/(\w+)", mail.text)[1]
 
         async def shows_link(link):
@@ -236,11 +236,11 @@ async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
         cancelled = await platform.public.post(
             f"/v1/registrations/{created['link']}/cancel",
             json={"seat": created["registration"]["seats"][1]["number"]},
-            headers={"idempotency-key": strong_key()},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         assert cancelled.status_code == 200
-        await platform.organizer.patch(f"/v1/events/{office.event}", json={"join_url": f"{LINK}&new=1"})
-        mails = await new_mails(office)
+        await platform.organizer.patch(f"/v1/events/{harness.event}", json={"join_url": f"{LINK}&new=1"})
+        mails = await new_mails(harness)
         assert not any(SECRET in full_content(mail) for mail in mails.get("gus", []))
         assert await shows_link(guest) == [False, False]
         assert await shows_link(created["link"]) == [True, True]
@@ -249,16 +249,18 @@ async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
 @pytest.mark.parametrize("venue", [None, "Boathouse"])
 async def test_qr_codes_are_shown_only_for_an_event_with_a_venue(venue):
     """The link may be typed without its scheme."""
-    async with message_harness(**ONLINE | {"join_url": LINK.removeprefix("https://")}, venue=venue) as office:
-        page = (await office.platform.public.get(f"/r/{await register_and_get_link(office, 'Ada')}")).text
-        (mail,) = (await new_mails(office))["ada"]
+    async with message_harness(
+        **ONLINE | {"join_url": LINK.removeprefix("https://")}, venue=venue
+    ) as harness:
+        page = (await harness.platform.public.get(f"/r/{await register_and_get_link(harness, 'Ada')}")).text
+        (mail,) = (await new_mails(harness))["ada"]
         assert LINK in mail.text and SECRET in page
         assert ('class="qr"' in page) == ("cid:ticket" in mail.html) == bool(venue)
 
 
 async def test_new_webinar_defaults_to_a_large_capacity_and_one_registration_per_email():
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         await member.open("/console/events/new")
         await member.send(
             {"title": "Talk", "begins": "2031-10-16T18:00", "time_zone": "UTC", "join_url": LINK}

@@ -16,7 +16,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.platform import quick, running_platform
+from tests.support.platform import fast_settings, running_platform
 from tests.support.printing import pages_of, text_of
 from tests.support.rescheduling import (
     TRANSFER,
@@ -26,7 +26,7 @@ from tests.support.rescheduling import (
     open_event_client,
     settle,
 )
-from tests.support.site.wallet_settings import configured, wallet_files
+from tests.support.site.wallet_settings import settings_with_wallets, wallet_files
 from tests.support.slots import EVENING, item
 from veltrix.console.door.slot_settings import slot_settings
 
@@ -132,7 +132,7 @@ async def test_a_moved_event_behaves_like_one_created_at_the_new_time(batch, ful
 
 @pytest.fixture(scope="module")
 def wallets(tmp_path_factory):
-    settings = configured(wallet_files(tmp_path_factory.mktemp("wallet")))
+    settings = settings_with_wallets(wallet_files(tmp_path_factory.mktemp("wallet")))
     return {"apple_passes": settings.apple_passes, "google_passes": settings.google_passes}
 
 
@@ -155,7 +155,7 @@ async def test_every_medium_names_the_same_time_for_a_ticket(seed, wallets):
     """Page, mail, PDF, calendar, wallets, API and door agree after each move."""
     plan = Plan.seeded(seed)
     wall_clock.move_to(NOW)
-    async with event_with_mail(quick(**wallets), **plan.event(plan.starts[0])) as host:
+    async with event_with_mail(fast_settings(**wallets), **plan.event(plan.starts[0])) as host:
         platform, show = host.platform, EventClient(host.platform, host.event)
         order = await show.order(seats=plan.seats)
         link = f"/r/{order['link']}"

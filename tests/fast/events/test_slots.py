@@ -13,7 +13,7 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.payments.refunds import buy_online
 from tests.support.payments.shop import eventually, online_shop
-from tests.support.platform import EVENT, notices_of, person, running_platform, strong_key
+from tests.support.platform import EVENT, new_idempotency_key, notices_of, person, running_platform
 from tests.support.slots import EVENING, EXAM, MUSEUM, item, visit
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.encoding.public_facts import encode_public_fact
@@ -43,7 +43,9 @@ async def book(platform, event, *choices, **options):
 
 async def post_action(platform, order, action, **body):
     path = f"/v1/registrations/{order['link']}/{action}"
-    return outcome(await platform.public.post(path, json=body, headers={"idempotency-key": strong_key()}))
+    return outcome(
+        await platform.public.post(path, json=body, headers={"idempotency-key": new_idempotency_key()})
+    )
 
 
 async def get_registration(platform, order):
@@ -55,7 +57,11 @@ async def slots_of(platform, order):
 
 
 async def scan(platform, event, order, **options):
-    body = {"ticket": order["registration"]["seats"][0]["ticket"], "scan_id": strong_key(), **options}
+    body = {
+        "ticket": order["registration"]["seats"][0]["ticket"],
+        "scan_id": new_idempotency_key(),
+        **options,
+    }
     async with platform.client(await platform.new_key("check-in")) as door:
         return outcome(await door.post(f"/v1/events/{event}/check-ins", json=body))
 

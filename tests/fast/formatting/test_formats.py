@@ -41,7 +41,7 @@ def test_french_dates_and_amounts_follow_french_conventions():
         format_time_span(*span_ms, "Europe/Paris", "fr"),
         format_instant(span_ms[0], "Europe/Paris", "fr"),
         amount(123456789, "EUR", "fr"),
-        Formatter("fr", 0).price(0, "EUR"),
+        Formatter("fr", now_ms=0).price(0, "EUR"),
     ]
     assert [text.replace("\u00a0", " ") for text in formatted] == [
         "vendredi 1er octobre 2027, de 10:00 à 18:00",

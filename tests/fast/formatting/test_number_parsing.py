@@ -115,7 +115,7 @@ def test_formatted_amounts_and_percentages_parse_back():
                 for text in (
                     amount(minor, currency, language),
                     format_amount_input(minor, currency, language),
-                    Formatter(language, 0).price(minor, currency),
+                    Formatter(language, now_ms=0).price(minor, currency),
                 ):
                     assert parse_amount(text, currency, language) == minor, (text, currency, language)
     for language in LANGUAGES:

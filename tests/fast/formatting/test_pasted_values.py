@@ -10,7 +10,7 @@ from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.formatting.bank_accounts import parse_bic, parse_iban
 from veltrix.formatting.codes import loose_spellings, parse_colour, parse_secret
 from veltrix.formatting.number_parsing import parse_amount
-from veltrix.payments.bank.refund_file_operations import account_of
+from veltrix.payments.bank.refund_file_operations import parse_bank_account
 from veltrix.schemas.vat_ids import EXAMPLES, parse_tax_number, parse_vat_id
 from veltrix.web.links import parse_scan
 
@@ -81,7 +81,7 @@ def test_amounts_are_read_or_refused(text, currency, language, minor):
     "text", [f"IBAN{IBAN}", f"{IBAN} BIC BYLADEM1001", f"Ada, {IBAN} (DKB)", f"\u202a{IBAN}"]
 )
 def test_iban_is_extracted_from_surrounding_text(text):
-    assert account_of("Ada", text).iban == IBAN
+    assert parse_bank_account("Ada", text).iban == IBAN
 
 
 @pytest.mark.parametrize("text", [IBAN[:-1], f"{IBAN}7", f"{IBAN} 7", f"{IBAN} or {IBANS[1]}", "IBAN", ""])

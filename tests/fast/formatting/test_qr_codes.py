@@ -20,7 +20,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from PIL import Image
 
-from tests.support.platform import person, quick, running_platform
+from tests.support.platform import fast_settings, person, running_platform
 from veltrix.domain.credentials import Signer, ticket_url
 from veltrix.domain.events.event import BankTransfer
 from veltrix.domain.money.payment_reference import transfer_code
@@ -131,7 +131,7 @@ def test_the_svg_has_exactly_the_modules_of_the_code(text, border):
 
 @pytest.mark.parametrize("base_url", ["http://house", f"https://{'long.' * 19}example.org"])
 async def test_pages_render_ticket_codes_without_calling_segno(base_url):
-    async with running_platform(quick(base_url=base_url)) as platform:
+    async with running_platform(fast_settings(base_url=base_url)) as platform:
         event = await platform.open_event()
         order = person("Ada", seats=2)
         created = (await platform.register(event, order)).json()

@@ -114,7 +114,9 @@ def test_the_mail_about_a_cancelled_order_says_who_refunds():
 
 def test_custom_template_shows_a_ticket_paid_elsewhere_as_paid_not_free():
     order = registration(CONFIRMED)
-    ticket = replace(order.seats[0], price_minor=0, arranged=Arranged(Arrangement.PAID_ELSEWHERE, 2500))
+    ticket = replace(
+        order.seats[0], price_minor=0, arranged=Arranged(Arrangement.PAID_ELSEWHERE, covered_minor=2500)
+    )
     text = mail_text(NoticeKind.CONFIRMED, replace(order, seats=(ticket,)), event(), 1, "{{ seats }}")
     assert "already paid" in text and "free" not in text
 
@@ -132,7 +134,7 @@ def test_custom_template_shows_a_ticket_paid_elsewhere_as_paid_not_free():
 async def test_an_unambiguous_amount_is_recorded_as_paid_elsewhere(headings, rows, recorded_minor):
     """If the amount could be per ticket or per order, the event's own price is recorded instead."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         ticket = {"key": "std", "price": {"amount_minor": 4000, "currency": "EUR"}}
         event_id = await platform.open_event(categories=[ticket], payment={"at_door": True})
         lines = [f"Name,Email,{headings}", *(f"Ada,a@example.org,{row}" for row in rows)]

@@ -19,7 +19,9 @@ INA, TOM = ("Ina Berg", "ina@example.org"), ("Tom Wolf", "tom@example.org")
 
 
 def run_task(task, rows, **options):
-    options = ReadOptions({"std": ["Regular"], "low": ["Ermäßigt"]}, [], 100, category="std", **options)
+    options = ReadOptions(
+        {"std": ["Regular"], "low": ["Ermäßigt"]}, [], rows_max=100, category="std", **options
+    )
     output = BytesIO()
     task(BytesIO(msgspec.json.encode(options) + b"\n" + delimited(rows).encode()), output, "")
     return output.getvalue().splitlines()
@@ -227,7 +229,7 @@ def test_pretix_positions_export_is_read_without_its_position_column():
 async def test_the_preview_mentions_part_payments_and_unused_columns(headings, cells, warning):
     """The row is imported all the same."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         ticket = {"key": "std", "price": {"amount_minor": 2500}}
         event = await platform.open_event(categories=[ticket], payment={"at_door": True})
         content = f"Name;Email;{headings}\nIna Berg;ina@example.org;{cells}\n".encode()

@@ -108,7 +108,7 @@ async def test_the_name_of_an_uploaded_file_does_not_make_a_row_invalid():
     """The person is registered, and uploads the file later."""
     question = {"key": "permit", "label": "Permit", "kind": "file", "scope": "seat", "required": True}
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(form={"questions": [question]})
         (row,), _ = await send(
             platform, event, "name,email,categories,answers.permit\nAda,a@example.org,std,a.pdf"
@@ -122,7 +122,7 @@ async def test_a_readable_export_keeps_unpaid_orders_and_bills_no_settled_one(by
     """The organizer keeps the suggested columns, and says that people without a remark paid elsewhere."""
     ticket = {"key": "std", "price": {"amount_minor": 4000, "currency": "EUR"}}
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event, copy = [
             await platform.open_event(slug=slug, categories=[ticket], payment={"at_door": True})
             for slug in ("first", "copy")
@@ -149,7 +149,7 @@ async def test_a_readable_export_by_ticket_bills_no_paid_order_again(language, p
         return {"categories": [ticket], "payment": {"at_door": True} if amount_minor else None}
 
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**priced(price_minor))
         copy = await platform.open_event(slug="copy", **priced(5000))
         order = (await platform.register(event, person(seats=2))).json()["registration"]["id"]

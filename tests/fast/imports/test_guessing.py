@@ -39,7 +39,7 @@ async def amounts_due(platform, event):
 async def test_each_row_says_what_was_guessed_or_ignored(content, guess, due):
     """A part payment leaves the rest due."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**SHOP)
         rows, _ = await send(platform, event, content, query=f"?guess={guess}")
         assert await amounts_due(platform, event) == due
@@ -48,9 +48,9 @@ async def test_each_row_says_what_was_guessed_or_ignored(content, guess, due):
 
 async def test_the_organizer_maps_statuses():
     """Rows with an unknown status that the organizer does not map are skipped."""
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
-        event, member = await platform.open_event(**SHOP), await browser()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
+        event, member = await platform.open_event(**SHOP), await sign_in()
         content = build_csv("RSVP", "Accepted", "Maybe", "Tier A", "Tier B", "")
         upload = await platform.organizer.post(
             f"/v1/events/{event}/uploads", content=content, headers={"content-type": "text/csv"}
@@ -69,7 +69,7 @@ async def test_zipped_form_export_warns_about_contradicting_answers():
     with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("Dinner.csv", build_csv("RSVP", "Yes", "Yes") + b"\nIna Berg,P0@example.org,No")
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         rows, _ = await send(
             platform, await platform.open_event(**SHOP), packed.getvalue(), query="?guess=cells"
         )

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from tests.support.imports.files import ndjson
-from tests.support.platform import EVENT, lines, person, quick, running_platform
+from tests.support.platform import EVENT, fast_settings, lines, person, running_platform
 
 THREE_SEATS = {"pools": [{"key": "main", "capacity": 3}], "waitlist": {"size": 1}}
 NDJSON = {"content-type": "application/x-ndjson"}
@@ -187,7 +187,7 @@ async def test_unreadable_file_is_rejected_with_a_remedy(content, remedy):
     ],
 )
 async def test_unreadable_or_oversized_import_is_rejected_as_a_whole(content, headers, code):
-    async with running_platform(quick(import_max_bytes=1_000, import_max_rows=10)) as platform:
+    async with running_platform(fast_settings(import_max_bytes=1_000, import_max_rows=10)) as platform:
         event = await platform.open_event()
         response = await platform.organizer.post(
             f"/v1/events/{event}/imports", content=content, headers=headers
@@ -198,7 +198,7 @@ async def test_unreadable_or_oversized_import_is_rejected_as_a_whole(content, he
 
 
 async def test_rows_in_flight_stay_within_the_configured_limit():
-    async with running_platform(quick(import_in_flight=3)) as platform:
+    async with running_platform(fast_settings(import_in_flight=3)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 100}])
         peak = 0
         append_and_wait = platform.service.base.submitter.gateway.append_and_wait
@@ -219,17 +219,17 @@ async def test_rows_in_flight_stay_within_the_configured_limit():
 async def test_row_not_decided_in_time_is_reported_with_a_url_to_poll():
     async with running_platform() as platform:
         event = await platform.open_event()
-        await platform.pause()
-        platform.service.reconfigure(quick(wait_default_s=0.01))
+        await platform.stop_processing()
+        platform.service.reconfigure(fast_settings(wait_default_s=0.01))
         rows, last_line = await run_import(platform, event, ndjson(person("A")))
         assert (rows[0]["result"], last_line["summary"]["undecided"]) == ("undecided", 1)
-        platform.service.reconfigure(quick())
-        await platform.decide()
+        platform.service.reconfigure(fast_settings())
+        await platform.start_processing()
         assert (await platform.public.get(rows[0]["location"])).status_code == 200
 
 
 async def test_one_organizer_cannot_occupy_all_import_slots():
-    async with running_platform(quick(imports_at_once=3, wait_default_s=30.0)) as platform:
+    async with running_platform(fast_settings(imports_at_once=3, wait_default_s=30.0)) as platform:
         other = platform.client(await platform.new_key("write", organizer="other"))
         own_event, other_event = (
             await platform.open_event(**THREE_SEATS),
@@ -250,10 +250,10 @@ async def test_one_organizer_cannot_occupy_all_import_slots():
             await settled.wait()
             return request
 
-        await platform.pause()
+        await platform.stop_processing()
         running = [await send(platform.organizer, own_event, name) for name in "AB"]
         refused = await send(platform.organizer, own_event, "C")
         assert (await refused).status_code == 503
         running.append(await send(other, other_event, "D"))
-        await platform.decide()
+        await platform.start_processing()
         assert [response.status_code for response in await asyncio.gather(*running)] == [200, 200, 200]

@@ -161,7 +161,7 @@ async def test_list_is_previewed_and_imported_as_expected(name):
     """Each skipped row has an explanation, and a second import adds nobody."""
     expected = LISTS[name][1]
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**SHOP)
         upload, job = await preview(platform, event, file_of(name))
         assert upload["product"] == ("" if name.endswith("club") else name.split()[0])
@@ -196,7 +196,7 @@ async def test_the_positions_of_a_workbook_are_read():
     )
     fees = [["Order code", "Status", "Email", "Fee type", "Price", "Invoice address name"]]
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**SHOP)
         _, last_line = await send(platform, event, xlsx(orders, positions, fees), XLSX)
         assert last_line["file"]["product"] == "pretix"
@@ -212,7 +212,7 @@ async def test_the_organizer_maps_unknown_tickets():
         b"1,2,Ina Berg,ina@example.org,Donation\n"
     )
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**SHOP)
         upload, job = await preview(platform, event, content)
         assert upload["columns"][4]["unknown_tickets"] == ["VIP Regular", "Donation"]
@@ -232,7 +232,7 @@ async def test_payment_arrangement_confirms_without_a_hold(arrangement, due_mino
     """This includes a promotion from the waitlist. A later upgrade costs the price difference."""
     content = b"Name,Email,Ticket\nIna Berg,ina@example.org,std\nEva Lind,eva@example.org,std\n"
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**SHOP | {"pools": [{"key": "main", "capacity": 1}]})
         rows, _ = await send(platform, event, content, query=f"?arrangement={arrangement}")
         assert [row["status"] for row in rows] == ["confirmed", "waitlisted"]
@@ -251,7 +251,7 @@ async def test_payment_arrangement_confirms_without_a_hold(arrangement, due_mino
 async def test_rules_10_refuse_only_the_rows_paid_elsewhere():
     """No job may be stored with parameters that release 0.7.0 cannot read."""
     async with running_platform(rules_version=10) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**SHOP)
         upload, problem = await preview(platform, event, file_of("Indico"), arrangement="pay_later")
         assert (upload["arrangements"], problem["errors"][0]["field"]) == ([], "/arrangement")
@@ -264,7 +264,7 @@ async def test_an_erasure_takes_the_names_out_of_a_preview(monkeypatch):
     """The small chunk size spreads the names over several stored chunks."""
     monkeypatch.setattr(limits, "JOB_CHUNK", 2)
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**SHOP)
         _, job = await preview(platform, event, file_of("Indico"))
         names = [row["name"] for row in await report_of(platform, job)]
@@ -283,7 +283,7 @@ async def test_each_attending_row_yields_one_ticket_even_if_imported_twice(seed)
         for name in [random.choice(["Ina Berg", "Jo Berg"])]
     ]
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**SHOP, seats_per_registration=3)
         random.shuffle(rows)
         content = delimited([["Order code", "Status", "Email", "Product", "Attendee name"], *rows]).encode()

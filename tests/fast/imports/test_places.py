@@ -65,7 +65,7 @@ async def test_an_export_imported_into_a_copy_gives_the_same_tickets(file_format
         {"category": "std", "spot": "Stalls; left/11/2"},
     ]
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event, copy = [await platform.open_event(**event_on(day)) for day in ("2031-10-04", "2031-11-08")]
         for name, seats in ("Ada", family), ("Di", [{"category": "std", "spot": "Circle/A/9"}]):
             assert (await platform.register(event, person(name) | {"seats": seats})).status_code == 201
@@ -106,7 +106,7 @@ async def test_a_readable_export_of_a_plain_event_keeps_the_number_of_tickets():
 async def test_an_ordinary_list_names_seats_and_times(headings, cells, places):
     """A seat needs its section only if another section has the same row and number."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**event_on())
         (row,), _ = await send(platform, event, f"Name,Email,Ticket,{headings}\nAda,a@example.org,{cells}\n")
         assert "warnings" not in row
@@ -118,7 +118,7 @@ async def test_unavailable_seat_or_slot_is_reported_in_preview_and_import(query)
     cells = ["std,B1,", "std,B9,", "std,B9,", "std,A1,", "tour,,8:00", *["tour,,12:00"] * 4]
     lines = [f"Guest {number},{number}@example.org,{row}" for number, row in enumerate(cells)]
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**event_on(waitlist=None))
         await platform.register(event, person("Ada") | {"seats": [{"category": "std", "spot": "Circle/B/1"}]})
         rows, _ = await send(platform, event, "\n".join(["Name,Email,Ticket,Seat,Slot", *lines]), query=query)
@@ -132,7 +132,7 @@ async def test_automatic_seating_avoids_seats_that_later_rows_request():
     seats = ("", "Z99", "A2", "A3", "A4")
     text = "name,email,seat\n" + "".join(f"G{seat},g{seat}@example.org,{seat}\n" for seat in seats)
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(
             hall="A: 1-5", pools=[{"key": "seats", "capacity": 5}], categories=[{"key": "std"}]
         )

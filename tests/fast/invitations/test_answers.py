@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from tests.support.invitations import GRACE, PAID, Host, running_host
+from tests.support.invitations import GRACE, PAID, InvitingOrganizer, inviting_organizer
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import in_simulated_time
 from tests.support.platform import person
@@ -19,7 +19,7 @@ def problem_type(response):
 
 @in_simulated_time
 async def test_invitee_can_change_answer_and_declining_cancels_the_registration():
-    async with running_host(invited_only=True) as host:
+    async with inviting_organizer(invited_only=True) as host:
         link = await host.invite(companions=1)
         assert (await host.decline(link)).json()["answer"] == "no"
         registration = (await host.accept(link, seats=2)).json()["registration"]["id"]
@@ -34,11 +34,11 @@ async def test_invitee_can_change_answer_and_declining_cancels_the_registration(
 
 @in_simulated_time
 async def test_invitation_link_is_valid_only_for_its_address_and_event_until_revoked():
-    async with running_host(invited_only=True) as host:
+    async with inviting_organizer(invited_only=True) as host:
         link, platform = await host.invite(), host.platform
         assert (await host.accept(link, "Eve")).json()["errors"][0]["field"] == "/contact/email"
         assert problem_type(await host.accept(link, seats=2)) == "party_too_large"
-        other = Host(platform, await platform.open_event(slug="other"))
+        other = InvitingOrganizer(platform, await platform.open_event(slug="other"))
         assert problem_type(await other.accept(link)) == "unknown_invitation"
         assert (
             problem_type(await host.accept(link[:-1] + ("a" if link[-1] != "a" else "b")))
@@ -56,7 +56,7 @@ async def test_invitation_link_is_valid_only_for_its_address_and_event_until_rev
 @pytest.mark.parametrize("number", ["0", "2", "-1", "x", "9" * 30])
 @in_simulated_time
 async def test_revoking_an_unknown_invitation_removes_no_other(number):
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         await host.invite()
         assert (
             problem_type(await host.platform.organizer.delete(f"{host.base}/invitations/{number}"))
@@ -67,7 +67,7 @@ async def test_revoking_an_unknown_invitation_removes_no_other(number):
 
 @in_simulated_time
 async def test_registering_without_the_link_counts_as_yes_and_cancelling_as_no():
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         await host.invite(GRACE)
         link, body = await host.invite(), person("Ada", seats=2)
         body["seats"][1]["attendee"] = {"name": "Grace", "email": GRACE}
@@ -80,7 +80,7 @@ async def test_registering_without_the_link_counts_as_yes_and_cancelling_as_no()
 
 @in_simulated_time
 async def test_cancellation_before_the_invitation_does_not_count_as_an_answer():
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         await host.platform.organizer.post(f"/v1/registrations/{await host.register('Ada')}/cancel")
         await asyncio.sleep(1)
         await host.invite()
@@ -90,11 +90,11 @@ async def test_cancellation_before_the_invitation_does_not_count_as_an_answer():
 @in_simulated_time
 async def test_invitation_link_cannot_cancel_a_priced_or_transferred_order():
     """The invitation mail may have been forwarded to somebody else."""
-    async with running_host(**PAID) as host:
+    async with inviting_organizer(**PAID) as host:
         link = await host.invite()
         assert (await host.accept(link)).status_code == 201
         assert problem_type(await host.decline(link)) == "invitation_used"
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         link = await host.invite()
         await host.decline(link)
         registration = (await host.accept(link)).json()["registration"]["id"]
@@ -132,7 +132,7 @@ async def last_webhook_and_answer(host):
 
 @in_simulated_time
 async def test_each_answer_change_sends_a_webhook_without_personal_data():
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         await subscribe(host)
         link = await host.invite()
         await host.remind()
@@ -156,7 +156,7 @@ async def test_each_answer_change_sends_a_webhook_without_personal_data():
 @pytest.mark.parametrize("with_link", [True, False])
 @in_simulated_time
 async def test_webhooks_match_the_listed_answer_after_ordering_and_releasing(with_link):
-    async with running_host(**PAID) as host:
+    async with inviting_organizer(**PAID) as host:
         await subscribe(host)
         link = await host.invite()
         order = await (host.accept(link) if with_link else host.platform.register(host.event))
@@ -167,7 +167,7 @@ async def test_webhooks_match_the_listed_answer_after_ordering_and_releasing(wit
 
 @in_simulated_time
 async def test_an_expired_reservation_reopens_the_invitation():
-    async with running_host(invited_only=True, holds={"ttl_s": 60}) as host:
+    async with inviting_organizer(invited_only=True, holds={"ttl_s": 60}) as host:
         await subscribe(host)
         link = await host.invite()
         order = (await host.accept(link)).json()
@@ -182,7 +182,7 @@ async def test_an_expired_reservation_reopens_the_invitation():
 async def test_periodic_review_sends_webhooks_for_missed_facts(monkeypatch):
     monkeypatch.setattr("veltrix.invitations.reviews.InvitationReviews.apply_fact", lambda *_: None)
     monkeypatch.setattr(limits, "INVITATION_REVIEW_MS", 60_000)
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         await subscribe(host)
         link = await host.invite()
         await queued_webhooks(host)
@@ -195,7 +195,7 @@ async def test_periodic_review_sends_webhooks_for_missed_facts(monkeypatch):
 @in_simulated_time
 async def test_application_is_not_an_answer_and_accepting_replaces_it(limit):
     """Anybody can apply with an invited person's address."""
-    async with running_host(needs_approval=True, **limit) as host:
+    async with inviting_organizer(needs_approval=True, **limit) as host:
         link, platform = await host.invite(), host.platform
         withdrawn = (await platform.register(host.event)).json()
         await platform.public.post(f"/v1/registrations/{withdrawn['link']}/cancel")
@@ -209,7 +209,7 @@ async def test_application_is_not_an_answer_and_accepting_replaces_it(limit):
 
 @in_simulated_time
 async def test_accepting_for_a_full_event_fails_and_keeps_the_application():
-    async with running_host(needs_approval=True, waitlist=None) as host:
+    async with inviting_organizer(needs_approval=True, waitlist=None) as host:
         link, platform = await host.invite(), host.platform
         application = (await platform.register(host.event)).json()["registration"]["id"]
         await platform.organizer.post(f"{host.base}/registrations", json=person("Eve", seats=3))
@@ -219,7 +219,7 @@ async def test_accepting_for_a_full_event_fails_and_keeps_the_application():
 
 @in_simulated_time
 async def test_declining_after_accepting_sends_a_thank_you_mail():
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         link = await host.invite()
         await host.accept(link)
         await asyncio.sleep(15)

@@ -5,10 +5,10 @@ answered.
 import asyncio
 from unittest.mock import AsyncMock
 
-from tests.support.invitations import ADA, GRACE, PAID, Host, running_host
+from tests.support.invitations import ADA, GRACE, PAID, InvitingOrganizer, inviting_organizer
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import advance_hours, in_simulated_time, simulated_platform
-from tests.support.platform import person, quick
+from tests.support.platform import fast_settings, person
 from veltrix.domain import limits
 from veltrix.invitations import sending
 from veltrix.ports.errors import Unavailable
@@ -27,7 +27,7 @@ def excluded_by_reason(preview):
 
 @in_simulated_time
 async def test_preview_lists_excluded_addresses_by_reason_and_sends_nothing():
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         await host.invite(GRACE)
         await host.register("Alan")
         await host.platform.organizer.post("/v1/suppressions", json={"email": "eve@example.org"})
@@ -54,7 +54,7 @@ async def test_preview_lists_excluded_addresses_by_reason_and_sends_nothing():
 
 @in_simulated_time
 async def test_invitation_mail_has_message_answer_links_and_unsubscribe_headers():
-    async with running_host(windows=[{"closes_at": "2031-04-30T12:00:00Z"}]) as host:
+    async with inviting_organizer(windows=[{"closes_at": "2031-04-30T12:00:00Z"}]) as host:
         link = await host.invite(message="Come <b>early</b>.\n{{ name }}", companions=1, locale="de")
         (mail,) = host.invitations()
         assert str(mail.message["subject"]).startswith("Sie sind eingeladen: ")
@@ -72,10 +72,13 @@ async def test_invitation_mail_has_message_answer_links_and_unsubscribe_headers(
 
 @in_simulated_time
 async def test_unsubscribing_stops_invitations_and_reminders_but_not_tickets():
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         link, platform = await host.invite(), host.platform
         url = str(host.invitations()[0].message["list-unsubscribe"]).strip("<> ")
-        path, other = url[url.index("/u/") :], Host(platform, await platform.open_event(slug="other"))
+        path, other = (
+            url[url.index("/u/") :],
+            InvitingOrganizer(platform, await platform.open_event(slug="other")),
+        )
         page = await platform.public.get(path)
         assert "Stop invitations" in page.text
         assert "Stop reminders" not in page.text
@@ -95,7 +98,7 @@ async def test_unsubscribing_stops_invitations_and_reminders_but_not_tickets():
 
 @in_simulated_time
 async def test_a_suppression_also_stops_a_mail_that_is_already_queued():
-    async with running_host(sending=False) as host:
+    async with inviting_organizer(sending=False) as host:
         platform = host.platform
         job = await host.begin(f"{ADA}, {GRACE}")
 
@@ -111,7 +114,7 @@ async def test_a_suppression_also_stops_a_mail_that_is_already_queued():
 
 @in_simulated_time
 async def test_people_of_earlier_events_are_invited_only_with_their_consent():
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         platform = host.platform
         earlier = await platform.open_event(slug="earlier", form=NEWS, pools=[{"key": "main", "capacity": 9}])
         for name, agrees in (("Ada", True), ("Bob", False), ("Eve", True), ("Zoe", True)):
@@ -132,7 +135,7 @@ async def test_people_of_earlier_events_are_invited_only_with_their_consent():
 
 @in_simulated_time
 async def test_only_unanswered_invitations_are_reminded_at_most_twice(monkeypatch):
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         await host.accept(await host.invite())
         await host.decline(await host.invite("bob@example.org"))
         await host.invite(GRACE)
@@ -153,7 +156,7 @@ async def test_only_unanswered_invitations_are_reminded_at_most_twice(monkeypatc
 
 @in_simulated_time
 async def test_mails_beyond_the_daily_limit_wait_for_the_next_day(monkeypatch):
-    async with running_host(quick(invitations_per_day=2)) as host:
+    async with inviting_organizer(fast_settings(invitations_per_day=2)) as host:
         assert (await host.preview(guest_addresses(3)))["left_today"] == 2
         job, runner = await host.begin(guest_addresses(3)), host.platform.service.features.jobs.runner
 
@@ -184,7 +187,7 @@ async def test_retried_job_step_sends_no_duplicate_mails(monkeypatch):
         await update(*arguments)
 
     monkeypatch.setattr(InvitationStore, "update", failing_once)
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         await host.invite(guest_addresses(3))
         assert not failures
         assert sorted(mail.recipient for mail in host.mailbox.sent.values()) == [
@@ -198,7 +201,7 @@ async def test_a_list_that_spans_blocks_and_steps_is_sent_paged_and_exported():
 
     A list that does not fit into the last block starts a new one, which leaves a gap in the numbers.
     """
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         await host.invite()
         await host.invite(guest_addresses(260))
         await host.invite("+SUM+A1 <grace@example.org>")
@@ -217,7 +220,7 @@ async def test_a_list_that_spans_blocks_and_steps_is_sent_paged_and_exported():
 
 @in_simulated_time
 async def test_request_accepts_at_most_5000_addresses():
-    async with running_host(sending=False) as host:
+    async with inviting_organizer(sending=False) as host:
         platform = host.platform
         too_many = await platform.organizer.post(
             f"{host.base}/invitations", json={"addresses": guest_addresses(5_001)}
@@ -229,7 +232,7 @@ async def test_request_accepts_at_most_5000_addresses():
 
 @in_simulated_time
 async def test_closed_event_rejects_invitations_and_invited_only_event_rejects_series():
-    async with running_host(invited_only=True) as host:
+    async with inviting_organizer(invited_only=True) as host:
         platform = host.platform
         series = await platform.organizer.post(
             "/v1/series", json={"event": host.event, "rule": "FREQ=WEEKLY;COUNT=2"}
@@ -243,7 +246,7 @@ async def test_closed_event_rejects_invitations_and_invited_only_event_rejects_s
 @in_simulated_time
 async def test_read_only_key_cannot_see_invitation_links():
     """Anybody who has a link can answer on behalf of the invitee."""
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         await host.invite()
         reader = host.platform.client(await host.platform.new_key("read"))
         assert "/i/" not in (await reader.get(f"{host.base}/invitations")).text
@@ -251,7 +254,7 @@ async def test_read_only_key_cannot_see_invitation_links():
 
 @in_simulated_time
 async def test_unregistered_invitee_is_covered_by_data_export_and_erasure():
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         platform = host.platform
         await host.invite(GRACE)
         link = await host.invite(message="Dear Countess")
@@ -279,7 +282,7 @@ async def test_unregistered_invitee_is_covered_by_data_export_and_erasure():
 
 @in_simulated_time
 async def test_invitations_are_deleted_only_when_event_deletion_succeeds():
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         platform, runner = host.platform, host.platform.service.features.jobs.runner
         await host.invite()
         assert (await platform.organizer.delete(host.base)).status_code == 409
@@ -298,7 +301,7 @@ async def test_invitations_are_deleted_only_when_event_deletion_succeeds():
 
 @in_simulated_time
 async def test_waiting_mails_are_not_sent_once_registration_is_over():
-    async with running_host(quick(invitations_per_day=1)) as host:
+    async with inviting_organizer(fast_settings(invitations_per_day=1)) as host:
         job = await host.begin(guest_addresses(2))
         await asyncio.sleep(10)
         over = {"windows": [{"closes_at": "2020-01-01T00:00:00Z"}]}
@@ -319,7 +322,7 @@ async def test_inviting_is_rejected_while_old_rules_are_pinned():
 
 @in_simulated_time
 async def test_reminder_job_sends_no_second_mail_for_a_still_unsent_invitation():
-    async with running_host(quick(invitations_per_day=2)) as host:
+    async with inviting_organizer(fast_settings(invitations_per_day=2)) as host:
         await host.invite()
         await host.accept(await host.invite(GRACE), "Grace")
         jobs = [await host.begin("bob@example.org")]
@@ -333,7 +336,7 @@ async def test_reminder_job_sends_no_second_mail_for_a_still_unsent_invitation()
 
 @in_simulated_time
 async def test_a_request_that_failed_after_starting_its_job_can_be_repeated(monkeypatch):
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         request = {"json": {"addresses": ADA}, "headers": {"idempotency-key": "once"}}
         with monkeypatch.context() as patch:
             patch.setattr(InvitationStore, "add", AsyncMock(side_effect=Unavailable("down")))
@@ -349,7 +352,7 @@ async def test_a_request_that_failed_after_starting_its_job_can_be_repeated(monk
 
 @in_simulated_time
 async def test_invitation_shows_host_price_and_deadline_and_reminder_is_marked():
-    async with running_host(**PAID) as host:
+    async with inviting_organizer(**PAID) as host:
         await host.invite(host="Mary", answer_by="2031-04-30", message="Do come.")
         await host.remind()
         first, reminder = host.invitations()
@@ -365,7 +368,7 @@ async def test_event_cancellation_is_mailed_to_invitees_who_have_not_answered():
 
     Grace declined and Eve's invitation was never sent, so neither gets a mail.
     """
-    async with running_host(quick(invitations_per_day=3)) as host:
+    async with inviting_organizer(fast_settings(invitations_per_day=3)) as host:
         await host.decline(await host.invite(GRACE))
         await host.accept(await host.invite("Bob <bob@example.org>"), "Bob")
         await host.invite()
@@ -379,7 +382,7 @@ async def test_event_cancellation_is_mailed_to_invitees_who_have_not_answered():
 
 @in_simulated_time
 async def test_invitations_are_deleted_when_answer_retention_ends(monkeypatch):
-    async with running_host(answers_kept_days=1) as host:
+    async with inviting_organizer(answers_kept_days=1) as host:
         link = await host.invite()
         monkeypatch.setattr("veltrix.organizers.privacy.answer_retention.answers_expire_ms", lambda _: 0)
         await host.platform.service.features.answer_deletion.start_due_jobs()
@@ -390,10 +393,10 @@ async def test_invitations_are_deleted_when_answer_retention_ends(monkeypatch):
 
 @in_simulated_time
 async def test_sending_pauses_during_a_registration_rush_for_another_event():
-    async with running_host(sending=False) as host:
+    async with inviting_organizer(sending=False) as host:
         platform = host.platform
         gateway, other = platform.service.base.submitter.gateway, await platform.open_event(slug="other")
-        await platform.pause()
+        await platform.stop_processing()
         orders = [
             asyncio.create_task(platform.register(other, person(f"P{number}")))
             for number in range(limits.CROWD_HELD)
@@ -404,7 +407,7 @@ async def test_sending_pauses_during_a_registration_rush_for_another_event():
         await asyncio.sleep(limits.CROWD_FIRST_S / 2)
         assert (await host.job(job))["status"] == "running"
         assert (await host.job(job))["done"] == 0
-        await platform.decide()
+        await platform.start_processing()
         assert {order.status_code for order in await asyncio.gather(*orders)} == {201, 409}
 
         async def has_begun():
@@ -415,7 +418,7 @@ async def test_sending_pauses_during_a_registration_rush_for_another_event():
 
 @in_simulated_time
 async def test_preview_lists_doubtful_entries_first_and_every_excluded_address():
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         preview = await host.preview(
             f"{guest_addresses(30)}\nBob King, Sales <bob@example.org>\nada@gmial.com" + "\nx@" * 25
         )

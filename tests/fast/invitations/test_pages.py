@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.support.invitations import GRACE, PAID, running_host
+from tests.support.invitations import GRACE, PAID, inviting_organizer
 from tests.support.outages import in_simulated_time
 
 FOOD = {"questions": [{"key": "food", "label": "Food?", "required": True}]}
@@ -27,7 +27,7 @@ async def say_yes(host, link, **fields):
 @in_simulated_time
 async def test_opening_invitation_links_changes_nothing_and_is_not_cached(method):
     """Mail scanners open links automatically."""
-    async with running_host(invited_only=True) as host:
+    async with inviting_organizer(invited_only=True) as host:
         link, platform = await host.invite(), host.platform
         for answer in ("none", "yes"):
             appended = await platform.appended()
@@ -48,7 +48,7 @@ async def test_opening_invitation_links_changes_nothing_and_is_not_cached(method
 @in_simulated_time
 async def test_invitee_accepts_and_declines_without_exposing_the_order_link():
     """Only the browser that ordered gets the order's link; a forwarded invitation never shows it."""
-    async with running_host(invited_only=True) as host:
+    async with inviting_organizer(invited_only=True) as host:
         link, public = await host.invite(message="Do <b>come</b>.", companions=1), host.platform.public
         page = await public.get(f"/i/{link}")
         assert heading(page) == "Will you join us, Ada Lovelace?"
@@ -75,7 +75,7 @@ async def test_invitee_accepts_and_declines_without_exposing_the_order_link():
 
 @in_simulated_time
 async def test_invitee_without_a_name_must_enter_one():
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         link = await host.invite(GRACE)
         assert (await say_yes(host, link, name=" ")).status_code == 422
         assert (await say_yes(host, link, name="Grace Hopper")).status_code == 303
@@ -84,7 +84,7 @@ async def test_invitee_without_a_name_must_enter_one():
 @pytest.mark.parametrize(("changes", "extra_fields"), [(PAID, {}), ({"form": FOOD}, {"q.food": "Fish"})])
 @in_simulated_time
 async def test_price_or_questions_lead_to_a_prefilled_checkout_with_fixed_address(changes, extra_fields):
-    async with running_host(invited_only=True, **changes) as host:
+    async with inviting_organizer(invited_only=True, **changes) as host:
         link, public = await host.invite(), host.platform.public
         assert f'href="/i/{link}/order?lang=en"' in (await public.get(f"/i/{link}")).text
         form = await public.get(f"/i/{link}/order?step=details&n.std=1")
@@ -103,7 +103,7 @@ async def test_price_or_questions_lead_to_a_prefilled_checkout_with_fixed_addres
 @pytest.mark.parametrize("waitlist", [None, {"size": 2}])
 @in_simulated_time
 async def test_full_event_offers_its_waitlist_if_any_and_allows_declining(waitlist):
-    async with running_host(waitlist=waitlist) as host:
+    async with inviting_organizer(waitlist=waitlist) as host:
         link, public = await host.invite(), host.platform.public
         await host.register("Bob", seats=3)
         page = await public.get(f"/i/{link}")
@@ -115,7 +115,7 @@ async def test_full_event_offers_its_waitlist_if_any_and_allows_declining(waitli
 
 @in_simulated_time
 async def test_invited_only_event_is_unlisted_and_rejects_public_registration():
-    async with running_host(invited_only=True) as host:
+    async with inviting_organizer(invited_only=True) as host:
         public = host.platform.public
         await host.platform.open_event(slug="open", title="Open day")
         for path in ("/e/acme", "/e/acme/calendar.ics"):
@@ -140,7 +140,7 @@ async def test_invited_only_event_is_unlisted_and_rejects_public_registration():
 
 @in_simulated_time
 async def test_page_explains_a_revoked_invitation_or_cancelled_event():
-    async with running_host() as host:
+    async with inviting_organizer() as host:
         withdrawn, link, platform = await host.invite(GRACE), await host.invite(), host.platform
         await platform.organizer.delete(f"{host.base}/invitations/1")
         page = await platform.public.get(f"/i/{withdrawn}")
@@ -152,7 +152,7 @@ async def test_page_explains_a_revoked_invitation_or_cancelled_event():
 
 @in_simulated_time
 async def test_invited_people_need_no_approval():
-    async with running_host(needs_approval=True) as host:
+    async with inviting_organizer(needs_approval=True) as host:
         link, public = await host.invite(), host.platform.public
         assert "Send application" in (await public.get(f"/e/{host.event}")).text
         assert "Send application" not in (await public.get(f"/i/{link}/order")).text
@@ -163,7 +163,7 @@ async def test_invited_people_need_no_approval():
 @pytest.mark.parametrize("query", ["", "?answer=no"])
 @in_simulated_time
 async def test_accepted_unpaid_invitation_asks_for_payment_and_points_to_the_order(query):
-    async with running_host(**PAID) as host:
+    async with inviting_organizer(**PAID) as host:
         link = await host.invite()
         await host.accept(link)
         page = await host.platform.public.get(f"/i/{link}{query}")

@@ -5,7 +5,7 @@ applications, and hiding details from the public.
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.invitations import FREE, PAID, running_host
+from tests.support.invitations import FREE, PAID, inviting_organizer
 from tests.support.outages import in_simulated_time
 from tests.support.platform import person, running_platform
 
@@ -26,7 +26,7 @@ async def submit_application(platform, event, name="Ada", **order_fields):
 
 @in_simulated_time
 async def test_guest_can_add_companions_only_up_to_the_invitation_limit():
-    async with running_host(invited_only=True) as host:
+    async with inviting_organizer(invited_only=True) as host:
         invitation, public = await host.invite(companions=1), host.platform.public
         link = (await host.accept(invitation)).json()["link"]
         assert "You can add a companion" in (await public.get(f"/i/{invitation}")).text
@@ -45,7 +45,7 @@ async def test_guest_can_add_companions_only_up_to_the_invitation_limit():
 
 @in_simulated_time
 async def test_a_companion_needs_an_invitation_a_seat_and_an_open_sale():
-    async with running_host(**PAID) as host:
+    async with inviting_organizer(**PAID) as host:
         platform = host.platform
         link = (await host.accept(await host.invite(companions=3))).json()["link"]
         stranger = (await platform.register(host.event, person("Eve"))).json()["link"]
@@ -58,8 +58,8 @@ async def test_a_companion_needs_an_invitation_a_seat_and_an_open_sale():
 
 @pytest.mark.parametrize(("taken", "status"), [(1, "confirmed"), (3, "waitlisted")])
 async def test_a_declined_application_can_be_approved(taken, status):
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(needs_approval=True, categories=[FREE]), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(needs_approval=True, categories=[FREE]), await sign_in()
         path = await submit_application(platform, event)
         await platform.organizer.post(f"{path}/decline", json={"note": "Sorry."})
         await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=taken))
@@ -100,8 +100,8 @@ async def test_erasure_cancels_open_applications_and_blocks_approval():
 
 
 async def test_console_shows_applicants_and_invite_link_before_any_ticket_exists():
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(needs_approval=True), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(needs_approval=True), await sign_in()
         await submit_application(platform, event)
         assert "Nobody found" not in await member.open(f"/console/events/{event}/people")
         await platform.organizer.patch(f"/v1/events/{event}", json={"invited_only": True})
@@ -112,7 +112,7 @@ async def test_console_shows_applicants_and_invite_link_before_any_ticket_exists
 @in_simulated_time
 async def test_only_invited_people_read_hidden_details(hides):
     details = {"venue": "Secret Lane", "description": "Secret words"}
-    async with running_host(invited_only=True, hides_details=hides, **details) as host:
+    async with inviting_organizer(invited_only=True, hides_details=hides, **details) as host:
         link, event, public = await host.invite(), host.event, host.platform.public
         order = (await host.accept(link)).json()["link"]
         await host.platform.organizer.patch(host.base, json={"venue": "Secret Road"})
@@ -141,7 +141,7 @@ async def test_the_public_api_omits_the_pool_of_a_hidden_ticket():
 
 async def test_an_added_companion_is_asked_the_tickets_questions():
     meal = {"key": "meal", "label": "Meal", "scope": "seat", "required": True}
-    async with running_host(invited_only=True) as host:
+    async with inviting_organizer(invited_only=True) as host:
         public = host.platform.public
         link = (await host.accept(await host.invite(companions=1))).json()["link"]
         change = {"form": {"version": 2, "questions": [meal]}}

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.invoices.business import ADDRESS, SELLER, TAXED, sheets_of_month
 from tests.support.payments.shop import eventually
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.series.bookings import book, booking
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus
@@ -38,7 +38,10 @@ class RandomOrganizer:
 
     async def post(self, registration, action, **body):
         """Request an action on a registration, which may be rejected but must not cause a server error."""
-        path, key = f"/v1/registrations/{registration.id}/{action}", {"idempotency-key": strong_key()}
+        path, key = (
+            f"/v1/registrations/{registration.id}/{action}",
+            {"idempotency-key": new_idempotency_key()},
+        )
         response = await self.platform.organizer.post(path, json=body, headers=key)
         assert response.status_code < 500, response.text
 

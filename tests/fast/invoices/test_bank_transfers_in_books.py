@@ -13,11 +13,13 @@ from tests.support.series.series import advance_clock_to
 async def test_payment_rows_show_the_statement_payer_and_payment_reference():
     async with running_platform() as platform:
         advance_clock_to(platform, "2031-01-02T12:00")
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await order_by_transfer(platform, office.event, "Ada")
-        await office.import_transfer(ada, IBAN, 25, "Her Mother")
-        await office.refund(ada)
-        await platform.organizer.post(f"{office.path}/refund-files/{(await office.make())['id']}/sent")
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada = await order_by_transfer(platform, refund_client.event, "Ada")
+        await refund_client.import_transfer(ada, IBAN, 25, "Her Mother")
+        await refund_client.refund(ada)
+        await platform.organizer.post(
+            f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}/sent"
+        )
         _, payments, *_ = await workbook_rows(platform, "2031-01")
         reference = ada["payment"]["reference"]
         assert [(row[2], *row[5:]) for row in payments] == [
@@ -27,12 +29,12 @@ async def test_payment_rows_show_the_statement_payer_and_payment_reference():
 
 
 async def test_console_and_job_report_unmatched_payments_of_the_exported_month():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         await platform.open_event(**TERMS)
         await StatementImporter(platform).results(
             *(f"2026-{day},9.00,Kim,{IBAN},Gift" for day in ("04-20", "05-21"))
         )
-        member = await browser()
+        member = await sign_in()
         await member.open("/console/finances/books")
         await member.send({"action": "workbook", "month": "2026-04"})
         assert "1 bank transfer from this month needs your decision" in member.confirmation

@@ -11,7 +11,7 @@ from tests.support.clock import wall_clock
 from tests.support.invoices.bookings import book_dates_payable_at_door, book_paid_dates, invoices
 from tests.support.invoices.business import COMPANY, SELLER, sheets_of_month
 from tests.support.payments.shop import eventually, online_shop, send_payment_webhook, start_online_payment
-from tests.support.platform import running_platform, strong_key
+from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.series.bookings import book, booking, open_dates
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series
@@ -84,9 +84,9 @@ async def test_invoice_requested_after_rebooking_the_first_date_covers_all_dates
         dates = [occurrence["event"] for occurrence in await dates_of(platform, series)]
         booked = (await book(platform, booking(dates[:3], payment="at_door"))).json()
         first, second, _ = (occurrence["link"] for occurrence in booked["dates"])
-        await platform.public.post(f"/r/{first}/date", data={"key": strong_key(), "date": dates[3]})
+        await platform.public.post(f"/r/{first}/date", data={"key": new_idempotency_key(), "date": dates[3]})
         assert "Create invoice" in (await platform.public.get(f"/r/{second}/invoice")).text
-        await platform.public.post(f"/r/{second}/invoice", data={"key": strong_key()})
+        await platform.public.post(f"/r/{second}/invoice", data={"key": new_idempotency_key()})
         assert await invoices(platform, second) == [(False, 3 * PRICE_MINOR)]
 
 
@@ -98,7 +98,7 @@ async def test_booking_form_requires_an_address_for_an_invoice_over_250_euros():
         page = f"/e/acme/{series}/dates"
         form = {"ticket": "vip", "seats": "1"} | {f"d.{occurrence}": "1" for occurrence in dates}
         assert "I need an invoice" in (await platform.public.get(page, params=form)).text
-        form |= {"key": strong_key(), "name": "Ada", "email": "ada@example.org"}
+        form |= {"key": new_idempotency_key(), "name": "Ada", "email": "ada@example.org"}
         form |= {"invoice": "true", "invoice.name": "Example Engines Ltd"}
         missing = await platform.public.post(page, data=form)
         assert (missing.status_code, "€250" in missing.text) == (422, True)
@@ -129,14 +129,14 @@ async def test_a_receipt_waits_until_all_dates_are_paid(changes):
         current_link = first
         if changes:
             moved = await platform.public.post(
-                f"/r/{first}/date", data={"key": strong_key(), "date": dates[3]}
+                f"/r/{first}/date", data={"key": new_idempotency_key(), "date": dates[3]}
             )
             current_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
         await pay(current_link)
         response = await platform.public.post(
             f"/v1/registrations/{second}/invoices",
             json={"buyer": COMPANY},
-            headers={"idempotency-key": strong_key()},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         assert (response.status_code, await invoices(platform, second)) == (409, [])
         await pay(second)
@@ -163,7 +163,9 @@ async def test_rebooked_date_stays_on_the_booking_invoice():
             return await invoices(platform, first)
 
         assert await eventually(issued_invoices) == [(False, 2 * PRICE_MINOR)]
-        moved = await platform.public.post(f"/r/{second}/date", data={"key": strong_key(), "date": dates[3]})
+        moved = await platform.public.post(
+            f"/r/{second}/date", data={"key": new_idempotency_key(), "date": dates[3]}
+        )
         assert moved.status_code == 303, moved.text
         new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
 

@@ -19,7 +19,7 @@ from tests.support.payments.shop import (
     start_online_payment,
     wait_for_status,
 )
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.series.bookings import book, booking
 from tests.support.series.date_changes import create_rebookable_series
 from tests.support.series.series import advance_clock_to
@@ -68,7 +68,9 @@ class Treasurer:
 
     async def post(self, registration, action, **body):
         response = await self.platform.organizer.post(
-            f"/v1/registrations/{registration}/{action}", json=body, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{registration}/{action}",
+            json=body,
+            headers={"idempotency-key": new_idempotency_key()},
         )
         assert response.is_success, response.text
 
@@ -102,7 +104,7 @@ class Treasurer:
 @asynccontextmanager
 async def treasurer_in_february(rules=limits.NEWEST_RULES):
     async with running_platform(rules_version=rules) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         advance_clock_to(platform, "2031-02-10T12:00")
         yield Treasurer(platform, await platform.open_event(**OFFER))

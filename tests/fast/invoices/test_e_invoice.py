@@ -99,7 +99,7 @@ def test_validation_detects_a_wrong_total(rules):
 def test_cancellation_fee_line_is_labelled_as_kept():
     """Otherwise the buyer's accounts would show the cancelled ticket as a purchase."""
     invoice, texts = any_invoice(Random(3))
-    line = InvoiceLine("Ticket", "std", (1,), 1_000, 1_900)
+    line = InvoiceLine("Ticket", "std", (1,), price_minor=1_000, tax_bp=1_900)
     xml = electronic_of(replace(invoice, lines=(line, replace(line, kept=True)), language="en"), texts)
     names = ElementTree.fromstring(xml).iterfind(".//{*}SpecifiedTradeProduct/{*}Name")
     assert [name.text for name in names] == ["Ticket", "Ticket (cancelled, amount kept)"]
@@ -112,7 +112,7 @@ def test_three_decimal_currency_has_xml_only_if_the_third_decimal_is_zero(rules,
     invoice, texts = any_invoice(random, currency)
 
     def xml_for_price(price_minor):
-        line = InvoiceLine("Ticket", "std", (1,), price_minor, 1_000)
+        line = InvoiceLine("Ticket", "std", (1,), price_minor, tax_bp=1_000)
         return electronic_of(replace(invoice, lines=(line,), paid_minor=0), texts)
 
     xml = xml_for_price(11_000)

@@ -30,7 +30,7 @@ from tests.support.invoices.business import (
     text_of_pdf,
 )
 from tests.support.payments.shop import eventually, online_shop, start_online_payment
-from tests.support.platform import local_today, person, running_platform, strong_key
+from tests.support.platform import local_today, new_idempotency_key, person, running_platform
 from tests.support.site.order_page import read
 from veltrix.adapters.system import SystemClock
 from veltrix.domain import limits
@@ -39,7 +39,7 @@ from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.orders import order_of
 from veltrix.formatting.formats import format_day
 from veltrix.invoices import number_prefixes
-from veltrix.invoices.content import read_wish
+from veltrix.invoices.content import read_requested_invoice
 from veltrix.invoices.layout import sheet_of
 from veltrix.notification.mail.ticket_lines import balance_of
 
@@ -119,7 +119,9 @@ async def test_donation_receipt_shows_the_deductible_amount_and_no_vat():
         assert "VAT" not in pdf_text
         assert (await platform.public.get(f"{base}/xml")).status_code == 404
         await platform.organizer.post(
-            f"/v1/registrations/{registration}/cancel", json={}, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{registration}/cancel",
+            json={},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         await post_payment(platform, registration, -25000)
         pdf_text = text_of_pdf(
@@ -136,7 +138,9 @@ async def test_new_holder_cannot_see_the_buyers_invoice():
         await request_invoice(platform, link)
         contact = {"contact": {"name": "Bo", "email": "bo@example.org"}}
         response = await platform.public.post(
-            f"/v1/registrations/{link}/transfer", json=contact, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{link}/transfer",
+            json=contact,
+            headers={"idempotency-key": new_idempotency_key()},
         )
         assert response.status_code == 200, response.text
         link = platform.signer.link(registration, 2)
@@ -183,7 +187,7 @@ async def test_erased_persons_invoices_are_kept_until_legal_retention_ends(monke
         erased = await platform.organizer.post(
             f"/v1/events/{event}/erasures",
             json={"email": "ada@example.org"},
-            headers={"idempotency-key": strong_key()},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         assert erased.json()["kept_invoices"] == [{"number": "PARTY-0001", "until": invoice["kept_until"]}]
         owed = {"registration": registration, "amount_minor": 100, "currency": "EUR"}
@@ -248,7 +252,7 @@ async def test_order_page_offers_an_invoice_once_seller_details_exist():
         assert 'id="invoice"' not in (await platform.public.get(f"/r/{link}")).text
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         assert "Create invoice" in (await platform.public.get(f"/r/{link}/invoice")).text
-        form = {"key": strong_key(), "name": "Example Engines Ltd", "country": "GB"}
+        form = {"key": new_idempotency_key(), "name": "Example Engines Ltd", "country": "GB"}
         sent = await platform.public.post(f"/r/{link}/invoice", data=form)
         assert sent.status_code == 303
         page = (await platform.public.get(sent.headers["location"])).text
@@ -292,7 +296,7 @@ async def test_the_books_of_a_month_match_payments_and_refunds():
             await post_payment(platform, registration, 11900)
         await post_payment(platform, ids[1], -5000)
         await platform.organizer.post(
-            f"/v1/registrations/{ids[1]}/cancel", json={}, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{ids[1]}/cancel", json={}, headers={"idempotency-key": new_idempotency_key()}
         )
         await post_payment(platform, ids[1], -900)
         month = local_today().strftime("%Y-%m")
@@ -355,7 +359,7 @@ async def test_holder_of_a_transferred_ticket_cannot_see_or_request_an_invoice()
         await platform.public.post(
             f"/v1/registrations/{link}/transfer",
             json={"contact": contact, "seat": seat["number"]},
-            headers={"idempotency-key": strong_key()},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         received = platform.signer.link(received_id(registration, seat["number"]), 1)
         listing = (await platform.public.get(f"/v1/registrations/{received}/invoices")).json()
@@ -375,13 +379,13 @@ async def test_buyer_gets_corrections_for_tickets_transferred_under_old_rules():
         transferred_ids = []
         for seat in (2, 3):
             body = {"contact": {"name": "Bo", "email": f"bo{seat}@example.org"}, "seat": seat}
-            headers = {"idempotency-key": strong_key()}
+            headers = {"idempotency-key": new_idempotency_key()}
             await platform.public.post(f"/v1/registrations/{link}/transfer", json=body, headers=headers)
             transferred_ids.append(received_id(registration, seat))
         await platform.organizer.post(
             f"/v1/registrations/{transferred_ids[0]}/cancel",
             json={},
-            headers={"idempotency-key": strong_key()},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         await post_payment(platform, transferred_ids[0], -10000)
         await request_invoice(platform, platform.signer.link(transferred_ids[0], 1), status=403)
@@ -403,7 +407,7 @@ async def test_buyer_gets_corrections_for_tickets_transferred_under_old_rules():
 async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_update(monkeypatch):
     monkeypatch.setattr("veltrix.domain.rules.legacy.steps.invoices.OTHER_DATES_BEFORE_9", 1)
     async with running_platform(rules_version=8) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         registration, _ = await register_buyer(platform, await platform.open_event(**TAXED))
         assert (await request_invoice(platform, registration))["items"][-1]["total_minor"] == 2 * 11900
@@ -481,7 +485,9 @@ async def test_data_export_has_issued_and_requested_invoices_even_after_transfer
         assert [document["attendees"] for document in by_link["invoices"]] == [["Ada"]]
         contact = {"contact": {"name": "Bo", "email": "bo@example.org"}}
         await platform.public.post(
-            f"/v1/registrations/{link}/transfer", json=contact, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{link}/transfer",
+            json=contact,
+            headers={"idempotency-key": new_idempotency_key()},
         )
         assert sorted(await invoices_of("ada"), key=str) == sorted(expected, key=str)
         assert await invoices_of("bo") == []
@@ -493,18 +499,18 @@ async def test_an_address_for_an_invoice_that_was_never_written_is_erased():
         free = await platform.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
         created = (await platform.register(free, person("Ada") | {"invoice": COMPANY})).json()
         registration = await platform.service.base.ports.queries.registration(created["registration"]["id"])
-        assert (await read_wish(platform.service.base.ports.vault, registration)).buyer.name == COMPANY[
-            "name"
-        ]
+        assert (
+            await read_requested_invoice(platform.service.base.ports.vault, registration)
+        ).buyer.name == COMPANY["name"]
         erased = await platform.organizer.post(
             f"/v1/events/{free}/erasures",
             json={"email": "ada@example.org"},
-            headers={"idempotency-key": strong_key()},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         assert erased.status_code == 200, erased.text
 
         async def is_gone():
-            return await read_wish(platform.service.base.ports.vault, registration) is None
+            return await read_requested_invoice(platform.service.base.ports.vault, registration) is None
 
         await eventually(is_gone)
 
@@ -600,7 +606,7 @@ async def test_monthly_totals_explain_the_gap_between_invoices_and_payments():
         await platform.public.post(
             f"/v1/registrations/{link}/transfer",
             json={"contact": contact, "seat": seat["number"]},
-            headers={"idempotency-key": strong_key()},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         eve, _ = await register_buyer(platform, event, "Eve")
         await request_invoice(platform, eve)
@@ -651,7 +657,7 @@ async def test_monthly_vat_includes_uninvoiced_sales_less_refunds():
         await platform.organizer.post(
             f"/v1/registrations/{registration['id']}/cancel",
             json={"seat": registration["seats"][1]["number"]},
-            headers={"idempotency-key": strong_key()},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         await post_payment(platform, registration["id"], -10700)
         assert [row for row in await taxes() if row[-1]] == [
@@ -687,7 +693,7 @@ async def test_overpayments_are_not_sales_and_price_reductions_lower_sales():
             await post_payment(platform, registration, -10000)
         assert await gross_sales() == [119.0, 119.0]
         await platform.organizer.post(
-            f"/v1/registrations/{ids[2]}/cancel", json={}, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{ids[2]}/cancel", json={}, headers={"idempotency-key": new_idempotency_key()}
         )
         await post_payment(platform, ids[2], 11900)  # nobody has a ticket for it
         assert await gross_sales() == [119.0, 119.0]
@@ -697,7 +703,9 @@ async def test_overpayments_are_not_sales_and_price_reductions_lower_sales():
             ("payments", {"amount_minor": -1190}),
         ):
             response = await platform.organizer.post(
-                f"/v1/registrations/{ids[3]}/{path}", json=body, headers={"idempotency-key": strong_key()}
+                f"/v1/registrations/{ids[3]}/{path}",
+                json=body,
+                headers={"idempotency-key": new_idempotency_key()},
             )
             assert response.status_code == 200, response.text
         assert await gross_sales() == [119.0, 226.1]
@@ -711,7 +719,7 @@ async def test_payment_for_a_cancelled_ticket_is_a_sale_only_if_kept():
 
         async def post(path, **body):
             response = await platform.organizer.post(
-                path, json=body, headers={"idempotency-key": strong_key()}
+                path, json=body, headers={"idempotency-key": new_idempotency_key()}
             )
             assert response.status_code == 200, response.text
             return response.json()
@@ -777,7 +785,12 @@ async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
             ]
         listing = (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()
         assert (listing["total_minor"], listing["needs_address"]) == (35700, True)
-        form = {"key": strong_key(), "name": "Example Engines Ltd", "city": "London", "country": "GB"}
+        form = {
+            "key": new_idempotency_key(),
+            "name": "Example Engines Ltd",
+            "city": "London",
+            "country": "GB",
+        }
         page = await platform.public.post(f"/r/{link}/invoice?lang=en", data=form)
         assert page.status_code == 422
         assert message in page.text
@@ -806,7 +819,7 @@ async def test_order_page_asks_for_the_address_once_the_invoice_exceeds_the_thre
         added = await platform.organizer.post(
             f"/v1/registrations/{registration}/seats",
             json={"category": "std"},
-            headers={"idempotency-key": strong_key()},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         assert added.status_code == 200, added.text
         documents = (await platform.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]
@@ -877,7 +890,9 @@ async def test_cancellation_document_states_that_nothing_is_due():
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
         await platform.organizer.post(
-            f"/v1/registrations/{registration}/cancel", json={}, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{registration}/cancel",
+            json={},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         pdf_text = text_of_pdf(
             (await platform.public.get(f"/v1/registrations/{link}/invoices/2/pdf")).content
@@ -892,7 +907,9 @@ async def test_cancelled_order_offers_no_new_invoice():
         await request_invoice(platform, link)
         assert "Change name or address" in (await platform.public.get(f"/r/{link}/invoice?lang=en")).text
         await platform.organizer.post(
-            f"/v1/registrations/{registration}/cancel", json={}, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{registration}/cancel",
+            json={},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         assert "Change name or address" not in (await platform.public.get(f"/r/{link}/invoice?lang=en")).text
         listing = (await platform.organizer.get(f"/v1/registrations/{registration}/invoices")).json()

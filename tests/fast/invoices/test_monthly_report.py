@@ -20,7 +20,7 @@ from tests.support.invoices.business import (
     text_of_pdf,
 )
 from tests.support.payments.shop import eventually
-from tests.support.platform import local_today, person, strong_key
+from tests.support.platform import local_today, new_idempotency_key, person
 
 OFFER = {
     "payment": {"transfer": BANK},
@@ -65,7 +65,7 @@ class Bookkeeper:
 
     async def post(self, path, **body):
         response = await self.platform.organizer.post(
-            path, json=body, headers={"idempotency-key": strong_key()}
+            path, json=body, headers={"idempotency-key": new_idempotency_key()}
         )
         assert response.status_code < 300, response.text
 

@@ -10,7 +10,7 @@ import pytest
 from tests.support.invoices.bookings import invoices
 from tests.support.invoices.business import ADDRESS, SELLER, post_payment, request_invoice
 from tests.support.payments.shop import eventually, online_shop
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.series.bookings import book, booking, paid_dates
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series
@@ -37,7 +37,7 @@ def _without_quiet_time(monkeypatch):
 async def platform_with_series(details=SELLER, **platform_options):
     """Yield a platform with invoicing set up, and the event ids of a series."""
     async with running_platform(**platform_options) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=details)
         series = await create_weekly_series(
             platform, event=await platform.open_event(**TIMES, **PRICED), changeable_until=24
@@ -46,7 +46,7 @@ async def platform_with_series(details=SELLER, **platform_options):
 
 
 async def post(platform, registration, action, **body):
-    path, headers = f"/v1/registrations/{registration}/{action}", {"idempotency-key": strong_key()}
+    path, headers = f"/v1/registrations/{registration}/{action}", {"idempotency-key": new_idempotency_key()}
     response = await platform.organizer.post(path, json=body, headers=headers)
     assert response.is_success, response.text
     return response.json()
@@ -271,9 +271,9 @@ async def test_invoice_is_corrected_even_if_the_published_fact_was_missed():
         first, second = await create_invoiced_booking(platform, events[:2])
 
         async def drop_received_facts():
-            platform.service.base.billing.reconciler._heard.clear()
+            platform.service.base.billing.reconciler._changed_orders.clear()
 
-        platform.service.base.billing.reconciler._review_heard = drop_received_facts
+        platform.service.base.billing.reconciler._review_changed_orders = drop_received_facts
         await post(platform, second, "cancel")
         assert await documents(platform, first) == company_documents(2, -2, 1)
 

@@ -142,11 +142,11 @@ async def test_a_french_invoice_stores_the_email_address_only_without_a_siren():
 
 
 async def test_settings_say_what_is_missing_and_forms_then_ask_for_the_leitweg_id():
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**TAXED)
         registration, link = await register_buyer(platform, event)
-        owner, guest = await browser(), await browser()
+        owner, guest = await sign_in(), await sign_in()
         issue_path = f"/console/events/{event}/people/{registration}/invoices"
 
         async def save(details):

@@ -12,7 +12,7 @@ OUTSIDE, PRICE, OWED, FEE = (Pot.OUTSIDE, 0), (Pot.PRICE, 1), (Pot.OWED, 1), (Po
 
 
 def charge(amount_minor, tax_bp, pot=Pot.PRICE):
-    return Charge("ada", 1, "std", pot, tax_bp, amount_minor, DAY)
+    return Charge("ada", seat=1, category="std", pot=pot, tax_bp=tax_bp, amount_minor=amount_minor, day=DAY)
 
 
 def entry(amount_minor, origin, target, kind=EntryKind.ALLOCATION):

@@ -41,7 +41,7 @@ async def test_failing_record_is_retried_with_backoff_without_blocking_others():
         )
         work = DueWork(WorkKind.BOOKING, records, step, platform.service.base.stores.retries, at_once=1)
         await platform.service.stop()
-        await platform.pause()
+        await platform.stop_processing()
         worker = asyncio.create_task(work.run())
         await asyncio.sleep(1)
         assert done == ["good"]
@@ -80,7 +80,7 @@ async def test_payment_and_refund_complete_soon_after_a_provider_outage(error):
         await asyncio.sleep(2 * limits.STALLED_AFTER_S)
         assert await stalled_kinds(platform) == set(), "an open checkout waits on purpose"
 
-        provider._before = refuse
+        provider._raise_if_busy = refuse
         provider.pay(payment)
         await send_payment_webhook(platform, payment)
         assert (await platform.organizer.post(f"/v1/registrations/{bob}/cancel")).is_success
@@ -89,7 +89,7 @@ async def test_payment_and_refund_complete_soon_after_a_provider_outage(error):
         assert await stalled_kinds(platform) == {WorkKind.PAYMENT, WorkKind.REFUND}
         assert len(failed_calls) < 2 * 30
 
-        del provider._before
+        del provider._raise_if_busy
         await asyncio.sleep(RESUMES_S)
         assert (await status(platform, ada), provider.page_of(refunded).refunded_minor) == ("confirmed", 2500)
         assert await stalled_kinds(platform) == set()

@@ -13,7 +13,7 @@ from tests.support.outages import (
     stalled_kinds,
 )
 from tests.support.payments.shop import TERMS, send_payment_webhook, start_online_payment
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 from tests.support.series.bookings import book, booking
 from tests.support.series.date_changes import registration
 from tests.support.series.passes import OFFER, create_pass_sale
@@ -250,7 +250,7 @@ async def test_every_kind_of_job_outlasts_an_outage(name):
         async def interrupted_step(context):
             if not job_ids:
                 job_ids.append(context.id)
-                await platform.pause()
+                await platform.stop_processing()
             if (due_ms := await kind.step(context)) is None:
                 raise Unavailable("the store is down")
             return due_ms
@@ -261,7 +261,7 @@ async def test_every_kind_of_job_outlasts_an_outage(name):
         job = (await platform.organizer.get(f"/v1/jobs/{job_ids[0]}")).json()
         assert (job["status"] in ("waiting", "running"), "stalled_since" in job) == (True, True), job
         jobs.register(kind)
-        await platform.decide()
+        await platform.start_processing()
         await asyncio.sleep(RESUMES_S + limits.JOB_LEASE_S)
         assert (await jobs.records.get("acme", job_ids[0])).value.status is JobStatus.DONE
         await anext(case, None)
@@ -270,16 +270,16 @@ async def test_every_kind_of_job_outlasts_an_outage(name):
 
 async def send_during_outage(platform, client, path, body=None, hours=6):
     """Send a request while processing is down, wait for recovery, and return a function that resends it."""
-    headers = {"idempotency-key": strong_key()}
+    headers = {"idempotency-key": new_idempotency_key()}
 
     def send():
         return client.post(path, json=body, headers=headers)
 
-    await platform.pause()
+    await platform.stop_processing()
     assert (await send()).status_code == 503
     await advance_hours(hours)
     assert WorkKind.JOB in await stalled_kinds(platform)
-    await platform.decide()
+    await platform.start_processing()
     await asyncio.sleep(RESUMES_S)
     return send
 
@@ -357,7 +357,7 @@ async def test_a_payment_that_is_entered_again_during_the_outage_is_refused():
         paths = [
             f"/v1/registrations/{row['id']}/dates/payments" for row in await registrations(platform, events)
         ]
-        await platform.pause()
+        await platform.stop_processing()
         assert (await platform.organizer.post(paths[0], json={"amount_minor": 8000})).status_code == 503
         appended = await platform.appended()
         await advance_hours(hours=1)
@@ -370,7 +370,7 @@ async def test_a_payment_that_is_entered_again_during_the_outage_is_refused():
         assert job["indivisible"]
         assert not (await platform.organizer.delete(f"/v1/jobs/{job['id']}")).json()["stopping"]
         assert await platform.appended() == appended
-        await platform.decide()
+        await platform.start_processing()
         await asyncio.sleep(RESUMES_S)
         assert await balances(platform, events) == [("confirmed", 2000)] * 4
 
@@ -395,14 +395,14 @@ async def test_job_abandoned_by_release_0_7_resumes_only_when_the_request_is_ret
     async with simulated_platform() as platform:
         _, events = await a_weekly_series(platform)
         _, path = await create_booking(platform, events)
-        request = {"json": {"amount_minor": 8000}, "headers": {"idempotency-key": strong_key()}}
-        await platform.pause()
+        request = {"json": {"amount_minor": 8000}, "headers": {"idempotency-key": new_idempotency_key()}}
+        await platform.stop_processing()
         assert (await platform.organizer.post(f"{path}/dates/payments", **request)).status_code == 503
         records = platform.service.jobs.records
         (record,) = await records.page("acme", 1, event=events[0])
         record.value.status, record.value.problem, record.value.claim = JobStatus.FAILED, "overloaded", ""
         assert await records.change(record, record.value, due_ms=0)
-        await platform.decide()
+        await platform.start_processing()
         await advance_hours(hours=1)
         assert [paid_minor for _, paid_minor in await balances(platform, events)] == [2000, 0, 0, 0]
         assert (await platform.organizer.post(f"{path}/dates/payments", **request)).status_code == 200

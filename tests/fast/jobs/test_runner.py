@@ -16,7 +16,7 @@ from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import Unavailable
 from veltrix.web.problems import Problem
 
-KEY = ApiKey("key_1", "acme", frozenset({Scope.WRITE}), "", 0)
+KEY = ApiKey("key_1", "acme", frozenset({Scope.WRITE}), "", created_ms=0)
 
 
 class Params(msgspec.Struct):

@@ -34,7 +34,9 @@ class Store:
     async def schedule_payment(self, due_in_s):
         """Store the payment `pay_1`, or change when it is due."""
         due_ms = self.time_ms + due_in_s * 1000
-        await self.documents.add([Document("acme", "online_payment", "pay_1", b"", 1, "evt_1")])
+        await self.documents.add(
+            [Document("acme", "online_payment", "pay_1", b"", created_ms=1, event="evt_1")]
+        )
         document = await self.documents.document("acme", "online_payment", "pay_1")
         await self.documents.change(replace(document, due_ms=due_ms))
         return document

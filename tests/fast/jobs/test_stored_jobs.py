@@ -12,7 +12,7 @@ from veltrix.commands.submitter import canonical_json
 from veltrix.jobs.runner import Job
 from veltrix.ports.access import ApiKey, Scope
 
-KEY = ApiKey("key_1", "acme", frozenset({Scope.WRITE}), "", 0)
+KEY = ApiKey("key_1", "acme", frozenset({Scope.WRITE}), "", created_ms=0)
 FILE = {
     "id": "f1", "event": "evt_1", "name": "a.csv", "content_type": "text/csv", "parts": 1, "size": 9,
     "expires_ms": 5,

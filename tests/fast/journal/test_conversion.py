@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.partition import sealed
+from tests.support.domain.partition import dummy_payload
 from tests.support.journal import FactList, Sale, audit_problems
 from tests.support.released.rules_replay import path_of, read_recording, recorded_versions
 from veltrix.domain import commands as ask
@@ -46,7 +46,7 @@ async def test_each_instalment_has_its_own_day():
     sale = Sale(10)
     registration = sale.register("std")
     sale.pay(registration, 3_000, "RF1", day="2027-01-02")
-    sale.partition.later(20 * DAY_S + 15.5 * 3_600)  # 23:30 in UTC
+    sale.partition.advance_time(20 * DAY_S + 15.5 * 3_600)  # 23:30 in UTC
     sale.pay(registration, 7_000, "RF1")
     assert money_movements(await sale.rows()) == [
         ("payment", 3_000, "2027-01-02"),
@@ -89,7 +89,7 @@ async def test_ticket_transfer_converts_to_moves_dated_on_the_transfer_day():
     registration = sale.register("std", "std")
     sale.pay(registration, 20_000, day="2027-01-02")
     rows_before = len(await sale.rows())
-    sale.ask(ask.Transfer(registration, "friend", sealed("cmd_1"), seat=2))
+    sale.ask(ask.Transfer(registration, "friend", dummy_payload("cmd_1"), seat=2))
     rows = (await sale.rows())[rows_before:]
     assert money_movements(rows) == [("move", 10_000, "2027-01-15")] * 2
     assert [(row.from_pot, row.to_pot) for row in rows if isinstance(row, Entry)] == [
@@ -101,7 +101,7 @@ async def test_ticket_transfer_converts_to_moves_dated_on_the_transfer_day():
 async def test_change_to_a_free_ticket_reverses_the_charge():
     sale = Sale(3)
     registration = sale.partition.registered(sale.event, "std")
-    sale.ask(ask.Move(registration, 1, "free"))
+    sale.ask(ask.Move(registration, seat=1, category="free"))
     assert [row.amount_minor for row in await sale.rows()] == [10_000, -10_000]
 
 

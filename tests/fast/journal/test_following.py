@@ -112,7 +112,7 @@ async def test_missed_or_evicted_facts_are_read_from_the_ledger(lost, buffer_siz
 async def test_journal_drops_rows_of_facts_lost_in_a_ledger_restore(sold_since):
     store, restored = MemoryJournal(), sell(Sale(), 1)
     await all_rows(create_journal(sell(sell(Sale(), 1), 2).ledger, store))
-    restored.partition.later(60)
+    restored.partition.advance_time(60)
     sell(restored, sold_since)
     assert await all_rows(create_journal(restored.ledger, store)) == await rebuild_rows(restored)
 

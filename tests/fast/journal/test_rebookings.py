@@ -64,6 +64,8 @@ async def test_share_of_a_joint_payment_is_not_recorded_as_a_move():
     async with running_platform(rules_version=10) as platform:
         new = await platform.ledger.registration((await pay_and_rebook(platform, 1000))["id"])
         base = platform.service.base
-        shared = RecordPayment(new.id, new.person, 1000, "", MoneySource.BY_HAND, moved=True)
+        shared = RecordPayment(
+            new.id, new.person, amount_minor=1000, reference="", source=MoneySource.BY_HAND, moved=True
+        )
         assert await base.system_commands.submit_one(await base.event_cache.latest(new.event), shared)
         assert await sums_by_kind(platform) == {"payment": 2000, "move": 2000}

@@ -100,7 +100,7 @@ def test_bounce_is_hard_only_if_it_is_hard_for_every_recipient():
 @pytest.mark.parametrize("address", [f"bounces+{TOKEN}@t.example", f"Bounces+{TOKEN.upper()}@t.example"])
 def test_token_in_the_envelope_sender_identifies_the_notice_case_insensitively(address):
     report = parse_bounce_report(dsn(recipient_status(), to=address, back=False))
-    assert report == BounceReport(Said.HARD, "5.1.1", (TOKEN,), (), True)
+    assert report == BounceReport(Said.HARD, "5.1.1", (TOKEN,), (), has_failed=True)
     assert SIGNER.read_bounce(report.tokens[0]) == NOTICE
 
 
@@ -120,7 +120,9 @@ def test_base64_encoded_delivery_status_is_decoded():
     _, _, tail = rest.partition(b"\r\n--")
     encoded = b"Content-Transfer-Encoding: base64\r\n\r\n" + base64.encodebytes(fields)
     encoded_report = head + b"Content-Type: message/delivery-status\r\n" + encoded + b"\r\n--" + tail
-    assert parse_bounce_report(encoded_report) == BounceReport(Said.HARD, "5.1.1", (), (NOTICE,), True)
+    assert parse_bounce_report(encoded_report) == BounceReport(
+        Said.HARD, "5.1.1", (), (NOTICE,), has_failed=True
+    )
 
 
 @pytest.mark.parametrize(
@@ -291,4 +293,4 @@ def test_reply_or_auto_reply_is_not_a_bounce(headers):
 
 def test_a_report_without_recipients_is_read_as_plain_text():
     """The sender and subject still show that the mail was not delivered."""
-    assert parse_bounce_report(dsn()) == BounceReport(Said.SOFT, "", (), (NOTICE,), True)
+    assert parse_bounce_report(dsn()) == BounceReport(Said.SOFT, "", (), (NOTICE,), has_failed=True)

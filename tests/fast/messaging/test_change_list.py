@@ -23,8 +23,10 @@ async def test_reader_misses_nothing_during_writes_and_a_partition_takeover():
     async with running_platform(partitions=3) as platform:
         reader, events = ChangeReader(), [await platform.open_event(**ROOMY) for _ in range(5)]
         await sell_while_reading(platform, reader, events, range(15))
-        await platform.pause()
-        await asyncio.gather(sell_while_reading(platform, reader, events, range(15, 30)), platform.decide())
+        await platform.stop_processing()
+        await asyncio.gather(
+            sell_while_reading(platform, reader, events, range(15, 30)), platform.start_processing()
+        )
         await assert_complete(platform, reader, 30)
 
 
@@ -32,12 +34,12 @@ async def test_a_late_change_with_an_early_time_is_not_skipped():
     """An order waits in the log while the reader passes a later dispute."""
     async with running_platform() as platform:
         reader, event = ChangeReader(), await platform.open_event()
-        await platform.pause()
+        await platform.stop_processing()
         queued = await platform.register(event, prefer="respond-async")
         await asyncio.sleep(1)
         await dispute(platform, event, "pay_0")
         await reader.catch_up(platform.organizer)
-        await platform.decide()
+        await platform.start_processing()
         await platform.public.get(queued.headers["location"])
         await assert_complete(platform, reader, 1)
         assert reader.changes[-1]["time"] < reader.changes[-2]["time"]
@@ -90,7 +92,7 @@ async def test_a_cursor_from_before_a_restore_is_refused():
     async with running_platform() as platform:
         reader = ChangeReader()
         await reader.catch_up(platform.organizer)
-        await platform.service.base.stores.restores.save(Restore(1, 2))
+        await platform.service.base.stores.restores.save(Restore(backup_ms=1, restored_ms=2))
         response = await platform.organizer.get("/v1/changes", params={"cursor": reader.cursor})
         assert response.json()["type"].endswith(":bad_cursor")
 

@@ -71,7 +71,7 @@ async def deliver_webhooks(platform):
         mail=[MemoryMailbox()],
         clock=platform.clock,
         entropy=platform.entropy,
-        settings=NotificationConfig("http://house", "Acme <acme@example.org>", platform.signer, 1),
+        settings=NotificationConfig("http://house", "Acme <acme@example.org>", platform.signer, partitions=1),
         withheld=WithheldMailStore(platform.documents, platform.signer, platform.entropy),
         stores=NotificationStores(
             platform.notification_settings, platform.notices, platform.notices, poster, b"t" * 32
@@ -208,7 +208,9 @@ async def test_refund_superseded_in_the_provider_dashboard_is_reported_as_failed
         registration, payment = await register_and_pay_online(platform, provider, event)
         await notify_and_wait(platform, payment, lambda value: value.stage == "paid" and value.looked_ms)
         page = provider.page_of(payment)
-        page.orders["theirs"] = RefundOrder("theirs", 1, payment, "", 700, "EUR")
+        page.orders["theirs"] = RefundOrder(
+            "theirs", attempt=1, payment=payment, reference="", amount_minor=700, currency="EUR"
+        )
         page.refunds["theirs"] = ProviderRefund("theirs", RefundState.DONE)
         refund = await refund_payment(platform, registration, payment, 700)
         await notify_and_wait(
@@ -258,7 +260,7 @@ async def test_dispute_change_is_reported_once_despite_a_crash_and_repeated_webh
 async def test_a_series_is_reported_from_its_creation_to_its_end():
     """A no-op update sends no webhook, and the deletion completes after a crash."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         endpoint_id = await subscribe(platform)
         series = await create_weekly_series(platform)
         for _ in range(2):
@@ -283,7 +285,7 @@ async def test_a_series_is_reported_from_its_creation_to_its_end():
 
 async def test_a_visit_is_reported_as_a_change_of_its_pass():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         endpoint_id = await subscribe(platform, ["card.changed"])
         series, sale = await create_pass_sale(platform)
         link = await buy_pass(platform, sale, begin=True)
@@ -298,7 +300,7 @@ async def test_nothing_new_is_stored_while_rules_10_are_pinned(monkeypatch):
     """
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
     async with running_platform(rules_version=10) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         body = {"url": "https://shop.example.org/hooks", "kinds": ["refund.sent"]}
         refused = await platform.organizer.post("/v1/endpoints", json=body)
         assert refused.json()["type"].endswith("upgrade_in_progress")

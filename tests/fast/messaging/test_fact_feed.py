@@ -29,8 +29,8 @@ async def wait_until_published(platform):
     for partition in range(platform.log.identity.partitions):
         head = await platform.ledger.head(partition)
         while head is not None and head.relayed_seq < head.next_seq - 1:
-            await platform.pause()
-            await platform.decide()
+            await platform.stop_processing()
+            await platform.start_processing()
             head = await platform.ledger.head(partition)
 
 
@@ -147,7 +147,7 @@ async def test_invalid_cursors_return_400():
     async with running_platform(deciding=False) as platform:
         for after in (
             "A" * (FACTS_CURSOR_MAX_CHARS + 1),
-            encode_feed_cursor(FeedPosition(0, [1] * 9)),
+            encode_feed_cursor(FeedPosition(turn=0, seqs=[1] * 9)),
             "!",
             "_w",
         ):

@@ -16,12 +16,12 @@ import pytest
 from tests.support.console.browsing import Browser, link_in, running_console
 from tests.support.messaging.accounts import mail_account_harness, until
 from tests.support.messaging.bounces import NOTICE, dsn, recipient_status
+from tests.support.messaging.harness import MESSAGE_TEXTS, NOW
 from tests.support.messaging.microsoft import APP, SECRET, running_token_endpoint
-from tests.support.messaging.office import MESSAGE_TEXTS, NOW
+from tests.support.notification.harness import SIGNER
 from tests.support.notification.mail_server import MailServer, certificate, serving
 from tests.support.notification.smtp import ACCEPTED, plain_mail
-from tests.support.notification.stage import SIGNER
-from tests.support.platform import EVENT, person, quick, running_platform, strong_key
+from tests.support.platform import EVENT, fast_settings, new_idempotency_key, person, running_platform
 from veltrix.adapters.webhook.microsoft import MicrosoftTokens
 from veltrix.app.service_settings import notification_config, smtp_of
 from veltrix.config import load
@@ -59,17 +59,17 @@ def field_error(response) -> tuple[str, str]:
 
 async def other_organizers_event(platform) -> str:
     client = platform.client(await platform.new_key("write", organizer="other"))
-    headers = {"idempotency-key": strong_key()}
+    headers = {"idempotency-key": new_idempotency_key()}
     event = (await client.post("/v1/events", json=EVENT, headers=headers)).json()["id"]
-    await client.post(f"/v1/events/{event}/open", headers={"idempotency-key": strong_key()})
+    await client.post(f"/v1/events/{event}/open", headers={"idempotency-key": new_idempotency_key()})
     return event
 
 
 async def test_spooled_mail_is_never_shown_as_sent(tmp_path):
-    async with mail_account_harness(tmp_path) as office:
-        platform, event = office.platform, await office.platform.open_event()
+    async with mail_account_harness(tmp_path) as harness:
+        platform, event = harness.platform, await harness.platform.open_event()
         registration = (await platform.register(event, person())).json()["registration"]["id"]
-        await until(office.files)
+        await until(harness.files)
         path = f"/v1/events/{event}/messages"
         message = (await platform.organizer.post(path, json={"texts": MESSAGE_TEXTS, "send": NOW})).json()[
             "message"
@@ -87,8 +87,8 @@ async def test_spooled_mail_is_never_shown_as_sent(tmp_path):
 
         await until(is_written)
         assert (await deliveries())["delivered"] == 0
-        assert await office.status() == {"state": "not_set_up", "waiting": 1}
-        browser = await office.sign_in()
+        assert await harness.status() == {"state": "not_set_up", "waiting": 1}
+        browser = await harness.sign_in()
         overview = await browser.open(f"/console/events/{event}")
         assert "Mail doesn’t work." in await browser.open("/console")
         assert "Mail is not set up" in overview.partition("Needs you")[2].partition("</li>")[0]
@@ -100,7 +100,7 @@ async def test_spooled_mail_is_never_shown_as_sent(tmp_path):
 
 
 async def test_mail_state_follows_the_transport_announced_by_the_notification_service():
-    async with running_platform(quick(mail_leaves=False)) as platform:
+    async with running_platform(fast_settings(mail_leaves=False)) as platform:
         states = platform.service.base.mail_states
         assert await states.of_deployment() == "not_set_up"
         await announce_transport(platform.notices, platform.notices, "smtp")
@@ -112,37 +112,37 @@ async def test_mail_state_follows_the_transport_announced_by_the_notification_se
 
 
 async def test_new_account_sends_mail_and_catch_up_resends_spooled_tickets_once(tmp_path):
-    async with mail_account_harness(tmp_path) as office:
-        platform, event = office.platform, await office.platform.open_event()
+    async with mail_account_harness(tmp_path) as harness:
+        platform, event = harness.platform, await harness.platform.open_event()
         await platform.organizer.put("/v1/branding", json={"name": "Töpferei", "contact": "hi@example.org"})
         await platform.register(event, person("Ada"))
         link = (await platform.register(event, person("Bo"))).json()["link"]
         await platform.public.post(
-            f"/v1/registrations/{link}/cancel", headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{link}/cancel", headers={"idempotency-key": new_idempotency_key()}
         )
-        await until(lambda: len(office.files()) == 3)
-        saved = await office.save()
+        await until(lambda: len(harness.files()) == 3)
+        saved = await harness.save()
         assert saved.json()["security"] == "starttls"
         assert "secret" not in saved.text + (await platform.organizer.get("/v1/mail-account")).text
         assert b"secret" not in (await platform.documents.document("acme", "mail_account", "account")).content
         await platform.register(event, person("Cy"))
-        await until(office.sent)
-        assert await office.status() == {"state": "working", "waiting": 1}
+        await until(harness.sent)
+        assert await harness.status() == {"state": "working", "waiting": 1}
         for _ in range(2):
             assert (await platform.organizer.post("/v1/mail-status/catch-ups")).json()["waiting"] == 0
-        await until(lambda: len(office.sent()) == 2)
+        await until(lambda: len(harness.sent()) == 2)
         response = await platform.organizer.post("/v1/mail-account/tests", json={"to": "me@example.org"})
         assert response.status_code == 204
-        assert [mail[1][0].partition("@")[0] for mail in office.server.accepted] == ["cy", "ada", "me"]
-        assert {mail[0] for mail in office.server.accepted} == {"box@pottery.example.org"}
-        headers = {(mail["from"], mail["reply-to"]) for mail in office.sent()}
+        assert [mail[1][0].partition("@")[0] for mail in harness.server.accepted] == ["cy", "ada", "me"]
+        assert {mail[0] for mail in harness.server.accepted} == {"box@pottery.example.org"}
+        headers = {(mail["from"], mail["reply-to"]) for mail in harness.sent()}
         assert headers == {("Töpferei <box@pottery.example.org>", "Töpferei <hi@example.org>")}
         assert "sends no e-mails" not in (await platform.public.get(f"/e/{event}")).text
-        assert len(office.files()) == 3
+        assert len(harness.files()) == 3
 
 
 async def test_invalid_account_is_rejected_with_an_error_on_the_field(tmp_path):
-    async with mail_account_harness(tmp_path) as office, serving(MailServer()) as plain:
+    async with mail_account_harness(tmp_path) as harness, serving(MailServer()) as plain:
         for changes, field, expected_text in (
             ({"password": "wrong"}, "/password", "refused the user name or password"),
             ({"host": "nowhere.test"}, "/host", "no server has this name"),
@@ -151,48 +151,48 @@ async def test_invalid_account_is_rejected_with_an_error_on_the_field(tmp_path):
             ({"security": "tls"}, "/security", "encryption"),
             ({"port": plain.port}, "/security", "encryption"),
         ):
-            error_field, text = field_error(await office.save(**changes))
+            error_field, text = field_error(await harness.save(**changes))
             assert (error_field, expected_text in text) == (field, True), (changes, text)
-        assert (await office.platform.organizer.get("/v1/mail-account")).status_code == 409
-        await office.save()
-        office.server.answers["MAIL"] = "553 5.7.1 not yours"
-        response = await office.platform.organizer.post(
+        assert (await harness.platform.organizer.get("/v1/mail-account")).status_code == 409
+        await harness.save()
+        harness.server.answers["MAIL"] = "553 5.7.1 not yours"
+        response = await harness.platform.organizer.post(
             "/v1/mail-account/tests", json={"to": "me@example.org"}
         )
         assert field_error(response)[0] == "/sender"
 
 
 async def test_stored_password_is_not_reused_when_connection_settings_change(tmp_path):
-    async with mail_account_harness(tmp_path) as office:
-        await office.save()
-        assert (await office.save(password="", sender="new@example.org")).status_code == 200
-        connections = office.server.connections
+    async with mail_account_harness(tmp_path) as harness:
+        await harness.save()
+        assert (await harness.save(password="", sender="new@example.org")).status_code == 200
+        connections = harness.server.connections
         for changes in (
             {"host": "alias.test"},
             {"security": "none"},
             {"username": "other"},
             {"microsoft": APP},
-            {"imap": {"host": "127.0.0.1", "port": office.server.port}},
+            {"imap": {"host": "127.0.0.1", "port": harness.server.port}},
         ):
-            assert field_error(await office.save(password="", **changes))[0] == "/password"
+            assert field_error(await harness.save(password="", **changes))[0] == "/password"
         async with serving(MailServer()) as other:
-            assert field_error(await office.save(password="", port=other.port))[0] == "/password"
-        assert (office.server.connections, other.connections) == (connections, 0)
+            assert field_error(await harness.save(password="", port=other.port))[0] == "/password"
+        assert (harness.server.connections, other.connections) == (connections, 0)
 
 
 async def test_mail_accounts_can_reach_only_the_networks_allowed_for_webhooks(tmp_path):
-    async with mail_account_harness(tmp_path, networks=()) as office:
-        platform = office.platform
+    async with mail_account_harness(tmp_path, networks=()) as harness:
+        platform = harness.platform
         for host in ("127.0.0.1", "alias.test"):
-            assert "may not connect" in field_error(await office.save(host=host))[1]
-        stored = MailAccount(security=MailSecurity.STARTTLS, **office.account | {"host": "alias.test"})
+            assert "may not connect" in field_error(await harness.save(host=host))[1]
+        stored = MailAccount(security=MailSecurity.STARTTLS, **harness.account | {"host": "alias.test"})
         inbox = msgspec.structs.replace(stored, imap=ImapServer(stored.host, stored.port, stored.security))
         assert (
             await platform.notification_ports.mail_servers.read_reports(inbox, None) is AccountFault.FORBIDDEN
         )
         with pytest.raises(NoToken, match="not allowed"):
-            await MicrosoftTokens(office.microsoft.url, (), MicrosoftApp(**APP), SECRET).current()
-        assert office.microsoft.requests == 0
+            await MicrosoftTokens(harness.microsoft.url, (), MicrosoftApp(**APP), SECRET).current()
+        assert harness.microsoft.requests == 0
         await platform.service.base.stores.mail_accounts.save("acme", stored)
         await platform.register(await platform.open_event(), person())
 
@@ -203,52 +203,52 @@ async def test_mail_accounts_can_reach_only_the_networks_allowed_for_webhooks(tm
             return notices and notices[0]["status"] == "pending" and "loopback" in notices[0]["detail"]
 
         await until(is_requeued)
-        assert (office.server.connections, office.files()) == (0, [])
+        assert (harness.server.connections, harness.files()) == (0, [])
 
 
 async def test_hanging_account_does_not_delay_other_organizers(tmp_path):
     """Twelve mails are more than the deployment may have in flight at once."""
-    async with mail_account_harness(tmp_path) as office:
-        platform, event = office.platform, await office.platform.open_event(**ROOMY)
-        await office.save()
-        office.server.hang = "MAIL"
+    async with mail_account_harness(tmp_path) as harness:
+        platform, event = harness.platform, await harness.platform.open_event(**ROOMY)
+        await harness.save()
+        harness.server.hang = "MAIL"
         for number in range(12):
             await platform.register(event, person(f"Ada{number}"))
-        await office.server.reached.wait()
+        await harness.server.reached.wait()
         await platform.register(await other_organizers_event(platform), person("Bo"))
-        await until(office.files)
-        assert not office.sent()
-        office.server.release.set()
-        await until(lambda: len(office.sent()) == 12)
+        await until(harness.files)
+        assert not harness.sent()
+        harness.server.release.set()
+        await until(lambda: len(harness.sent()) == 12)
 
 
 async def test_mails_of_a_failing_account_use_the_default_transport_after_its_removal(tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "MAIL_RETRY_JITTER", 0.0)
     monkeypatch.setattr("veltrix.notification.retry.delay_ms", lambda *_: 20)
-    async with mail_account_harness(tmp_path) as office:
-        platform = office.platform
-        await office.save()
-        office.server.answers["MAIL"] = "535 5.7.8 no"
+    async with mail_account_harness(tmp_path) as harness:
+        platform = harness.platform
+        await harness.save()
+        harness.server.answers["MAIL"] = "535 5.7.8 no"
         await platform.register(await platform.open_event(), person())
 
         async def is_failing():
-            return (await office.status())["state"] == "failing"
+            return (await harness.status())["state"] == "failing"
 
         await until(is_failing)
         assert [target.name for target in await platform.notices.targets()] == ["email:acme"]
         assert (await platform.organizer.delete("/v1/mail-account")).status_code == 204
-        await until(office.files)
+        await until(harness.files)
 
 
 async def test_sign_in_link_sent_through_an_account_opens_only_that_team(tmp_path):
-    async with mail_account_harness(tmp_path) as office:
-        await office.sign_in(), await office.sign_in(organizer="other")
-        await office.save()
-        browser = Browser(office.platform.client())
+    async with mail_account_harness(tmp_path) as harness:
+        await harness.sign_in(), await harness.sign_in(organizer="other")
+        await harness.save()
+        browser = Browser(harness.platform.client())
         await browser.open("/console/sign-in")
         assert "on its way" in await browser.send({"email": "owner@example.org"})
-        await until(lambda: office.sent() and office.files())
-        (sent,), (written,) = office.sent(), office.files()
+        await until(lambda: harness.sent() and harness.files())
+        (sent,), (written,) = harness.sent(), harness.files()
         assert (await browser.open(link_in(written))).count('name="member"') == 2
         assert (await browser.open(link_in(sent))).count('name="member"') == 1
 
@@ -264,58 +264,58 @@ def test_with_sender_rewrites_headers_but_not_the_body(name):
 async def test_account_cannot_be_saved_while_old_rules_are_pinned(tmp_path, monkeypatch):
     """After a rollback, the previous release would never send the mails in the account's queue."""
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
-    async with mail_account_harness(tmp_path, rules_version=10) as office:
-        assert (await office.save()).status_code == 503
-        await office.platform.adopt_newest_rules()
-        assert (await office.save()).status_code == 200
+    async with mail_account_harness(tmp_path, rules_version=10) as harness:
+        assert (await harness.save()).status_code == 503
+        await harness.platform.adopt_newest_rules()
+        assert (await harness.save()).status_code == 200
 
 
 async def test_calendar_replies_go_to_the_account(tmp_path):
     """This holds even after the same mail text was rendered for the deployment's address."""
-    async with mail_account_harness(tmp_path) as office:
-        event = await office.platform.open_event()
-        await office.platform.register(event, person())
-        await until(office.files)
-        await office.save()
-        await office.platform.register(event, person())
-        await until(office.sent)
-        (mail,) = office.sent()
+    async with mail_account_harness(tmp_path) as harness:
+        event = await harness.platform.open_event()
+        await harness.platform.register(event, person())
+        await until(harness.files)
+        await harness.save()
+        await harness.platform.register(event, person())
+        await until(harness.sent)
+        (mail,) = harness.sent()
         (entry,) = icalendar.Calendar.from_ical(next(mail.iter_attachments()).get_content()).events
-        assert mail["from"].addresses[0].addr_spec == entry["organizer"].email == office.account["sender"]
+        assert mail["from"].addresses[0].addr_spec == entry["organizer"].email == harness.account["sender"]
         assert mail["message-id"].endswith("@pottery.example.org>")
 
 
 async def test_pasted_password_has_spaces_normalized_and_invisible_characters_rejected(tmp_path):
     body = MailAccountIn("smtp.example.org", "a@example.org", "abcd\u00a0efgh")
     assert parse_account(body, None, ()).password == "abcd efgh"
-    async with mail_account_harness(tmp_path) as office:
-        assert field_error(await office.save(password="sec\ue000ret")) == (
+    async with mail_account_harness(tmp_path) as harness:
+        assert field_error(await harness.save(password="sec\ue000ret")) == (
             "/password",
             "contains an invisible character",
         )
 
 
 async def test_microsoft_oauth_reports_invalid_settings_and_reuses_its_token(tmp_path):
-    async with mail_account_harness(tmp_path) as office:
-        office.server.answers["AUTH"] = "550 5.7.30 Basic authentication is not supported."
-        assert "OAuth" in (await office.save()).text
-        assert field_error(await office.save(microsoft=APP)) == ("/password", "Microsoft refused the app")
-        assert field_error(await office.save(microsoft=APP | {"tenant": "../x"}))[0] == "/microsoft/tenant"
-        assert field_error(await office.save(microsoft=APP | {"tenant": "\x03?"}))[0] == "/microsoft/tenant"
+    async with mail_account_harness(tmp_path) as harness:
+        harness.server.answers["AUTH"] = "550 5.7.30 Basic authentication is not supported."
+        assert "OAuth" in (await harness.save()).text
+        assert field_error(await harness.save(microsoft=APP)) == ("/password", "Microsoft refused the app")
+        assert field_error(await harness.save(microsoft=APP | {"tenant": "../x"}))[0] == "/microsoft/tenant"
+        assert field_error(await harness.save(microsoft=APP | {"tenant": "\x03?"}))[0] == "/microsoft/tenant"
         assert (
             "this mailbox"
-            in field_error(await office.save(microsoft=APP, password=SECRET, username="other"))[1]
+            in field_error(await harness.save(microsoft=APP, password=SECRET, username="other"))[1]
         )
-        saved = await office.save(microsoft=APP, password=SECRET)
+        saved = await harness.save(microsoft=APP, password=SECRET)
         assert (saved.json()["microsoft"], SECRET in saved.text) == (APP, False)
-        event, requests = await office.platform.open_event(**ROOMY), office.microsoft.requests
-        office.server.closes = True
-        await office.invite(event, "ada@example.org", "bo@example.org")
-        await office.until_invitations(event, sent=2)
-        assert office.microsoft.requests == requests + 1
-        office.microsoft.tokens.clear()
-        await office.invite(event, "cy@example.org")
-        await office.until_invitations(event, sent=3)
+        event, requests = await harness.platform.open_event(**ROOMY), harness.microsoft.requests
+        harness.server.closes = True
+        await harness.invite(event, "ada@example.org", "bo@example.org")
+        await harness.until_invitations(event, sent=2)
+        assert harness.microsoft.requests == requests + 1
+        harness.microsoft.tokens.clear()
+        await harness.invite(event, "cy@example.org")
+        await harness.until_invitations(event, sent=3)
 
 
 async def test_an_expired_token_is_renewed():
@@ -366,18 +366,18 @@ async def test_imap_signs_in_with_a_token_and_fetches_only_reports(tmp_path):
 
     async with (
         await asyncio.start_server(serve, "127.0.0.1", 0) as server,
-        mail_account_harness(tmp_path) as office,
+        mail_account_harness(tmp_path) as harness,
     ):
         imap = {"host": "127.0.0.1", "port": server.sockets[0].getsockname()[1], "security": "none"}
-        assert (await office.save(microsoft=APP, password=SECRET, imap=imap)).status_code == 200
+        assert (await harness.save(microsoft=APP, password=SECRET, imap=imap)).status_code == 200
 
         async def is_unreadable():  # the report is too large
-            return (await office.status()).get("bounces_unreadable")
+            return (await harness.status()).get("bounces_unreadable")
 
         await until(is_unreadable)
-        assert f"user=tickets\1auth=Bearer {office.microsoft.tokens[-1]}\1\1" in commands
+        assert f"user=tickets\1auth=Bearer {harness.microsoft.tokens[-1]}\1\1" in commands
         assert [command.split()[2] for command in commands if "BODY.PEEK[]" in command] == ["3"]
-        assert "Cannot be read" in await (await office.sign_in()).open("/console/mail-account")
+        assert "Cannot be read" in await (await harness.sign_in()).open("/console/mail-account")
 
 
 async def test_microsoft_inbox_refusal_is_reported_as_a_missing_permission(tmp_path):
@@ -394,10 +394,10 @@ async def test_microsoft_inbox_refusal_is_reported_as_a_missing_permission(tmp_p
 
     async with (
         await asyncio.start_server(serve, "127.0.0.1", 0) as server,
-        mail_account_harness(tmp_path) as office,
+        mail_account_harness(tmp_path) as harness,
     ):
         imap = {"host": "127.0.0.1", "port": server.sockets[0].getsockname()[1], "security": "none"}
-        assert "may not use" in (await office.save(microsoft=APP, password=SECRET, imap=imap)).text
+        assert "may not use" in (await harness.save(microsoft=APP, password=SECRET, imap=imap)).text
 
 
 def test_limits_are_prefilled_for_known_providers():
@@ -410,15 +410,19 @@ def test_limits_are_prefilled_for_known_providers():
     assert not parse("smtp.example.org").budget
     assert parse("smtp.ionos.de").budget == MailBudget(per_hour=50)
     stored = parse("smtp.office365.com", sending_limits={"per_day": 0, "per_hour": 99})
-    assert stored.budget == parse("smtp.office365.com", stored).budget == MailBudget(30, 99, 0)
+    assert (
+        stored.budget
+        == parse("smtp.office365.com", stored).budget
+        == MailBudget(per_minute=30, per_hour=99, per_day=0)
+    )
     assert parse("SMTP.gmail.com", stored).budget == MailBudget(per_day=500)
 
 
 async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion(tmp_path):
-    async with mail_account_harness(tmp_path) as office:
-        platform, event = office.platform, await office.platform.open_event(**ROOMY)
-        browser = await office.sign_in()
-        await office.save(sending_limits={"per_day": 10})
+    async with mail_account_harness(tmp_path) as harness:
+        platform, event = harness.platform, await harness.platform.open_event(**ROOMY)
+        browser = await harness.sign_in()
+        await harness.save(sending_limits={"per_day": 10})
 
         async def forecast_days(mails: int, bulk: str = "true") -> int | None:
             forecast = await platform.organizer.get(f"/v1/mail-forecast?mails={mails}&bulk={bulk}")
@@ -431,14 +435,14 @@ async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion
         assert [await forecast_days(mails, bulk="false") for mails in (9, 10)] == [None, 1]
         addresses = [f"guest{number}@example.org" for number in range(12)]
         await browser.open(f"/console/events/{event}/invite")
-        form = browser.hidden() | {"addresses": "\n".join(addresses)}
+        form = browser.hidden_fields() | {"addresses": "\n".join(addresses)}
         preview = await browser.client.post(f"/console/events/{event}/invite", data=form)
         assert "(10 a day), and tickets go first" in preview.text
-        await office.invite(event, *addresses)
-        await office.until_invitations(event, sent=8, waiting=4)
+        await harness.invite(event, *addresses)
+        await harness.until_invitations(event, sent=8, waiting=4)
         await platform.register(event, person("Ada"))
-        await until(lambda: len(office.sent()) == 9)
-        assert office.server.accepted[-1][1] == ["ada@example.org"]
+        await until(lambda: len(harness.sent()) == 9)
+        assert harness.server.accepted[-1][1] == ["ada@example.org"]
         page = await browser.open(f"/console/events/{event}/invitations")
         assert ("The last e-mail leaves" in page, "Remind" in page) == (True, False)
         path = f"/v1/events/{event}/messages"
@@ -452,23 +456,23 @@ async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion
         assert "The last e-mail leaves" in await browser.open(f"/console/events/{event}/messages/{message}")
         assert [await forecast_days(mails) for mails in (3, 4)] == [1, 2]
         await browser.open("/console/mail-account?edit=1")
-        fields = {name: str(value) for name, value in office.account.items()}
+        fields = {name: str(value) for name, value in harness.account.items()}
         assert "1,000 a day" in await browser.send(fields | {"sending_limits.per_day": "1000"})
-        await office.until_invitations(event, sent=12)
+        await harness.until_invitations(event, sent=12)
 
 
 async def test_a_refused_invitation_is_shown_and_not_reminded(tmp_path):
-    async with mail_account_harness(tmp_path) as office:
-        event = await office.platform.open_event()
-        await office.save()
-        office.server.answers["RCPT"] = "550 5.1.1 User unknown"
-        await office.invite(event, "gone@example.org")
-        assert (await office.until_invitations(event, undeliverable=1))["counts"]["to_remind"] == 0
+    async with mail_account_harness(tmp_path) as harness:
+        event = await harness.platform.open_event()
+        await harness.save()
+        harness.server.answers["RCPT"] = "550 5.1.1 User unknown"
+        await harness.invite(event, "gone@example.org")
+        assert (await harness.until_invitations(event, undeliverable=1))["counts"]["to_remind"] == 0
         assert (
             "undeliverable"
-            in (await office.platform.organizer.get(f"/v1/events/{event}/invitation-export")).text
+            in (await harness.platform.organizer.get(f"/v1/events/{event}/invitation-export")).text
         )
-        browser, path = await office.sign_in(), f"/console/events/{event}/invitations?delivery="
+        browser, path = await harness.sign_in(), f"/console/events/{event}/invitations?delivery="
         assert "gone@" in await browser.open(path + "undeliverable")
         assert "gone@" not in await browser.open(path + "sent")
 
@@ -483,22 +487,22 @@ async def test_a_refused_invitation_is_shown_and_not_reminded(tmp_path):
     ],
 )
 async def test_ticket_mail_deferred_by_a_provider_limit_is_shown_and_sent_later(tmp_path, step, smtp_reply):
-    async with mail_account_harness(tmp_path) as office:
-        event, browser = await office.platform.open_event(), await office.sign_in()
-        await office.save()
-        office.server.answers[step] = smtp_reply
-        await office.platform.register(event, person("Ada"))
+    async with mail_account_harness(tmp_path) as harness:
+        event, browser = await harness.platform.open_event(), await harness.sign_in()
+        await harness.save()
+        harness.server.answers[step] = smtp_reply
+        await harness.platform.register(event, person("Ada"))
 
         async def is_deferred():
-            return (await office.status()).get("deferred") == 1
+            return (await harness.status()).get("deferred") == 1
 
         await until(is_deferred)
         page = await browser.open("/console/mail-account")
         assert ("not accepted 1 e-mail yet" in page, "Mail works" in page) == (True, False)
         assert "sending limit" in await browser.send({"action": "test"})
-        office.server.answers.clear()
+        harness.server.answers.clear()
         assert "Mail works" in await browser.send({"action": "test"})
-        await until(lambda: ["ada@example.org"] in [mail[1] for mail in office.server.accepted])
+        await until(lambda: ["ada@example.org"] in [mail[1] for mail in harness.server.accepted])
 
 
 async def test_a_repaired_account_is_not_called_failing():
@@ -536,7 +540,9 @@ async def test_operator_smtp_settings_support_oauth_and_sending_limits(tmp_path)
             "VELTRIX_DATA_DIRECTORY": str(tmp_path),
         }
         config = load(environ=environ, system=tmp_path / "none.toml").config
-        assert notification_config(config, None, SIGNER).mail_budget == MailBudget(1, 2, 3)
+        assert notification_config(config, None, SIGNER).mail_budget == MailBudget(
+            per_minute=1, per_hour=2, per_day=3
+        )
         channel = smtp_of(config)
         try:
             assert await channel.send(plain_mail()) == ACCEPTED
@@ -546,34 +552,34 @@ async def test_operator_smtp_settings_support_oauth_and_sending_limits(tmp_path)
 
 async def test_a_bounce_may_arrive_before_the_acceptance(tmp_path):
     """The server has the mail, but has not responded yet."""
-    async with mail_account_harness(tmp_path) as office:
-        event = await office.platform.open_event()
-        await office.save()
-        office.server.mute = True
-        await office.invite(event, "ada@example.org")
-        await office.server.reached.wait()
+    async with mail_account_harness(tmp_path) as harness:
+        event = await harness.platform.open_event()
+        await harness.save()
+        harness.server.mute = True
+        await harness.invite(event, "ada@example.org")
+        await harness.server.reached.wait()
         report = dsn(recipient_status("5.2.2")).replace(
-            NOTICE.encode(), office.sent()[0]["x-veltrix-notice"].encode()
+            NOTICE.encode(), harness.sent()[0]["x-veltrix-notice"].encode()
         )
-        (await office.platform.organizer.post("/v1/bounces", content=report)).raise_for_status()
-        await office.until_invitations(event, undeliverable=1)
-        office.server.release.set()
-        await office.until_invitations(event, undeliverable=1)
+        (await harness.platform.organizer.post("/v1/bounces", content=report)).raise_for_status()
+        await harness.until_invitations(event, undeliverable=1)
+        harness.server.release.set()
+        await harness.until_invitations(event, undeliverable=1)
 
 
 @pytest.mark.parametrize("status", ["5.7.233", "5.1.90"])
 async def test_a_mail_is_retried_after_a_bounce_reports_a_sending_limit(tmp_path, monkeypatch, status):
     monkeypatch.setattr(limits, "SENDING_LIMIT_RETRY_MS", 50)
     monkeypatch.setattr(limits, "SENDING_LIMIT_ATTEMPTS", 2)
-    async with mail_account_harness(tmp_path) as office:
-        event = await office.platform.open_event()
-        await office.save()
-        await office.invite(event, "ada@example.org")
-        await until(office.sent)
+    async with mail_account_harness(tmp_path) as harness:
+        event = await harness.platform.open_event()
+        await harness.save()
+        await harness.invite(event, "ada@example.org")
+        await until(harness.sent)
         report = dsn(recipient_status(status)).replace(
-            NOTICE.encode(), office.sent()[0]["x-veltrix-notice"].encode()
+            NOTICE.encode(), harness.sent()[0]["x-veltrix-notice"].encode()
         )
-        assert not (await office.platform.organizer.post("/v1/bounces", content=report)).json()["suppressed"]
-        await until(lambda: len(office.sent()) == 2)
-        (await office.platform.organizer.post("/v1/bounces", content=report)).raise_for_status()
-        await office.until_invitations(event, undeliverable=1)
+        assert not (await harness.platform.organizer.post("/v1/bounces", content=report)).json()["suppressed"]
+        await until(lambda: len(harness.sent()) == 2)
+        (await harness.platform.organizer.post("/v1/bounces", content=report)).raise_for_status()
+        await harness.until_invitations(event, undeliverable=1)

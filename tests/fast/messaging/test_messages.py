@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.messaging.office import MESSAGE_TEXTS, NOW, MessageHarness, message_harness
+from tests.support.messaging.harness import MESSAGE_TEXTS, NOW, MessageHarness, message_harness
 from tests.support.platform import running_platform
 from veltrix.domain import limits
 from veltrix.jobs.runner import JobRunner
@@ -16,30 +16,30 @@ from veltrix.ports.errors import Unavailable
 pytestmark = pytest.mark.usefixtures("frequent_polls")
 
 
-async def _has_queued_actions(office: MessageHarness, actions: int) -> bool:
-    return len(await office.platform.notification_settings.actions(0, 9)) >= actions
+async def _has_queued_actions(harness: MessageHarness, actions: int) -> bool:
+    return len(await harness.platform.notification_settings.actions(0, 9)) >= actions
 
 
-async def _has_delivered_mail(office: MessageHarness) -> bool:
-    return bool(office.received_texts())
+async def _has_delivered_mail(harness: MessageHarness) -> bool:
+    return bool(harness.received_texts())
 
 
-async def _has_processed_actions(office: MessageHarness, actions: int) -> bool:
-    return (await office.platform.notices.progress()).seq >= actions
+async def _has_processed_actions(harness: MessageHarness, actions: int) -> bool:
+    return (await harness.platform.notices.progress()).seq >= actions
 
 
 async def test_a_message_reaches_its_group_once():
-    async with message_harness() as office:
+    async with message_harness() as harness:
         for name in ("Ada", "Bob", "Eve"):
-            await office.register(name)
-        await office.register("Zoe")
-        await office.platform.register(
-            office.event, {"contact": {"name": "Zoe", "email": "zoe@example.org", "locale": "de"},
+            await harness.register(name)
+        await harness.register("Zoe")
+        await harness.platform.register(
+            harness.event, {"contact": {"name": "Zoe", "email": "zoe@example.org", "locale": "de"},
                            "seats": [{"category": "std"}]}
         )  # fmt: skip
-        created = await office.write(to={"status": "waitlisted"}, send=NOW)
-        result = await office.wait_until_ended(created["message"]["id"])
-        assert office.received_texts().keys() == {"zoe"}
+        created = await harness.write(to={"status": "waitlisted"}, send=NOW)
+        result = await harness.wait_until_ended(created["message"]["id"])
+        assert harness.received_texts().keys() == {"zoe"}
         assert result["deliveries"] == {
             "delivered": 1,
             "refused": 0,
@@ -52,35 +52,35 @@ async def test_a_message_reaches_its_group_once():
 
 async def test_recipients_are_selected_at_send_time(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
-    async with message_harness() as office:
-        ada, _ = await office.register("Ada"), await office.register("Bob")
+    async with message_harness() as harness:
+        ada, _ = await harness.register("Ada"), await harness.register("Bob")
         wall_clock.freeze()
         soon = datetime.now(UTC) + timedelta(seconds=0.1)
         time = soon.isoformat(timespec="milliseconds")
-        created = await office.write(send={"when": "at", "time": time})
+        created = await harness.write(send={"when": "at", "time": time})
         assert created["message"]["status"] == "scheduled"
-        await office.platform.organizer.post(f"/v1/registrations/{ada}/cancel")
-        await office.register("Eve")
+        await harness.platform.organizer.post(f"/v1/registrations/{ada}/cancel")
+        await harness.register("Eve")
         wall_clock.resume()
-        result = await office.wait_until_ended(created["message"]["id"])
-        assert office.received_texts().keys() == {"bob", "eve"}
+        result = await harness.wait_until_ended(created["message"]["id"])
+        assert harness.received_texts().keys() == {"bob", "eve"}
         assert result["message"]["began_at"] >= created["message"]["sends_at"]
 
 
 async def test_stopping_a_message_suppresses_its_queued_mails(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MIN", 1)
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MAX", 1)
-    async with message_harness(sending=False) as office:
+    async with message_harness(sending=False) as harness:
         for name in ("Ada", "Bob"):
-            await office.register(name)
-        created = await office.write(send=NOW)
-        path = f"{office.path}/{created['message']['id']}"
-        await office.until(lambda: _has_queued_actions(office, 2))
-        assert (await office.platform.organizer.delete(path)).status_code == 204
-        assert (await office.platform.organizer.get(path)).json()["message"]["status"] == "stopped"
-        await office.notification.start()
-        await office.until(lambda: _has_processed_actions(office, 2))
-        result = await office.wait_until_ended(created["message"]["id"])
+            await harness.register(name)
+        created = await harness.write(send=NOW)
+        path = f"{harness.path}/{created['message']['id']}"
+        await harness.until(lambda: _has_queued_actions(harness, 2))
+        assert (await harness.platform.organizer.delete(path)).status_code == 204
+        assert (await harness.platform.organizer.get(path)).json()["message"]["status"] == "stopped"
+        await harness.notification.start()
+        await harness.until(lambda: _has_processed_actions(harness, 2))
+        result = await harness.wait_until_ended(created["message"]["id"])
         assert result["deliveries"] == {
             "delivered": 0,
             "refused": 0,
@@ -88,102 +88,102 @@ async def test_stopping_a_message_suppresses_its_queued_mails(monkeypatch):
             "waiting": 0,
             "unsent": 0,
         }
-        assert office.received_texts() == {}
-        assert (await office.platform.organizer.delete(path)).status_code == 204
-        assert (await office.platform.organizer.get(path)).status_code == 404
+        assert harness.received_texts() == {}
+        assert (await harness.platform.organizer.delete(path)).status_code == 204
+        assert (await harness.platform.organizer.get(path)).status_code == 404
 
 
 async def test_scheduled_message_follows_a_moved_event_and_stops_on_cancellation(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
-    async with message_harness() as office:
-        await office.register("Ada")
+    async with message_harness() as harness:
+        await harness.register("Ada")
         before = {"when": "before_start", "hours": 48}
-        created = await office.write(send=before)
+        created = await harness.write(send=before)
         assert created["message"]["sends_at"] == "2031-04-29T08:00:00.000Z"
-        later = await office.write(send={"when": "after_end", "hours": 1})
-        path = f"/v1/events/{office.event}"
+        later = await harness.write(send={"when": "after_end", "hours": 1})
+        path = f"/v1/events/{harness.event}"
         tomorrow = (datetime.now(UTC) + timedelta(days=1)).date().isoformat()
         moved = {"starts_at": f"{tomorrow}T22:00", "ends_at": f"{tomorrow}T23:00"}
-        assert (await office.platform.organizer.patch(path, json=moved)).status_code == 200
-        assert (await office.wait_until_ended(created["message"]["id"]))["deliveries"]["delivered"] == 1
-        assert office.received_texts().keys() == {"ada"}
-        await office.platform.organizer.post(f"{path}/cancel")
-        result = await office.wait_until_ended(later["message"]["id"])
+        assert (await harness.platform.organizer.patch(path, json=moved)).status_code == 200
+        assert (await harness.wait_until_ended(created["message"]["id"]))["deliveries"]["delivered"] == 1
+        assert harness.received_texts().keys() == {"ada"}
+        await harness.platform.organizer.post(f"{path}/cancel")
+        result = await harness.wait_until_ended(later["message"]["id"])
         assert (result["message"]["status"], result["message"]["reason"]) == ("stopped", "cancelled")
-        assert len(office.received_texts()) == 1
+        assert len(harness.received_texts()) == 1
 
 
 async def test_a_cancellation_stops_only_earlier_messages(monkeypatch):
     """A message that was scheduled after the cancellation is sent, even within the same millisecond."""
     monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
-    async with message_harness() as office:
-        await office.register("Ada")
+    async with message_harness() as harness:
+        await harness.register("Ada")
         wall_clock.freeze()
-        earlier = await office.write(send={"when": "after_end", "hours": 1})
-        await office.platform.organizer.post(f"/v1/events/{office.event}/cancel")
-        later = await office.write(send=NOW)
+        earlier = await harness.write(send={"when": "after_end", "hours": 1})
+        await harness.platform.organizer.post(f"/v1/events/{harness.event}/cancel")
+        later = await harness.write(send=NOW)
         wall_clock.resume()
-        stopped = (await office.wait_until_ended(earlier["message"]["id"]))["message"]
+        stopped = (await harness.wait_until_ended(earlier["message"]["id"]))["message"]
         assert (stopped["status"], stopped["reason"]) == ("stopped", "cancelled")
-        assert (await office.wait_until_ended(later["message"]["id"]))["message"]["status"] == "sent"
+        assert (await harness.wait_until_ended(later["message"]["id"]))["message"]["status"] == "sent"
 
 
 async def test_message_is_marked_stopped_when_its_job_is_stopped_or_fails():
     """The second job fails because the question that selects its recipients is removed."""
     diet = {"version": 1, "questions": [{"key": "diet", "label": "Diet", "kind": "text"}]}
-    async with message_harness(sending=False, form=diet) as office:
-        organizer = office.platform.organizer
-        planned = await office.write(send={"when": "before_start", "hours": 1})
+    async with message_harness(sending=False, form=diet) as harness:
+        organizer = harness.platform.organizer
+        planned = await harness.write(send={"when": "before_start", "hours": 1})
         (job,) = (await organizer.get("/v1/jobs")).json()["items"]
         await organizer.delete(f"/v1/jobs/{job['id']}")
-        result = (await organizer.get(f"{office.path}/{planned['message']['id']}")).json()["message"]
+        result = (await organizer.get(f"{harness.path}/{planned['message']['id']}")).json()["message"]
         assert (result["status"], result["reason"]) == ("stopped", None)
         wall_clock.freeze()
         soon = (datetime.now(UTC) + timedelta(seconds=0.1)).isoformat(timespec="milliseconds")
-        created = await office.write(to={"answer": "diet:"}, send={"when": "at", "time": soon})
+        created = await harness.write(to={"answer": "diet:"}, send={"when": "at", "time": soon})
         empty_form = {"form": {"version": 2, "questions": []}}
-        assert (await organizer.patch(f"/v1/events/{office.event}", json=empty_form)).status_code == 200
+        assert (await organizer.patch(f"/v1/events/{harness.event}", json=empty_form)).status_code == 200
         wall_clock.resume()
-        ended = await office.wait_until_ended(created["message"]["id"])
+        ended = await harness.wait_until_ended(created["message"]["id"])
         assert (ended["message"]["status"], ended["message"]["reason"]) == ("stopped", "failed")
 
 
 async def test_message_can_be_edited_until_it_is_sent():
-    async with message_harness() as office:
-        await office.register("Ada")
-        draft = await office.write(to={"status": "waitlisted"})
+    async with message_harness() as harness:
+        await harness.register("Ada")
+        draft = await harness.write(to={"status": "waitlisted"})
         assert draft["message"]["status"] == "draft"
-        path = f"{office.path}/{draft['message']['id']}"
-        organizer, body = office.platform.organizer, {"texts": MESSAGE_TEXTS, "send": NOW}
+        path = f"{harness.path}/{draft['message']['id']}"
+        organizer, body = harness.platform.organizer, {"texts": MESSAGE_TEXTS, "send": NOW}
         stale = await organizer.put(path, json=body, headers={"if-match": '"7"'})
         assert stale.status_code == 412
         assert (await organizer.put(path, json=body, headers={"if-match": '"1"'})).status_code == 200
-        await office.wait_until_ended(draft["message"]["id"])
-        assert office.received_texts().keys() == {"ada"}
+        await harness.wait_until_ended(draft["message"]["id"])
+        assert harness.received_texts().keys() == {"ada"}
         assert (await organizer.put(path, json=body)).json()["type"].endswith("message_sent")
-        assert [item["id"] for item in (await organizer.get(office.path)).json()["items"]] == [
+        assert [item["id"] for item in (await organizer.get(harness.path)).json()["items"]] == [
             draft["message"]["id"]
         ]
 
 
 async def test_preview_counts_recipients_and_sample_mail_goes_only_to_the_organizer():
-    async with message_harness() as office:
-        ada = await office.register("Ada")
-        organizer, path = office.platform.organizer, f"/v1/events/{office.event}/message-preview"
+    async with message_harness() as harness:
+        ada = await harness.register("Ada")
+        organizer, path = harness.platform.organizer, f"/v1/events/{harness.event}/message-preview"
         assert (await organizer.put("/v1/branding", json={"name": "Tea & Co"})).status_code == 200
         preview = (await organizer.post(path, json={"texts": MESSAGE_TEXTS, "registration": ada})).json()
         assert (preview["subject"], preview["registrations"]) == ("News: Party", 1)
         assert "Hello Ada, bring a cup." in preview["text"]
         assert "Tea &amp; Co" in preview["html"]
         link = preview["text"].partition("/r/")[2].split()[0]
-        assert (await office.platform.public.get(f"/v1/registrations/{link}")).status_code == 404
+        assert (await harness.platform.public.get(f"/v1/registrations/{link}")).status_code == 404
         sample = (await organizer.post(path, json={"texts": MESSAGE_TEXTS, "to": {"status": "held"}})).json()
         assert (sample["registrations"], sample["complete"]) == (0, True)
         assert "Hello Alex Sample" in sample["text"]
         body = {"texts": MESSAGE_TEXTS, "email": "me@example.org"}
-        await organizer.post(f"/v1/events/{office.event}/message-test", json=body)
-        await office.until(lambda: _has_delivered_mail(office))
-        assert office.received_texts().keys() == {"me"}
+        await organizer.post(f"/v1/events/{harness.event}/message-test", json=body)
+        await harness.until(lambda: _has_delivered_mail(harness))
+        assert harness.received_texts().keys() == {"me"}
 
 
 @pytest.mark.parametrize(
@@ -201,47 +201,47 @@ async def test_preview_counts_recipients_and_sample_mail_goes_only_to_the_organi
     ],
 )
 async def test_invalid_message_is_rejected_with_the_offending_field(body, field):
-    async with message_harness(sending=False) as office:
-        problem = await office.write(422, **body)
+    async with message_harness(sending=False) as harness:
+        problem = await harness.write(422, **body)
         assert [error["field"] for error in problem["errors"]] == [field]
 
 
 async def test_data_export_has_messages_and_erasure_deletes_those_with_the_address():
-    async with message_harness() as office:
-        organizer = office.platform.organizer
-        await office.register("Ada")
+    async with message_harness() as harness:
+        organizer = harness.platform.organizer
+        await harness.register("Ada")
         with_address = {"en": {"subject": "Hello", "text": "Only for ADA@example.org"}}
-        first = await office.write(send=NOW)
-        second = await office.write(texts=with_address, send=NOW)
+        first = await harness.write(send=NOW)
+        second = await harness.write(texts=with_address, send=NOW)
         with_similar_addresses = {
             "en": {"subject": "Hello", "text": "Ask grada@example.org.\nOr ada@example.org.uk"}
         }
-        third = await office.write(texts=with_similar_addresses, send=NOW)
+        third = await harness.write(texts=with_similar_addresses, send=NOW)
         for item in (first, second, third):
-            await office.wait_until_ended(item["message"]["id"])
+            await harness.wait_until_ended(item["message"]["id"])
         report = (await organizer.get("/v1/people/export?email=ada@example.org")).json()
         exported = [item["message"] for item in report["events"][0]["notices"] if item["kind"] == "message"]
         assert len(exported) == 3 and with_address in exported and MESSAGE_TEXTS in exported
         body = {"email": "ada@example.org"}
-        erased = await organizer.post(f"/v1/events/{office.event}/erasures", json=body)
+        erased = await organizer.post(f"/v1/events/{harness.event}/erasures", json=body)
         assert erased.status_code == 200
-        remaining = (await organizer.get(office.path)).json()["items"]
+        remaining = (await organizer.get(harness.path)).json()["items"]
         assert {item["id"] for item in remaining} == {first["message"]["id"], third["message"]["id"]}
 
 
 async def test_retried_request_creates_one_message():
-    async with message_harness() as office:
-        await office.register("Ada")
-        organizer, headers = office.platform.organizer, {"idempotency-key": "news-of-today"}
+    async with message_harness() as harness:
+        await harness.register("Ada")
+        organizer, headers = harness.platform.organizer, {"idempotency-key": "news-of-today"}
         body = {"texts": MESSAGE_TEXTS, "send": NOW}
-        responses = [await organizer.post(office.path, json=body, headers=headers) for _ in range(2)]
+        responses = [await organizer.post(harness.path, json=body, headers=headers) for _ in range(2)]
         assert {response.json()["message"]["id"] for response in responses} == {
             responses[0].headers["location"][-36:]
         }
-        other = await organizer.post(office.path, json={"texts": MESSAGE_TEXTS}, headers=headers)
+        other = await organizer.post(harness.path, json={"texts": MESSAGE_TEXTS}, headers=headers)
         assert other.json()["type"].endswith("key_reused")
-        await office.wait_until_ended(responses[0].json()["message"]["id"])
-        assert office.received_texts().keys() == {"ada"}
+        await harness.wait_until_ended(responses[0].json()["message"]["id"])
+        assert harness.received_texts().keys() == {"ada"}
 
 
 async def test_sending_resumes_after_a_crash_without_duplicate_mails(monkeypatch):
@@ -257,14 +257,14 @@ async def test_sending_resumes_after_a_crash_without_duplicate_mails(monkeypatch
 
     monkeypatch.setattr(JobRunner, "_save_step", fail_save_once)
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.01)
-    async with message_harness(pools=[{"key": "main", "capacity": 9}]) as office:
+    async with message_harness(pools=[{"key": "main", "capacity": 9}]) as harness:
         names = ["Ada", "Bob", "Cem", "Dan", "Eve"]
         for name in names:
-            await office.register(name)
-        created = await office.write(send=NOW)
-        result = await office.wait_until_ended(created["message"]["id"])
+            await harness.register(name)
+        created = await harness.write(send=NOW)
+        result = await harness.wait_until_ended(created["message"]["id"])
         assert lost
-        assert list(office.received_texts()) == [name.lower() for name in names]
+        assert list(harness.received_texts()) == [name.lower() for name in names]
         assert result["message"]["people"] == len(names)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.messaging.office import NOW, message_harness
+from tests.support.messaging.harness import NOW, message_harness
 from tests.support.platform import person
 
 pytestmark = pytest.mark.usefixtures("frequent_polls")
@@ -14,12 +14,12 @@ FORM = {"form": {"questions": [NEWS]}, "pools": [{"key": "main", "capacity": 9}]
 WORDS = {"en": {"subject": "New: {{ title }}", "text": "Hello {{ name }}, come to {{ title }}: {{ link }}"}}
 
 
-async def create_earlier_events(office):
+async def create_earlier_events(harness):
     """Create two earlier events, and return their ids.
 
     Bob consents at the first and declines at the second.
     """
-    platform, events = office.platform, []
+    platform, events = harness.platform, []
     years = {
         "2029": {"Ada": True, "Bob": True, "Eve": False, "Kim": True},
         "2030": {"Ada": True, "Bob": False},
@@ -36,19 +36,19 @@ async def create_earlier_events(office):
 
 
 async def test_only_consenting_unregistered_people_get_the_message_until_they_unsubscribe():
-    async with message_harness() as office:
-        platform, earlier = office.platform, await create_earlier_events(office)
-        await office.register("Kim")
-        path = f"/v1/events/{office.event}/earlier-people"
+    async with message_harness() as harness:
+        platform, earlier = harness.platform, await create_earlier_events(harness)
+        await harness.register("Kim")
+        path = f"/v1/events/{harness.event}/earlier-people"
         audience = (await platform.organizer.get(f"{path}?events={','.join(earlier)}")).json()
         assert [event["id"] for event in audience["events"]] == earlier[::-1]
         assert (audience["people"], audience["complete"]) == (1, True)
-        created = await office.write(texts=WORDS, earlier=earlier, send=NOW)
-        sent = await office.wait_until_ended(created["message"]["id"])
+        created = await harness.write(texts=WORDS, earlier=earlier, send=NOW)
+        sent = await harness.wait_until_ended(created["message"]["id"])
         assert (sent["message"]["status"], sent["message"]["people"]) == ("sent", 1)
-        mails = office.received_texts()
+        mails = harness.received_texts()
         assert mails.keys() == {"ada"}
-        assert "come to Party: http" in mails["ada"] and f"/e/{office.event}" in mails["ada"]
+        assert "come to Party: http" in mails["ada"] and f"/e/{harness.event}" in mails["ada"]
         assert "you agreed to it when you registered for Party 2030" in mails["ada"]
         link = next(word for word in mails["ada"].split() if "/u/acme/message/" in word)
         one_click = {"content-type": "application/x-www-form-urlencoded"}
@@ -56,25 +56,25 @@ async def test_only_consenting_unregistered_people_get_the_message_until_they_un
             link[link.index("/u/") :], content=b"List-Unsubscribe=One-Click", headers=one_click
         )
         assert stopped.status_code == 200
-        again = await office.write(texts=WORDS, earlier=earlier, send=NOW)
-        assert (await office.wait_until_ended(again["message"]["id"]))["deliveries"]["suppressed"] == 1
+        again = await harness.write(texts=WORDS, earlier=earlier, send=NOW)
+        assert (await harness.wait_until_ended(again["message"]["id"]))["deliveries"]["suppressed"] == 1
 
 
 async def test_only_other_events_with_a_consent_question_can_be_selected():
-    async with message_harness(sending=False) as office:
-        without_consent_question = await office.platform.open_event(slug="silent")
-        for event_id in (without_consent_question, office.event, "evt_" + "0" * 32):
-            refused = await office.write(422, earlier=[event_id])
+    async with message_harness(sending=False) as harness:
+        without_consent_question = await harness.platform.open_event(slug="silent")
+        for event_id in (without_consent_question, harness.event, "evt_" + "0" * 32):
+            refused = await harness.write(422, earlier=[event_id])
             assert refused["errors"][0]["field"] == "/earlier/0"
-            path = f"/v1/events/{office.event}/earlier-people?events={event_id}"
-            uncounted = await office.platform.organizer.get(path)
+            path = f"/v1/events/{harness.event}/earlier-people?events={event_id}"
+            uncounted = await harness.platform.organizer.get(path)
             assert uncounted.status_code == 400
             assert uncounted.json()["errors"][0]["field"] == "query:events"
 
 
 async def test_template_syntax_in_the_event_title_does_not_break_sending():
     """The event's texts are substituted before the message is rendered for each person."""
-    async with message_harness(title="{{ name }} {% if %}") as office:
-        earlier = await create_earlier_events(office)
-        created = await office.write(texts=WORDS, earlier=earlier, send=NOW)
-        assert (await office.wait_until_ended(created["message"]["id"]))["deliveries"]["delivered"] == 2
+    async with message_harness(title="{{ name }} {% if %}") as harness:
+        earlier = await create_earlier_events(harness)
+        created = await harness.write(texts=WORDS, earlier=earlier, send=NOW)
+        assert (await harness.wait_until_ended(created["message"]["id"]))["deliveries"]["delivered"] == 2

@@ -5,7 +5,7 @@ series.
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.messaging.office import NOW, message_harness
+from tests.support.messaging.harness import NOW, message_harness
 from tests.support.platform import person
 from tests.support.series.priced_dates import TIMES
 from tests.support.series.series import create_weekly_series, dates
@@ -26,17 +26,17 @@ async def test_only_recipients_see_a_pinned_message_until_it_is_deleted():
 
     Waitlisted people see it without the join link.
     """
-    async with message_harness(join_url="https://meet.example.org/secret-room") as office:
-        platform, party = office.platform, person("Ada", seats=3)
+    async with message_harness(join_url="https://meet.example.org/secret-room") as harness:
+        platform, party = harness.platform, person("Ada", seats=3)
         party["contact"]["name"] = "Ada & *Co*"
         party["seats"][1]["attendee"] = {"name": "Grace", "email": "grace@example.org"}
-        ada = (await platform.register(office.event, party)).json()
-        waiting = (await platform.register(office.event, person("Bob"))).json()["link"]
-        message = (await office.write(texts=TEXTS, pinned=True, guests=False, send=NOW))["message"]["id"]
-        await office.wait_until_ended(message)
-        later = (await platform.register(office.event, person("Eve"))).json()["link"]
+        ada = (await platform.register(harness.event, party)).json()
+        waiting = (await platform.register(harness.event, person("Bob"))).json()["link"]
+        message = (await harness.write(texts=TEXTS, pinned=True, guests=False, send=NOW))["message"]["id"]
+        await harness.wait_until_ended(message)
+        later = (await platform.register(harness.event, person("Eve"))).json()["link"]
         registration = await platform.ledger.registration(ada["registration"]["id"])
-        guest = platform.signer.seat_link(
+        guest = platform.signer.ticket_link(
             registration.id, registration.seats[1].number, registration.seats[1].holder
         )
         for link in (ada["link"], f"{ada['link']}/tickets"):
@@ -44,21 +44,21 @@ async def test_only_recipients_see_a_pinned_message_until_it_is_deleted():
         html = await order_page(platform, waiting)
         assert PINNED in html and "secret-room" not in html
         assert PINNED not in await order_page(platform, later) + await order_page(platform, guest)
-        await platform.organizer.delete(f"{office.path}/{message}")
+        await platform.organizer.delete(f"{harness.path}/{message}")
         assert PINNED not in await order_page(platform, ada["link"])
-        await office.wait_until_ended(
-            (await office.write(texts=TEXTS, pinned=True, send=NOW))["message"]["id"]
+        await harness.wait_until_ended(
+            (await harness.write(texts=TEXTS, pinned=True, send=NOW))["message"]["id"]
         )
         assert f"Hello Grace, {PINNED}" in await order_page(platform, guest)
 
 
 async def test_a_message_to_a_series_is_mailed_once_and_pinned_at_every_date():
     """Cancelled dates and other events are left out."""
-    async with message_harness(**TIMES) as office:
-        platform = office.platform
+    async with message_harness(**TIMES) as harness:
+        platform = harness.platform
         events = [
             date["event"]
-            for date in await dates(platform, await create_weekly_series(platform, event=office.event))
+            for date in await dates(platform, await create_weekly_series(platform, event=harness.event))
         ]
         links = [
             (await platform.register(events[index], person(name))).json()["link"]
@@ -66,18 +66,18 @@ async def test_a_message_to_a_series_is_mailed_once_and_pinned_at_every_date():
         ]
         await platform.organizer.post(f"/v1/events/{events[4]}/cancel")
         await platform.register(await platform.open_event(slug="other"), person("Zoe"))
-        await office.wait_until_ended(
-            (await office.write(texts=TEXTS, pinned=True, dates="upcoming", send=NOW))["message"]["id"]
+        await harness.wait_until_ended(
+            (await harness.write(texts=TEXTS, pinned=True, dates="upcoming", send=NOW))["message"]["id"]
         )
-        assert office.received_texts().keys() == {"ada", "bob"}
+        assert harness.received_texts().keys() == {"ada", "bob"}
         assert [PINNED in await order_page(platform, link) for link in links] == [True, True, True, False]
 
 
 async def test_console_counts_recipients_of_all_dates_and_saves_pin_and_date_options():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         events, member = (
             [date["event"] for date in await dates(platform, await create_weekly_series(platform))],
-            await browser(),
+            await sign_in(),
         )
         for event in events[1:3]:
             await platform.register(event, person("Ada"))

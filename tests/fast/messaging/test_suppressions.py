@@ -118,8 +118,8 @@ async def test_unsubscribe_under_the_old_spelling_applies_but_a_bounce_does_not(
         old, query = address_hash(platform, OLD_SPELLING), {"email": "ada@straße.de"}
         await platform.notification_settings.suppress(
             [
-                Suppression("acme", old, "reminder", Reason.UNSUBSCRIBE, 1),
-                Suppression("acme", old, "*", Reason.BOUNCE, 1),
+                Suppression("acme", old, "reminder", Reason.UNSUBSCRIBE, created_ms=1),
+                Suppression("acme", old, "*", Reason.BOUNCE, created_ms=1),
             ]
         )
         listed = (await platform.organizer.get("/v1/suppressions", params=query)).json()["items"]
@@ -137,7 +137,9 @@ async def test_unsubscribe_under_the_old_spelling_is_shown_and_can_be_undone():
         event = await platform.open_event()
         body = person() | {"contact": {"name": "Ada", "email": "ada@straße.de"}}
         created = (await platform.register(event, body)).json()
-        old = Suppression("acme", address_hash(platform, OLD_SPELLING), "reminder", Reason.UNSUBSCRIBE, 1)
+        old = Suppression(
+            "acme", address_hash(platform, OLD_SPELLING), "reminder", Reason.UNSUBSCRIBE, created_ms=1
+        )
         await platform.notification_settings.suppress([old])
         path = f"/v1/registrations/{created['link']}/preferences"
         assert (await platform.public.get(path)).json()["categories"]["reminder"] is False

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.notification.mails import notice_data, registration, rendered
+from tests.support.notification.mails import notice_data, registration, render_notice
 from veltrix.domain.facts import FactKind
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import AddOn, AddOnStatus, RegistrationStatus, Ticket
@@ -12,7 +12,15 @@ from veltrix.domain.orders.registration import AddOn, AddOnStatus, RegistrationS
 @pytest.mark.parametrize("status", [RegistrationStatus.HELD, RegistrationStatus.CONFIRMED])
 def test_unpaid_addon_mail_calls_the_ticket_valid_only_if_it_is_confirmed(kind, status):
     """A reserved ticket expires unless it is paid too."""
-    addon = Ticket(2, "std", 4000, "EUR", addon=AddOn(1, 1, AddOnStatus.HELD))
-    order = registration(status, seats=(Ticket(1, "std", 9000, "EUR"), addon))
-    mail = rendered(notice_data(kind, about=order, fact=FactKind[kind.name], seat=2))
+    addon = Ticket(
+        number=2,
+        category="std",
+        price_minor=4000,
+        currency="EUR",
+        addon=AddOn(ticket=1, arrival=1, status=AddOnStatus.HELD),
+    )
+    order = registration(
+        status, seats=(Ticket(number=1, category="std", price_minor=9000, currency="EUR"), addon)
+    )
+    mail = render_notice(notice_data(kind, about=order, fact=FactKind[kind.name], seat=2))
     assert ("Your ticket stays valid" in mail.visible_text) == (status is RegistrationStatus.CONFIRMED)

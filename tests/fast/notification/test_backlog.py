@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import pytest
 
 from tests.support.manual_clock import ManualClock
-from tests.support.notification.stage import NOW_MS
+from tests.support.notification.harness import NOW_MS
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.notification.metrics import BacklogGauges, NoMetrics
 from veltrix.ports.notification.notices import Notice, Planned
@@ -36,7 +36,19 @@ class RecordingMetrics(NoMetrics):
 async def test_held_notices_are_queried_only_if_some_may_exist(held: bool) -> None:
     """The query scans every notice ever sent and blocks requests meanwhile."""
     notices, metrics = CountingNotices(clock=ManualClock()), RecordingMetrics()
-    notice = Notice("ntc_1", "org_1", "evt_1", 0, 1, "confirmed", "reg_1", "p", "spool", "key_1", NOW_MS)
+    notice = Notice(
+        "ntc_1",
+        "org_1",
+        "evt_1",
+        partition=0,
+        seq=1,
+        kind="confirmed",
+        registration="reg_1",
+        recipient="p",
+        channel="spool",
+        key_id="key_1",
+        created_ms=NOW_MS,
+    )
     await notices.record(0, 0, 1, Planned([notice]))
     if held:
         await notices.hold(0, 1)

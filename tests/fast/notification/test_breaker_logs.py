@@ -20,9 +20,9 @@ GONE = Attempt(Sent.REFUSED, "410 Gone", code=410, gone=True)
 
 async def create_webhook_notice() -> Notice:
     """Return a webhook notice for endpoint `ep_1`."""
-    stage = await WebhookHarness.build(lambda post: OK, endpoint())
-    await stage.register(1)
-    [hook] = await stage.hooks()
+    harness = await WebhookHarness.build(lambda post: OK, endpoint())
+    await harness.register(1)
+    [hook] = await harness.hooks()
     return hook.notice
 
 

@@ -38,7 +38,12 @@ def test_no_sliding_window_exceeds_its_limit(period_limits, gaps_ms):
 
 @pytest.mark.parametrize(
     "budget",
-    [MailBudget(per_day=500), MailBudget(30, 0, 10_000), MailBudget(10, 50, 300), MailBudget(per_hour=1)],
+    [
+        MailBudget(per_day=500),
+        MailBudget(per_minute=30, per_hour=0, per_day=10_000),
+        MailBudget(per_minute=10, per_hour=50, per_day=300),
+        MailBudget(per_hour=1),
+    ],
 )
 def test_forecast_matches_the_actual_send_time_within_two_percent(budget):
     assert budget.due_ms([], Priority.BULK, 0, 619) == pytest.approx(

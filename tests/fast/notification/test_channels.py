@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-from tests.support.notification.stage import NotificationHarness
+from tests.support.notification.harness import NotificationHarness
 from tests.support.notification.webhooks import ScriptedPoster
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.domain import limits
@@ -65,39 +65,39 @@ class SmsSender:
 
 
 async def test_adding_a_sender_sends_notices_on_its_channel_as_well():
-    stage, gateway = await NotificationHarness().begin(), Gateway()
-    event = await stage.event()
-    ada = await stage.register(event, "Ada", answers={"phone": "+49301234"})
-    bob = await stage.register(event, "Bob")
-    await stage.publish()
-    await stage.parts(more=lambda loader: {"sms": SmsSender(gateway, loader)}).run()
+    harness, gateway = await NotificationHarness().begin(), Gateway()
+    event = await harness.event()
+    ada = await harness.register(event, "Ada", answers={"phone": "+49301234"})
+    bob = await harness.register(event, "Bob")
+    await harness.publish()
+    await harness.new_process(more=lambda loader: {"sms": SmsSender(gateway, loader)}).run()
     assert gateway.sent == [("+49301234", "Ada: Autumn Conference & Fair, confirmed")]
-    assert len(stage.mails()) == 2
+    assert len(harness.mails()) == 2
     for registration, expected in ((ada, NoticeStatus.ACCEPTED), (bob, NoticeStatus.SUPPRESSED)):
-        rows = await stage.notices.of_registration(registration.id)
+        rows = await harness.notices.of_registration(registration.id)
         statuses = {notice.channel: status for notice, status, *_ in rows}
         assert statuses == {"email": NoticeStatus.ACCEPTED, "sms": expected}
 
 
 async def test_a_new_channel_has_retries_and_a_circuit_breaker():
     store, settings, gateway = MemoryNotices(), MemoryNotificationSettings(), Gateway(down=True)
-    stage = await NotificationHarness(notices=store).begin()
-    event = await stage.event()
+    harness = await NotificationHarness(notices=store).begin()
+    event = await harness.event()
     people = limits.BREAKER_FAILURES + 2
     for number in range(people):
-        await stage.register(event, f"P{number}", answers={"phone": f"+4930{number}"})
-    await stage.publish()
-    parts = stage.parts(
+        await harness.register(event, f"P{number}", answers={"phone": f"+4930{number}"})
+    await harness.publish()
+    parts = harness.new_process(
         NotificationStores(settings, store, store, ScriptedPoster(lambda post: DOWN), b"s" * 32),
         more=lambda loader: {"sms": SmsSender(gateway, loader)},
     )
     await parts.run()
     [target] = await store.targets(["sms"])
     assert target.state is TargetState.OPEN
-    assert len(stage.mails()) == people
+    assert len(harness.mails()) == people
     gateway.down = False
     for _ in range(4):
-        stage.clock.ms += round(limits.BREAKER_PAUSE_MAX_S * 1000)
+        harness.clock.ms += round(limits.BREAKER_PAUSE_MAX_S * 1000)
         await parts.dispatch()
     assert len(gateway.sent) == people
     sms_notices = await store.search(Wanted(channel="sms"), None, 100)

@@ -15,16 +15,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.support.notification.mails import notice_data, rendered
-from tests.support.notification.stage import ORGANIZER, SENDER, SIGNER, TEXTS
+from tests.support.notification.harness import ORGANIZER, SENDER, SIGNER, TEXTS
+from tests.support.notification.mails import notice_data, render_notice
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.formats import language_of
-from veltrix.notification.mail.custom_text_language import TemplateFault, compiled
+from veltrix.notification.mail.custom_text_language import TemplateFault, compile_template
 from veltrix.notification.mail.custom_text_language import rendered as said
-from veltrix.notification.mail.custom_texts import KNOWN, CustomText, CustomTextCache, samples
+from veltrix.notification.mail.custom_texts import TEMPLATE_VOCABULARY, CustomText, CustomTextCache, samples
 from veltrix.notification.mail.previews import TemplatePreviews
 from veltrix.notification.mail.renderer import Renderer
 from veltrix.ports.notification.previews import Draft, Letter
@@ -57,7 +57,7 @@ async def custom_texts(*saved: NoticeTemplate) -> tuple[CustomTextCache, MemoryN
 def subject_for(cache: CustomTextCache, person: Person) -> str:
     """Return the subject of a reminder mail to this person."""
     renderer = Renderer(SENDER, SIGNER, TEXTS, custom_texts=cache)
-    mail = rendered(notice_data(NoticeKind.REMINDER, person), renderer)
+    mail = render_notice(notice_data(NoticeKind.REMINDER, person), renderer)
     return str(mail.message["subject"])
 
 
@@ -109,7 +109,7 @@ async def test_unusable_template_falls_back_to_the_built_in_text():
 async def test_name_cannot_inject_html_template_syntax_or_headers():
     cache, _ = await custom_texts(template("en", "Mine", html='<p title="{{ name }}">{{ name }}</p>'))
     hostile = Person('<b>{{ title }}</b>\r\nBcc: all@example.org"', "ada@example.org")
-    mail = rendered(
+    mail = render_notice(
         notice_data(NoticeKind.REMINDER, hostile), Renderer(SENDER, SIGNER, TEXTS, custom_texts=cache)
     )
     assert mail.message["bcc"] is None
@@ -136,9 +136,11 @@ def test_preview_embeds_ticket_images_as_data_urls():
 
 
 def test_every_variable_can_be_used_in_every_variant():
-    source = "".join(f"{{{{ {name} }}}}" for name in sorted(KNOWN.common | KNOWN.personal))
+    source = "".join(
+        f"{{{{ {name} }}}}" for name in sorted(TEMPLATE_VOCABULARY.common | TEMPLATE_VOCABULARY.personal)
+    )
     for kind in TEMPLATED:
-        assert all(KNOWN.common <= values.keys() for values in samples(kind))
+        assert all(TEMPLATE_VOCABULARY.common <= values.keys() for values in samples(kind))
         CustomText(Draft(kind, "en", "{{ title }}", source, source)).try_out()
 
 
@@ -194,13 +196,13 @@ def test_any_template_is_rejected_or_rendered_quickly(pieces: list[str]):
 
 def test_largest_accepted_template_stays_within_the_output_limit():
     loops = "{% for a in range(100) %}" + "y" * 1_900 + "{% endfor %}"
-    template_ = compiled("text", loops, KNOWN, html=False)
+    template_ = compile_template("text", loops, TEMPLATE_VOCABULARY, html=False)
     text = said("text", template_, {})
     assert len(text) == 190_000 <= limits.TEMPLATE_OUTPUT_MAX_CHARS
     with pytest.raises(TemplateFault, match="template_long"):
-        compiled("text", loops.replace("(100)", "(110)"), KNOWN, html=False)
-    values = dict.fromkeys(KNOWN.common, "v" * limits.TEXT_MAX_CHARS)
-    many = compiled("html", "{{ title|title }}" * 300, KNOWN, html=True)
+        compile_template("text", loops.replace("(100)", "(110)"), TEMPLATE_VOCABULARY, html=False)
+    values = dict.fromkeys(TEMPLATE_VOCABULARY.common, "v" * limits.TEXT_MAX_CHARS)
+    many = compile_template("html", "{{ title|title }}" * 300, TEMPLATE_VOCABULARY, html=True)
     assert len(said("html", many, values)) <= limits.TEMPLATE_OUTPUT_MAX_CHARS
 
 
@@ -222,7 +224,7 @@ def test_custom_template_is_rendered_once_for_all_recipients():
     for number in range(5):
         person = replace_locale(ADA, "en")
         person.name = f"Guest {number}"
-        rendered(notice_data(NoticeKind.REMINDER, person), renderer)
+        render_notice(notice_data(NoticeKind.REMINDER, person), renderer)
     assert calls == ["rendered"]
 
 
@@ -241,7 +243,9 @@ def test_header_folding_keeps_spaces_in_subject_and_sender_name(prefix_length):
 
 def test_unclosed_comment_is_literal_text():
     """Markdown heading anchors such as `{#plan}` look like the start of a comment."""
-    template = compiled("text", "{# note #}Plan {#plan} {{ title }} {#end}", KNOWN, html=False)
+    template = compile_template(
+        "text", "{# note #}Plan {#plan} {{ title }} {#end}", TEMPLATE_VOCABULARY, html=False
+    )
     assert said("text", template, {"title": "A"}) == "Plan {#plan} A {#end}"
 
 

@@ -15,7 +15,7 @@ from datetime import UTC, datetime, timedelta
 import icalendar
 import pytest
 
-from tests.support.notification.stage import NOW_MS, NotificationHarness, event_spec, person_of, text
+from tests.support.notification.harness import NOW_MS, NotificationHarness, event_spec, person_of, text
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
@@ -51,9 +51,9 @@ from veltrix.encoding.public_facts import is_public
 from veltrix.formatting.formatter import Formatter
 from veltrix.site.common.payment_view import describe_cancellation, preview_cancellation
 
-TRANSFER = PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", 7))
+TRANSFER = PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", days=7))
 DOOR = PaymentTerms(at_door=True)
-HALF_BACK = (RefundStep(1, 50),)
+HALF_BACK = (RefundStep(hours=1, percent=50),)
 HOUR_MS = 3_600_000
 TODAY = datetime.fromtimestamp(NOW_MS / 1000, UTC).replace(hour=18, minute=0, second=0, microsecond=0)
 
@@ -64,25 +64,27 @@ def times(days):
 
 
 async def create_course(offsets=(10, 17, 24, 31), **changes):
-    stage = await NotificationHarness().begin()
-    await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+    harness = await NotificationHarness().begin()
+    await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket_types = (
-        TicketType("std", text("Course"), ("all",), 10_000),
+        TicketType("std", text("Course"), ("all",), price_minor=10_000),
         TicketType("free", text("Guest"), ("all",)),
-        TicketType("cheap", text("Reduced"), ("all",), 6_000),
+        TicketType("cheap", text("Reduced"), ("all",), price_minor=6_000),
     )
-    spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 9),), categories=ticket_types, **changes)
+    spec = event_spec(
+        time_zone="UTC", pools=(PoolSpec("all", capacity=9),), categories=ticket_types, **changes
+    )
     days = [Day(f"day-{number}", *times(offset)) for number, offset in enumerate(offsets, 1)]
-    return stage, await stage.event(spec.with_days(days))
+    return harness, await harness.event(spec.with_days(days))
 
 
-async def new_mails(stage):
+async def new_mails(harness):
     """Send pending mails, and return the recipient, subject, text and calendar entries of each."""
-    known = len(stage.mails())
-    await stage.publish()
-    await stage.parts().run()
+    known = len(harness.mails())
+    await harness.publish()
+    await harness.new_process().run()
     mails = []
-    for mail in stage.mails()[known:]:
+    for mail in harness.mails()[known:]:
         message = email.message_from_bytes(mail.content, policy=email.policy.default)
         files = [icalendar.Calendar.from_ical(part.get_content()) for part in message.iter_attachments()]
         entries = [entry for file in files for entry in file.events]
@@ -91,33 +93,33 @@ async def new_mails(stage):
     return mails
 
 
-async def run_reminders_until(stage, event, until_day):
+async def run_reminders_until(harness, event, until_day):
     """Advance the clock hourly, and return a (day sent, event day) pair for each reminder."""
     sent = []
-    while stage.clock.ms < NOW_MS + until_day * 24 * HOUR_MS:
-        stage.clock.ms += HOUR_MS
-        if any(due.remind for due in await stage.ledger.due(0, stage.clock.ms, 9, reminders=True)):
-            await stage.ask(Remind(), event, actor=Actor.SYSTEM)
-            today = datetime.fromtimestamp(stage.clock.ms / 1000, UTC).date()
-            for *_, (entry,) in await new_mails(stage):
+    while harness.clock.ms < NOW_MS + until_day * 24 * HOUR_MS:
+        harness.clock.ms += HOUR_MS
+        if any(due.remind for due in await harness.ledger.due(0, harness.clock.ms, 9, reminders=True)):
+            await harness.submit(Remind(), event, actor=Actor.SYSTEM)
+            today = datetime.fromtimestamp(harness.clock.ms / 1000, UTC).date()
+            for *_, (entry,) in await new_mails(harness):
                 sent.append(((today - TODAY.date()).days, (entry.start.date() - TODAY.date()).days))
     return sent
 
 
 async def test_each_days_calendar_entry_is_updated_when_it_is_moved_or_cancelled():
-    stage, event = await create_course()
-    await stage.register(event)
-    ((_, _, body, entries),) = await new_mails(stage)
+    harness, event = await create_course()
+    await harness.register(event)
+    ((_, _, body, entries),) = await new_mails(harness)
     assert "4 dates" in body
     assert len({entry.uid for entry in entries}) == 4
-    await stage.ask(MoveDay("day-2", *times(18)), event)
-    ((_, subject, body, (moved,)),) = await new_mails(stage)
+    await harness.submit(MoveDay("day-2", *times(18)), event)
+    ((_, subject, body, (moved,)),) = await new_mails(harness)
     assert subject.startswith("New time for one date")
     assert "It was planned for" in body
     assert (moved.uid, moved.start) == (entries[1].uid, TODAY + timedelta(18))
     assert moved.sequence > entries[1].sequence
-    await stage.ask(CancelDay("day-2"), event)
-    ((_, subject, body, (cancelled,)),) = await new_mails(stage)
+    await harness.submit(CancelDay("day-2"), event)
+    ((_, subject, body, (cancelled,)),) = await new_mails(harness)
     assert "is cancelled" in subject
     assert "price" not in body
     assert (cancelled.uid, cancelled["status"]) == (moved.uid, "CANCELLED")
@@ -126,46 +128,46 @@ async def test_each_days_calendar_entry_is_updated_when_it_is_moved_or_cancelled
 
 async def test_reminders_follow_the_days():
     """The first day gets every reminder, later days only the last reminder, and cancelled days none."""
-    stage, event = await create_course(reminders=(168, 24))
-    await stage.register(event)
-    await stage.ask(CancelDay("day-2"), event)
-    await stage.ask(MoveDay("day-3", *times(33)), event)
-    await new_mails(stage)
-    assert await run_reminders_until(stage, event, 35) == [(3, 10), (9, 10), (30, 31), (32, 33)]
+    harness, event = await create_course(reminders=(168, 24))
+    await harness.register(event)
+    await harness.submit(CancelDay("day-2"), event)
+    await harness.submit(MoveDay("day-3", *times(33)), event)
+    await new_mails(harness)
+    assert await run_reminders_until(harness, event, 35) == [(3, 10), (9, 10), (30, 31), (32, 33)]
 
 
 async def test_missed_reminder_is_skipped_and_later_ones_are_sent():
-    stage, event = await create_course()
-    await stage.register(event)
-    await new_mails(stage)
-    stage.clock.ms += 12 * 24 * HOUR_MS
-    assert await run_reminders_until(stage, event, 18) == [(16, 17)]
+    harness, event = await create_course()
+    await harness.register(event)
+    await new_mails(harness)
+    harness.clock.ms += 12 * 24 * HOUR_MS
+    assert await run_reminders_until(harness, event, 18) == [(16, 17)]
 
 
 async def test_day_cancellation_is_mailed_only_to_tickets_on_its_check_in_list():
-    stage, event = await create_course(check_in_lists=(CheckInList("day-2", text("Workshop"), ("std",)),))
-    await stage.register(event)
-    await stage.register(event, "Bo", "free")
-    await new_mails(stage)
-    await stage.ask(CancelDay("day-2"), event)
-    assert [name for name, *_ in await new_mails(stage)] == ["Ada"]
+    harness, event = await create_course(check_in_lists=(CheckInList("day-2", text("Workshop"), ("std",)),))
+    await harness.register(event)
+    await harness.register(event, "Bo", "free")
+    await new_mails(harness)
+    await harness.submit(CancelDay("day-2"), event)
+    assert [name for name, *_ in await new_mails(harness)] == ["Ada"]
 
 
 async def test_day_cancellation_and_refund_share_one_mail():
     """Ada's price is reduced before the notices are planned, and Bo's afterwards."""
-    stage, event = await create_course(
-        payment=PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", 7))
+    harness, event = await create_course(
+        payment=PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", days=7))
     )
-    ada, bo = await stage.register(event), await stage.register(event, "Bo")
-    await stage.register(event, "Cy", "free")
-    await stage.ask(RecordPayment(ada.id, person_of("Ada"), 10_000), event)
-    await new_mails(stage)
-    await stage.ask(CancelDay("day-2", refund=True), event)
-    await stage.ask(RefundDay(ada.id, "day-2"), event, actor=Actor.SYSTEM)
-    mails = await new_mails(stage)
+    ada, bo = await harness.register(event), await harness.register(event, "Bo")
+    await harness.register(event, "Cy", "free")
+    await harness.submit(RecordPayment(ada.id, person_of("Ada"), amount_minor=10_000), event)
+    await new_mails(harness)
+    await harness.submit(CancelDay("day-2", refund=True), event)
+    await harness.submit(RefundDay(ada.id, "day-2"), event, actor=Actor.SYSTEM)
+    mails = await new_mails(harness)
     for registration in ada, bo:
-        await stage.ask(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
-    mails += await new_mails(stage)
+        await harness.submit(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
+    mails += await new_mails(harness)
     bodies = {name: body for name, _, body, _ in mails}
     assert len(mails) == len(bodies) == 3
     assert "To be refunded: €25" in bodies["Ada"]
@@ -176,102 +178,102 @@ async def test_day_cancellation_and_refund_share_one_mail():
 
 async def test_a_late_payment_gets_the_refunds_that_its_expired_hold_has_missed():
     """The refund job skips expired registrations, but a late payment covers all days."""
-    stage, event = await create_course(
-        payment=PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", 7))
+    harness, event = await create_course(
+        payment=PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", days=7))
     )
-    ada = await stage.register(event)
-    stage.clock.ms += 8 * 24 * HOUR_MS
-    await stage.ask(ExpireHold(ada.id, ada.hold_number), event, actor=Actor.SYSTEM)
+    ada = await harness.register(event)
+    harness.clock.ms += 8 * 24 * HOUR_MS
+    await harness.submit(ExpireHold(ada.id, ada.hold_number), event, actor=Actor.SYSTEM)
     for day in "day-2", "day-3":
-        await stage.ask(CancelDay(day, refund=True), event)
-    await new_mails(stage)
-    await stage.ask(RecordPayment(ada.id, person_of("Ada"), 10_000), event)
-    ((_, _, body, _),) = await new_mails(stage)
+        await harness.submit(CancelDay(day, refund=True), event)
+    await new_mails(harness)
+    await harness.submit(RecordPayment(ada.id, person_of("Ada"), amount_minor=10_000), event)
+    ((_, _, body, _),) = await new_mails(harness)
     assert "To be refunded: €50" in body
-    await stage.ask(RefundDay(ada.id, "day-2"), event, actor=Actor.SYSTEM)
-    assert (await stage.ledger.registration(ada.id)).total_minor() == 5_000
+    await harness.submit(RefundDay(ada.id, "day-2"), event, actor=Actor.SYSTEM)
+    assert (await harness.ledger.registration(ada.id)).total_minor() == 5_000
 
 
 async def test_applicant_waitlisted_after_a_day_moved_is_notified_once():
     """The approval assigns a new arrival number before the notices are planned."""
-    stage, event = await create_course(needs_approval=True, waitlist=Waitlist(5))
+    harness, event = await create_course(needs_approval=True, waitlist=Waitlist(5))
     for number in range(9):
-        await stage.ask(Approve((await stage.register(event, f"Pupil{number}")).id), event)
-    ada = await stage.register(event)
-    await new_mails(stage)
-    await stage.ask(MoveDay("day-2", *times(18)), event)
-    await stage.ask(Approve(ada.id), event)
-    assert (await stage.ledger.registration(ada.id)).status == "waitlisted"
-    subjects = [subject for name, subject, *_ in await new_mails(stage) if name == "Ada"]
+        await harness.submit(Approve((await harness.register(event, f"Pupil{number}")).id), event)
+    ada = await harness.register(event)
+    await new_mails(harness)
+    await harness.submit(MoveDay("day-2", *times(18)), event)
+    await harness.submit(Approve(ada.id), event)
+    assert (await harness.ledger.registration(ada.id)).status == "waitlisted"
+    subjects = [subject for name, subject, *_ in await new_mails(harness) if name == "Ada"]
     assert sum(subject.startswith("New time for one date") for subject in subjects) == 1
 
 
-async def register_and_pay(stage, event, name="Ada", tickets=1):
-    registration = await stage.register(event, name, *["std"] * tickets)
-    await stage.ask(RecordPayment(registration.id, person_of(name), 10_000 * tickets), event)
+async def register_and_pay(harness, event, name="Ada", tickets=1):
+    registration = await harness.register(event, name, *["std"] * tickets)
+    await harness.submit(RecordPayment(registration.id, person_of(name), 10_000 * tickets), event)
     return registration
 
 
-def latest(stage, registration):
-    versions = (numbered.fact.registration for numbered in reversed(stage.facts))
+def latest(harness, registration):
+    versions = (numbered.fact.registration for numbered in reversed(harness.facts))
     return next(version for version in versions if version and version.id == registration.id)
 
 
-async def refund_day(stage, event, key, *registrations):
+async def refund_day(harness, event, key, *registrations):
     """Cancel and refund a day as the job does, and return the new price of each registration's first
     ticket.
     """
-    await stage.ask(CancelDay(key, refund=True), event)
+    await harness.submit(CancelDay(key, refund=True), event)
     for registration in registrations:
-        await stage.ask(RefundDay(registration.id, key), event, actor=Actor.SYSTEM)
-    return [latest(stage, registration).seats[0].price_minor for registration in registrations]
+        await harness.submit(RefundDay(registration.id, key), event, actor=Actor.SYSTEM)
+    return [latest(harness, registration).seats[0].price_minor for registration in registrations]
 
 
 async def test_day_refund_is_the_days_share_of_the_price_at_purchase():
     """Days that were over, cancelled or not yet planned at the time of purchase are not part of the price."""
-    stage, event = await create_course((10, 17, 24, 31, 38), payment=DOOR)
-    ada = await stage.register(event)
-    await stage.ask(CancelDay("day-5"), event)
-    stage.clock.ms += 19 * 24 * HOUR_MS
-    bo = await stage.register(event, "Bo")
-    view = await stage.view(event)
+    harness, event = await create_course((10, 17, 24, 31, 38), payment=DOOR)
+    ada = await harness.register(event)
+    await harness.submit(CancelDay("day-5"), event)
+    harness.clock.ms += 19 * 24 * HOUR_MS
+    bo = await harness.register(event, "Bo")
+    view = await harness.view(event)
     spec = view.spec.with_days([*view.spec.days, Day("extra", *times(45))])
-    await stage.ask(ChangeEvent(spec, view.version), event)
-    assert await refund_day(stage, event, "day-1", ada, bo) == [8_000, 10_000]
-    assert await refund_day(stage, event, "extra", ada, bo) == [8_000, 10_000]
-    assert await refund_day(stage, event, "day-3", ada, bo) == [6_000, 5_000]
+    await harness.submit(ChangeEvent(spec, view.version), event)
+    assert await refund_day(harness, event, "day-1", ada, bo) == [8_000, 10_000]
+    assert await refund_day(harness, event, "extra", ada, bo) == [8_000, 10_000]
+    assert await refund_day(harness, event, "day-3", ada, bo) == [6_000, 5_000]
 
 
 @pytest.mark.parametrize("tickets", [1, 2])
 @pytest.mark.parametrize("actor", [Actor.REGISTRANT, Actor.ORGANIZER])
 async def test_cancelling_before_or_after_the_refund_job_gives_the_same_totals(actor, tickets):
-    stage, event = await create_course(payment=TRANSFER, refund_steps=HALF_BACK)
+    harness, event = await create_course(payment=TRANSFER, refund_steps=HALF_BACK)
     ada, bo = (
-        await register_and_pay(stage, event, "Ada", tickets),
-        await register_and_pay(stage, event, "Bo", tickets),
+        await register_and_pay(harness, event, "Ada", tickets),
+        await register_and_pay(harness, event, "Bo", tickets),
     )
-    await refund_day(stage, event, "day-2", ada)
-    view = await stage.view(event)
-    preview = preview_cancellation(view, latest(stage, bo), {bo.seats[0].number}, stage.clock.ms, {})
+    await refund_day(harness, event, "day-2", ada)
+    view = await harness.view(event)
+    preview = preview_cancellation(view, latest(harness, bo), {bo.seats[0].number}, harness.clock.ms, {})
     assert preview.fee_minor == 3_750
     sums = []
     for registration in ada, bo:
-        await stage.ask(Cancel(registration.id, registration.seats[0].number), event, actor=actor)
-        await stage.ask(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
-        statement = statement_of(view, latest(stage, registration))
+        await harness.submit(Cancel(registration.id, registration.seats[0].number), event, actor=actor)
+        await harness.submit(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
+        statement = statement_of(view, latest(harness, registration))
         sums.append((statement.total_minor, statement.owed_minor, statement.undecided_minor))
     assert sums[0] == sums[1]
 
 
 @pytest.mark.parametrize("cancels_all", [False, True])
 async def test_cancelling_before_the_refund_job_still_mails_the_full_day_refund(cancels_all):
-    stage, event = await create_course(payment=TRANSFER, refund_steps=HALF_BACK)
-    ada = await register_and_pay(stage, event, tickets=2)
-    await new_mails(stage)
-    await stage.ask(CancelDay("day-2", refund=True), event)
-    await stage.ask(Cancel(ada.id, None if cancels_all else ada.seats[0].number), event)
-    await stage.ask(RefundDay(ada.id, "day-2"), event, actor=Actor.SYSTEM)
-    (_, _, about_day, _), _ = await new_mails(stage)
+    harness, event = await create_course(payment=TRANSFER, refund_steps=HALF_BACK)
+    ada = await register_and_pay(harness, event, tickets=2)
+    await new_mails(harness)
+    await harness.submit(CancelDay("day-2", refund=True), event)
+    await harness.submit(Cancel(ada.id, None if cancels_all else ada.seats[0].number), event)
+    await harness.submit(RefundDay(ada.id, "day-2"), event, actor=Actor.SYSTEM)
+    (_, _, about_day, _), _ = await new_mails(harness)
     assert "To be refunded: €50" in about_day
 
 
@@ -279,123 +281,123 @@ async def test_cancelling_before_the_refund_job_still_mails_the_full_day_refund(
 @pytest.mark.parametrize("steps", [HALF_BACK, ()])
 @pytest.mark.parametrize("moves", [("cheap",), ("free",), ("free", "cheap")])
 async def test_changing_ticket_type_before_or_after_the_refund_job_costs_the_same(moves, steps, paid_minor):
-    stage, event = await create_course(payment=DOOR, refund_steps=steps, returning=True)
-    ada, bo = await stage.register(event, "Ada"), await stage.register(event, "Bo")
+    harness, event = await create_course(payment=DOOR, refund_steps=steps, returning=True)
+    ada, bo = await harness.register(event, "Ada"), await harness.register(event, "Bo")
     for registration, name in (ada, "Ada"), (bo, "Bo"):
-        await stage.ask(RecordPayment(registration.id, person_of(name), paid_minor), event)
-    await refund_day(stage, event, "day-2", ada)
-    view, sums = await stage.view(event), []
+        await harness.submit(RecordPayment(registration.id, person_of(name), paid_minor), event)
+    await refund_day(harness, event, "day-2", ada)
+    view, sums = await harness.view(event), []
     for registration in ada, bo:
         for category in moves:
             move = Move(registration.id, registration.seats[0].number, category)
-            await stage.ask(move, event, actor=Actor.REGISTRANT)
-        await stage.ask(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
-        assert latest(stage, registration).seats[0].category == moves[-1]
-        statement = statement_of(view, latest(stage, registration))
+            await harness.submit(move, event, actor=Actor.REGISTRANT)
+        await harness.submit(RefundDay(registration.id, "day-2"), event, actor=Actor.SYSTEM)
+        assert latest(harness, registration).seats[0].category == moves[-1]
+        statement = statement_of(view, latest(harness, registration))
         sums.append((statement.total_minor, statement.owed_minor, statement.undecided_minor))
     assert sums[0] == sums[1]
 
 
 async def test_a_mail_names_the_next_day_with_its_own_hours():
-    stage, event = await create_course(payment=DOOR)
-    ada = await stage.register(event)
-    await stage.ask(MoveDay("day-1", *(time.replace(":00", ":30") for time in times(11))), event)
-    await new_mails(stage)
-    await stage.ask(Cancel(ada.id), event)
-    ((_, _, body, _),) = await new_mails(stage)
+    harness, event = await create_course(payment=DOOR)
+    ada = await harness.register(event)
+    await harness.submit(MoveDay("day-1", *(time.replace(":00", ":30") for time in times(11))), event)
+    await new_mails(harness)
+    await harness.submit(Cancel(ada.id), event)
+    ((_, _, body, _),) = await new_mails(harness)
     assert "18:30 to 20:30" in body and "18:00 to 20:00" not in body
 
 
 async def test_an_approved_applicant_who_did_not_pay_is_asked_to_apply_again():
-    stage, event = await create_course(payment=TRANSFER, needs_approval=True)
-    ada = await stage.register(event)
-    await stage.ask(Approve(ada.id), event)
-    await new_mails(stage)
-    held = latest(stage, ada)
-    stage.clock.ms = held.hold_deadline_ms + 1
-    await stage.ask(ExpireHold(ada.id, held.hold_number), event, actor=Actor.SYSTEM)
-    ((_, _, body, _),) = await new_mails(stage)
+    harness, event = await create_course(payment=TRANSFER, needs_approval=True)
+    ada = await harness.register(event)
+    await harness.submit(Approve(ada.id), event)
+    await new_mails(harness)
+    held = latest(harness, ada)
+    harness.clock.ms = held.hold_deadline_ms + 1
+    await harness.submit(ExpireHold(ada.id, held.hold_number), event, actor=Actor.SYSTEM)
+    ((_, _, body, _),) = await new_mails(harness)
     assert "please apply again" in body
 
 
 @pytest.mark.parametrize(("after_deadline_ms", "count"), [(-1, 1), (1, 0)])
 async def test_nobody_is_asked_to_pay_by_a_time_that_has_passed(after_deadline_ms, count):
     """After an outage, the mail can be written before the reservation has expired."""
-    stage, event = await create_course(payment=PaymentTerms(online=OnlinePayment()))
-    ada = await stage.register(event)
-    stage.clock.ms = ada.hold_deadline_ms + after_deadline_ms
-    assert len(await new_mails(stage)) == count
+    harness, event = await create_course(payment=PaymentTerms(online=OnlinePayment()))
+    ada = await harness.register(event)
+    harness.clock.ms = ada.hold_deadline_ms + after_deadline_ms
+    assert len(await new_mails(harness)) == count
 
 
 async def test_day_refund_still_applies_after_changing_ticket_type():
-    stage, event = await create_course(payment=DOOR)
-    ada = await stage.register(event)
-    await refund_day(stage, event, "day-2", ada)
+    harness, event = await create_course(payment=DOOR)
+    ada = await harness.register(event)
+    await refund_day(harness, event, "day-2", ada)
     for category in "free", "std":
-        await stage.ask(Move(ada.id, ada.seats[0].number, category), event)
-    assert latest(stage, ada).seats[0].price_minor == 7_500
+        await harness.submit(Move(ada.id, ada.seats[0].number, category), event)
+    assert latest(harness, ada).seats[0].price_minor == 7_500
 
 
 async def test_mail_for_a_cancelled_course_shows_the_retained_share_and_no_fee():
     """One of four evenings took place."""
-    stage, event = await create_course(payment=TRANSFER)
-    ada = await register_and_pay(stage, event)
-    await new_mails(stage)
-    stage.clock.ms += 12 * 24 * HOUR_MS
-    await stage.ask(CancelEvent(), event)
-    await stage.ask(ReturnMoney(ada.id, from_day="day-2"), event)
-    bodies = " ".join(body for _, _, body, _ in await new_mails(stage))
+    harness, event = await create_course(payment=TRANSFER)
+    ada = await register_and_pay(harness, event)
+    await new_mails(harness)
+    harness.clock.ms += 12 * 24 * HOUR_MS
+    await harness.submit(CancelEvent(), event)
+    await harness.submit(ReturnMoney(ada.id, from_day="day-2"), event)
+    bodies = " ".join(body for _, _, body, _ in await new_mails(harness))
     assert "Retained: €25" in bodies and "Fee" not in bodies and "dates left" not in bodies
 
 
 async def test_pending_refund_appears_in_the_cancellation_preview_but_not_in_later_mails():
-    stage, event = await create_course(
-        payment=TRANSFER, refund_steps=(RefundStep(24 * 30, 50),), returning=True
+    harness, event = await create_course(
+        payment=TRANSFER, refund_steps=(RefundStep(24 * 30, percent=50),), returning=True
     )
-    ada = await register_and_pay(stage, event)
-    await refund_day(stage, event, "day-2", ada)
-    await new_mails(stage)
-    await stage.ask(CancelDay("day-3"), event)
-    ((_, _, body, _),) = await new_mails(stage)
+    ada = await register_and_pay(harness, event)
+    await refund_day(harness, event, "day-2", ada)
+    await new_mails(harness)
+    await harness.submit(CancelDay("day-3"), event)
+    ((_, _, body, _),) = await new_mails(harness)
     assert "€" not in body and "refund" not in body
-    view, now_ms = await stage.view(event), stage.clock.ms
-    preview = preview_cancellation(view, latest(stage, ada), {ada.seats[0].number}, now_ms, {})
+    view, now_ms = await harness.view(event), harness.clock.ms
+    preview = preview_cancellation(view, latest(harness, ada), {ada.seats[0].number}, now_ms, {})
     description = " ".join(describe_cancellation(preview, "EUR", "", Formatter("en", now_ms)))
     assert "no further refund" in description and "€25" in description
 
 
 async def test_a_confirmation_has_only_the_days_that_were_bought():
-    stage, event = await create_course(check_in_lists=(CheckInList("day-3", text("Workshop"), ("std",)),))
-    stage.clock.ms += 12 * 24 * HOUR_MS
-    await stage.register(event, "Bo", "free")
-    ((_, _, body, entries),) = await new_mails(stage)
+    harness, event = await create_course(check_in_lists=(CheckInList("day-3", text("Workshop"), ("std",)),))
+    harness.clock.ms += 12 * 24 * HOUR_MS
+    await harness.register(event, "Bo", "free")
+    ((_, _, body, entries),) = await new_mails(harness)
     assert [f"{entry.start:%Y-%m-%dT%H:%M}" for entry in entries] == [times(17)[0], times(31)[0]]
     assert "2 dates" in body
 
 
 async def test_join_link_is_sent_after_payment_but_not_for_a_cancelled_day():
     link = "https://meet.example.org/room"
-    stage, event = await create_course(payment=DOOR, join_url=link)
-    ada = await stage.register(event)
-    ((_, _, body, entries),) = await new_mails(stage)
+    harness, event = await create_course(payment=DOOR, join_url=link)
+    ada = await harness.register(event)
+    ((_, _, body, entries),) = await new_mails(harness)
     assert link not in body + str([dict(entry) for entry in entries])
-    await stage.ask(RecordPayment(ada.id, person_of("Ada"), 10_000), event)
-    ((_, _, body, _),) = await new_mails(stage)
+    await harness.submit(RecordPayment(ada.id, person_of("Ada"), amount_minor=10_000), event)
+    ((_, _, body, _),) = await new_mails(harness)
     assert link in body
-    await stage.ask(CancelDay("day-2"), event)
-    ((_, _, body, _),) = await new_mails(stage)
+    await harness.submit(CancelDay("day-2"), event)
+    ((_, _, body, _),) = await new_mails(harness)
     assert link not in body
-    await stage.ask(Cancel(ada.id), event)
-    ((_, _, body, _),) = await new_mails(stage)
+    await harness.submit(Cancel(ada.id), event)
+    ((_, _, body, _),) = await new_mails(harness)
     assert re.search(r"3 \w+ from .*, 18:00 to 20:00", body)
 
 
 async def test_a_missed_reminder_is_not_published():
-    stage, event = await create_course()
+    harness, event = await create_course()
     published = []
     for days in 12, 4.9:
-        stage.clock.ms += round(days * 24 * HOUR_MS)
-        (numbered,) = await stage.ask(Remind(), event, actor=Actor.SYSTEM)
+        harness.clock.ms += round(days * 24 * HOUR_MS)
+        (numbered,) = await harness.submit(Remind(), event, actor=Actor.SYSTEM)
         published.append(is_public(numbered.fact))
     assert published == [False, True]
 
@@ -403,64 +405,73 @@ async def test_a_missed_reminder_is_not_published():
 @pytest.mark.parametrize(("early_ms", "mail_works"), [(60_000, True), (24 * HOUR_MS, False)])
 async def test_two_reminders_never_arrive_together(early_ms, mail_works):
     """Either the first reminder is decided a minute before the second, or its mail is delayed until then."""
-    stage, event = await create_course((10, 11), reminders=(48, 24))
-    await stage.register(event)
-    await new_mails(stage)
-    stage.clock.ms = int((TODAY + timedelta(9)).timestamp()) * 1000 - early_ms
-    await stage.ask(Remind(), event, actor=Actor.SYSTEM)
-    mails = await new_mails(stage) if mail_works else []
-    stage.clock.ms += early_ms
-    await stage.ask(Remind(), event, actor=Actor.SYSTEM)
-    assert len(mails + await new_mails(stage)) == 1
+    harness, event = await create_course((10, 11), reminders=(48, 24))
+    await harness.register(event)
+    await new_mails(harness)
+    harness.clock.ms = int((TODAY + timedelta(9)).timestamp()) * 1000 - early_ms
+    await harness.submit(Remind(), event, actor=Actor.SYSTEM)
+    mails = await new_mails(harness) if mail_works else []
+    harness.clock.ms += early_ms
+    await harness.submit(Remind(), event, actor=Actor.SYSTEM)
+    assert len(mails + await new_mails(harness)) == 1
 
 
 @pytest.mark.parametrize(("count", "instruction"), [(8, "open each"), (12, "import the")])
 async def test_mails_about_several_days_explain_their_calendar_files(count, instruction):
-    stage, event = await create_course(range(10, 10 + count))
-    registration = await stage.register(event)
-    ((*_, body, added),) = await new_mails(stage)
+    harness, event = await create_course(range(10, 10 + count))
+    registration = await harness.register(event)
+    ((*_, body, added),) = await new_mails(harness)
     assert f"To add the dates to your calendar, {instruction}" in body
-    await stage.ask(MoveDay("day-2", *times(40)), event)
-    assert "calendar" not in (await new_mails(stage))[0][2]
-    await stage.ask(Cancel(registration.id), event)
-    ((*_, body, removed),) = await new_mails(stage)
+    await harness.submit(MoveDay("day-2", *times(40)), event)
+    assert "calendar" not in (await new_mails(harness))[0][2]
+    await harness.submit(Cancel(registration.id), event)
+    ((*_, body, removed),) = await new_mails(harness)
     assert f"your calendar, {instruction}" in body
     assert "To add" not in body
     assert {entry.uid for entry in removed} == {entry.uid for entry in added}
 
 
 async def test_volunteer_gets_mails_and_calendar_updates_only_for_their_shift():
-    stage, event = await create_course()
-    spec = (await stage.ledger.event(event)).event.spec
+    harness, event = await create_course()
+    spec = (await harness.ledger.event(event)).event.spec
     kinds = (
         TicketType("crew", text("Crew"), ("all",), valid_days=()),
         TicketType("shift", text("Shift"), ("all",), addon_to=()),
     )
 
     async def set_programme(time="18:00", **row):
-        shifts = SlotRow("bar", 30, 3, 1, ("shift",), text("Tent"), day="day-2", **row)
+        shifts = SlotRow(
+            "bar",
+            minutes=30,
+            count=3,
+            capacity=1,
+            categories=("shift",),
+            place=text("Tent"),
+            day="day-2",
+            **row,
+        )
         item = ProgrammeItem(time, text("Bar"), slots=shifts)
         changed = replace(spec, categories=spec.categories + kinds, programme=(item,))
-        await stage.ask(
-            ChangeEvent(changed, (await stage.ledger.event(event)).event.version), event, actor=Actor.SYSTEM
+        await harness.submit(
+            ChangeEvent(changed, (await harness.ledger.event(event)).event.version), event, actor=Actor.SYSTEM
         )
 
     await set_programme()
-    ada = await stage.register(event, "Ada", "crew")
-    await stage.register(event, "Bo", "crew")
-    await new_mails(stage)
-    await stage.ask(ChooseAddOn(ada.id, 1, "shift", "bar/1"), event)
-    ((_, _, body, (booked,)),) = await new_mails(stage)
+    ada = await harness.register(event, "Ada", "crew")
+    await harness.register(event, "Bo", "crew")
+    await new_mails(harness)
+    await harness.submit(ChooseAddOn(ada.id, seat=1, category="shift", slot="bar/1"), event)
+    ((_, _, body, (booked,)),) = await new_mails(harness)
     assert "18:00 to 18:30, Tent)" in body
-    await stage.ask(Move(ada.id, 3, "shift", slot="bar/2"), event)
-    ((*_, (swapped,)),) = await new_mails(stage)
+    await harness.submit(Move(ada.id, seat=3, category="shift", slot="bar/2"), event)
+    ((*_, (swapped,)),) = await new_mails(harness)
     await set_programme("18:10")
-    ((name, subject, _, (moved,)),) = await new_mails(stage)
+    ((name, subject, _, (moved,)),) = await new_mails(harness)
     assert (name, subject.partition(":")[0]) == ("Ada", "New time or place")
-    assert await run_reminders_until(stage, event, 17) == [(16, 17)]
+    assert await run_reminders_until(harness, event, 17) == [(16, 17)]
     await set_programme("18:10", closed=(2,))
-    await stage.ask(Cancel(ada.id, 3), event, actor=Actor.SYSTEM)
-    ((_, _, body, (ended,)),) = await new_mails(stage)
+    await harness.submit(Cancel(ada.id, seat=3), event, actor=Actor.SYSTEM)
+    ((_, _, body, (ended,)),) = await new_mails(harness)
     assert "has cancelled this time slot. Please choose another time" in body
     assert [(entry["uid"], entry.start.minute, entry["status"]) for entry in (swapped, moved, ended)] == [
         (booked["uid"], 30, "CONFIRMED"),
@@ -471,26 +482,30 @@ async def test_volunteer_gets_mails_and_calendar_updates_only_for_their_shift():
 
 async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
     """Bo's slots belong to different tickets, so they do not count as overlapping."""
-    stage, event = await create_course((10, 17))
-    spec = (await stage.view(event)).spec
+    harness, event = await create_course((10, 17))
+    spec = (await harness.view(event)).spec
     categories = (*spec.categories, TicketType("talk", text("Talk"), ("all",), addon_to=()))
 
     async def set_programme(**times):
         items = tuple(
-            ProgrammeItem(time, text(key.title()), slots=SlotRow(key, 10, 1, 2, ("talk",), day="day-1"))
+            ProgrammeItem(
+                time,
+                text(key.title()),
+                slots=SlotRow(key, minutes=10, count=1, capacity=2, categories=("talk",), day="day-1"),
+            )
             for key, time in times.items()
         )
         changed = replace(spec, categories=categories, programme=items)
-        await stage.ask(ChangeEvent(changed, (await stage.view(event)).version), event)
+        await harness.submit(ChangeEvent(changed, (await harness.view(event)).version), event)
 
     await set_programme(art="18:00", maths="18:30")
     for name, second in ("Ada", 0), ("Bo", 1):
-        order = await stage.register(event, name, "free", "free")
-        await stage.ask(ChooseAddOn(order.id, order.seats[0].number, "talk", "art/1"), event)
-        await stage.ask(ChooseAddOn(order.id, order.seats[second].number, "talk", "maths/1"), event)
-    await new_mails(stage)
+        order = await harness.register(event, name, "free", "free")
+        await harness.submit(ChooseAddOn(order.id, order.seats[0].number, "talk", "art/1"), event)
+        await harness.submit(ChooseAddOn(order.id, order.seats[second].number, "talk", "maths/1"), event)
+    await new_mails(harness)
     await set_programme(art="18:25", maths="18:30")
-    bodies = {name: body for name, _, body, _ in await new_mails(stage)}
+    bodies = {name: body for name, _, body, _ in await new_mails(harness)}
     for body in bodies.values():
         assert re.search(r"Art \([^)]*18:25 to 18:35\) · Instead of [^:]*18:00", body)
     assert "overlaps with Maths (" in bodies["Ada"]
@@ -499,47 +514,51 @@ async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
 
 async def test_a_ticket_for_a_cancelled_day_is_not_invited_to_the_other_days():
     """The confirmation mail is rendered after the day was cancelled."""
-    stage = await NotificationHarness().begin()
-    await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+    harness = await NotificationHarness().begin()
+    await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket = TicketType("std", text("Day ticket"), ("all",), valid_days=("day-2",))
-    spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 9),), categories=(ticket,))
-    event = await stage.event(spec.with_days([Day("day-1", *times(10)), Day("day-2", *times(11))]))
-    await stage.register(event)
-    await stage.ask(CancelDay("day-2"), event)
-    mails = await new_mails(stage)
+    spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", capacity=9),), categories=(ticket,))
+    event = await harness.event(spec.with_days([Day("day-1", *times(10)), Day("day-2", *times(11))]))
+    await harness.register(event)
+    await harness.submit(CancelDay("day-2"), event)
+    mails = await new_mails(harness)
     assert [entry["status"] for *_, entries in mails for entry in entries] == ["CANCELLED"]
     assert not any(f"{TODAY + timedelta(10):%A}" in body for _, _, body, _ in mails)
 
 
 async def test_mail_explains_why_an_unpaid_order_for_a_cancelled_day_is_cancelled():
     """The refund leaves nothing to pay, but must not confirm the order."""
-    stage = await NotificationHarness().begin()
-    await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
-    ticket = TicketType("std", text("Day ticket"), ("all",), 3_000, valid_days=("day-2",))
-    spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 9),), categories=(ticket,), payment=TRANSFER)
-    event = await stage.event(spec.with_days([Day("day-1", *times(10)), Day("day-2", *times(11))]))
-    ada = await stage.register(event)
-    await new_mails(stage)
-    await refund_day(stage, event, "day-2", ada)
-    assert latest(stage, ada).status == "held"
-    await stage.ask(Cancel(ada.id), event, actor=Actor.SYSTEM)
-    bodies = [body for _, _, body, _ in await new_mails(stage)]
+    harness = await NotificationHarness().begin()
+    await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+    ticket = TicketType("std", text("Day ticket"), ("all",), price_minor=3_000, valid_days=("day-2",))
+    spec = event_spec(
+        time_zone="UTC", pools=(PoolSpec("all", capacity=9),), categories=(ticket,), payment=TRANSFER
+    )
+    event = await harness.event(spec.with_days([Day("day-1", *times(10)), Day("day-2", *times(11))]))
+    ada = await harness.register(event)
+    await new_mails(harness)
+    await refund_day(harness, event, "day-2", ada)
+    assert latest(harness, ada).status == "held"
+    await harness.submit(Cancel(ada.id), event, actor=Actor.SYSTEM)
+    bodies = [body for _, _, body, _ in await new_mails(harness)]
     assert any("has cancelled the day that you booked" in body for body in bodies)
     assert not any("going" in body or "IBAN" in body for body in bodies)
 
 
 async def test_a_lapsed_waiting_order_gets_one_mail_that_names_only_its_own_day():
-    stage = await NotificationHarness().begin()
-    await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+    harness = await NotificationHarness().begin()
+    await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     tickets = (TicketType("std", text("Day ticket"), ("all",), valid_days=("day-1",)),)
-    spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 1),), categories=tickets, waitlist=Waitlist(5))
-    event = await stage.event(spec.with_days(Day(f"day-{week}", *times(7 * week)) for week in (1, 2, 3)))
+    spec = event_spec(
+        time_zone="UTC", pools=(PoolSpec("all", capacity=1),), categories=tickets, waitlist=Waitlist(5)
+    )
+    event = await harness.event(spec.with_days(Day(f"day-{week}", *times(7 * week)) for week in (1, 2, 3)))
     for name in ("Ada", "Bo"):
-        await stage.register(event, name)
-    await new_mails(stage)
-    stage.clock.ms += 9 * 24 * HOUR_MS
-    await stage.ask(Remind(), event, actor=Actor.SYSTEM)
-    ((name, _, body, entries),) = await new_mails(stage)
+        await harness.register(event, name)
+    await new_mails(harness)
+    harness.clock.ms += 9 * 24 * HOUR_MS
+    await harness.submit(Remind(), event, actor=Actor.SYSTEM)
+    ((name, _, body, entries),) = await new_mails(harness)
     assert name == "Bo"
     assert "no place became available in time" in body
     assert "22 January" in body

@@ -11,8 +11,8 @@ from email.message import EmailMessage
 import msgspec
 import pytest
 
+from tests.support.notification.harness import SENDER, TEXTS
 from tests.support.notification.mails import event
-from tests.support.notification.stage import SENDER, TEXTS
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.encoding.encryption import encrypt_secret
@@ -33,7 +33,7 @@ async def test_mail_queued_by_release_0_1_is_sent_to_the_ascii_domain():
     payload = encrypt_secret(content, KEY, b"n" * 12, "acme", AdminActionKind.DIRECT_MAIL)
     notification_settings, action = (
         MemoryNotificationSettings(),
-        AdminAction(AdminActionKind.DIRECT_MAIL, "acme", 1, payload=payload),
+        AdminAction(AdminActionKind.DIRECT_MAIL, "acme", created_ms=1, payload=payload),
     )
     notice = notice_for_direct_mail(
         replace(action, seq=await notification_settings.add_action(action)), "email"
@@ -46,7 +46,7 @@ async def test_a_withdrawn_mail_is_suppressed_and_a_damaged_one_fails():
     """Revoking an invitation removes its queued mail, which must not show up as a failure."""
     settings, action = (
         MemoryNotificationSettings(),
-        AdminAction(AdminActionKind.DIRECT_MAIL, "acme", 1, payload=b"x" * 40),
+        AdminAction(AdminActionKind.DIRECT_MAIL, "acme", created_ms=1, payload=b"x" * 40),
     )
     notice = notice_for_direct_mail(replace(action, seq=await settings.add_action(action)), "email")
     assert (await open_direct_mail(settings, KEY, notice, "acme@example.org")).status is NoticeStatus.DEAD
@@ -57,7 +57,7 @@ async def test_a_withdrawn_mail_is_suppressed_and_a_damaged_one_fails():
 
 
 async def test_sign_in_mail_expires_with_its_link_and_other_direct_mails_do_not():
-    action = AdminAction(AdminActionKind.DIRECT_MAIL, "acme", 1_000, seq=1)
+    action = AdminAction(AdminActionKind.DIRECT_MAIL, "acme", created_ms=1_000, seq=1)
     for kind, expires_ms in ((NoticeKind.SIGN_IN, 901_000), (NoticeKind.INVITATION, None), ("", None)):
         notice = notice_for_direct_mail(replace(action, target=kind), "email")
         assert (notice.kind, notice.expires_ms) == (kind or "test", expires_ms)
@@ -80,7 +80,7 @@ def in_the_format_of_release_0_8(content: bytes) -> bytes:
 @pytest.mark.parametrize("to_stored_format", [bytes, in_the_format_of_release_0_8])
 def test_changing_the_sender_rewrites_calendar_attachments(to_stored_format):
     """The body text imitates a calendar part, and must not be mistaken for one."""
-    entries = [CalendarEntry(event(), uid, 1) for uid in "ab"]
+    entries = [CalendarEntry(event(), uid, sequence=1) for uid in "ab"]
     text = "\n--=_veltrix_mixed\nContent-Type: text/calendar; x\n\nHello\n"
     letter = Letter("Subject", text, text, "en", "Ada", entries, Branding("Töpferei mailto: " * 5))
     queued, expected = (

@@ -14,8 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.manual_clock import ManualClock
+from tests.support.notification.harness import NotificationHarness, SeededRandomBytes, event_spec
 from tests.support.notification.mails import parse_mail
-from tests.support.notification.stage import NotificationHarness, SeededRandomBytes, event_spec
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, CancelEvent, ChangeEvent, ExpireHold, Move
@@ -58,7 +58,7 @@ async def test_mail_is_sent_in_the_recipients_language_and_measured(stage):
     jo = await stage.register(event, "Jo", locale="de")
     await stage.publish()
     stage.clock.ms += 1_500
-    await stage.parts(metrics=meters).run()
+    await stage.new_process(metrics=meters).run()
     [mail] = stage.mails()
     assert mail.recipient == "jo@example.org"
     assert mail.sender == "no-reply@tickets.example"
@@ -77,11 +77,11 @@ async def test_many_notices_are_sent_once_in_throttled_batches(stage):
         nonlocal throttle_calls
         throttle_calls += 1
 
-    event = await stage.event(event_spec(pools=(PoolSpec("main", 500),)))
+    event = await stage.event(event_spec(pools=(PoolSpec("main", capacity=500),)))
     for number in range(200):
         await stage.register(event, f"P{number}")
     await stage.publish()
-    await stage.parts(throttle=throttle).run()
+    await stage.new_process(throttle=throttle).run()
     assert isinstance(stage.mailbox, MemoryMailbox)
     assert len(stage.mailbox.tries) == len(stage.mailbox.sent) == 200
     assert throttle_calls >= 200 / limits.NOTICE_CHUNK
@@ -95,7 +95,7 @@ async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(stage
     event = await stage.event()
     ada = await stage.register(event)
     await stage.publish()
-    parts = stage.parts(metrics=meters)
+    parts = stage.new_process(metrics=meters)
     await parts.run()
     _, status, attempts, _ = await stage.only_notice(ada)
     expected_status = NoticeStatus.UNKNOWN if sent is Sent.UNKNOWN else NoticeStatus.PENDING
@@ -115,7 +115,7 @@ async def test_refused_mail_is_not_retried(stage):
     stage.mailbox.script(Attempt(Sent.REFUSED, "RCPT: 550 5.1.1"))
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.run()
     stage.clock.ms += 10**9
     await parts.dispatch()
@@ -127,7 +127,7 @@ async def test_notice_is_dead_after_the_last_attempt(stage):
     stage.mailbox.script(*[Sent.NOT_SENT] * 100)
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     with captured() as lines:
         await parts.run()
         for _ in range(2 * limits.MAIL_ATTEMPTS_MAX):
@@ -155,9 +155,9 @@ def test_retry_delays_have_jitter_and_honour_a_capped_retry_after():
 async def test_notice_is_reclaimed_after_its_lease_expires(stage):
     ada = await stage.register(await stage.event())
     await stage.publish()
-    await stage.parts().plan()
+    await stage.new_process().plan()
     await stage.notices.claim(stage.clock.ms, 10, 60_000)
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.dispatch()
     assert stage.mails() == []
     stage.clock.ms += 60_000
@@ -169,11 +169,11 @@ async def test_notice_is_reclaimed_after_its_lease_expires(stage):
 async def test_notice_claimed_repeatedly_without_a_result_becomes_dead(stage):
     ada = await stage.register(await stage.event())
     await stage.publish()
-    await stage.parts().plan()
+    await stage.new_process().plan()
     for _ in range(2 * limits.MAIL_ATTEMPTS_MAX):
         await stage.notices.claim(stage.clock.ms, 10, 1)
         stage.clock.ms += 1
-    await stage.parts().dispatch()
+    await stage.new_process().dispatch()
     assert (await stage.only_notice(ada))[1] is NoticeStatus.DEAD
     assert stage.mails() == []
 
@@ -181,7 +181,7 @@ async def test_notice_claimed_repeatedly_without_a_result_becomes_dead(stage):
 async def test_notice_to_an_erased_person_is_suppressed(stage):
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.plan()
     await stage.vault.destroy([ada.box.key_id])
     await parts.dispatch()
@@ -192,7 +192,7 @@ async def test_notice_to_an_erased_person_is_suppressed(stage):
 async def test_notice_for_a_later_booking_date_is_suppressed_as_booked_together(stage):
     ada = await stage.register(await stage.event(), quiet=True, listed=True)
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.plan()
     await parts.dispatch()
     _, status, _, detail = await stage.only_notice(ada)
@@ -205,7 +205,7 @@ async def test_undecryptable_payload_fails_only_its_own_notice(stage):
     bad = await stage.register(event, "Bad")
     bob = await stage.register(event, "Bob")
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.plan()
     bad.box.sealed = b"\x01" + b"garbage" * 9
     await parts.dispatch()
@@ -220,7 +220,7 @@ async def test_rendering_error_fails_only_its_own_notice_and_is_logged(stage, mo
     ada = await stage.register(event, "Ada")
     bob = await stage.register(event, "Bob")
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     renderer = parts.dispatcher.channels.senders["email"].renderer
 
     class FailingRenderer:
@@ -247,30 +247,30 @@ async def test_rendering_error_fails_only_its_own_notice_and_is_logged(stage, mo
 
 
 async def test_process_without_cached_facts_renders_the_same_mails_from_the_ledger(stage):
-    event = await stage.event(event_spec(pools=(PoolSpec("main", 200),)))
+    event = await stage.event(event_spec(pools=(PoolSpec("main", capacity=200),)))
     for number in range(70):
         registration = await stage.register(event, f"P{number}")
         if number % 3 == 0:
-            await stage.ask(Move(registration.id, registration.seats[0].number, "stu"), event)
+            await stage.submit(Move(registration.id, registration.seats[0].number, "stu"), event)
     await stage.publish()
-    planner = stage.parts()
+    planner = stage.new_process()
     await planner.plan()
-    await stage.parts().dispatch()
+    await stage.new_process().dispatch()
     from_ledger = {mail.notice: mail.content for mail in stage.mails()}
     assert len(from_ledger) == 94
     second_stage = await NotificationHarness(
         ledger=stage.ledger, vault=stage.vault, clock=stage.clock
     ).begin()
-    await second_stage.parts().run()
+    await second_stage.new_process().run()
     assert {mail.notice: mail.content for mail in second_stage.mails()} == from_ledger
 
 
 async def test_mail_shows_the_events_current_venue(stage):
     event = await stage.event()
     await stage.register(event)
-    await stage.ask(ChangeEvent(event_spec(venue=event_spec().title), 2), event)
+    await stage.submit(ChangeEvent(event_spec(venue=event_spec().title), if_version=2), event)
     await stage.publish()
-    await stage.parts().run()
+    await stage.new_process().run()
     assert "18:00\r\nAutumn Conference & Fair" in parse_mail(stage.mails()[0].content).text
 
 
@@ -278,13 +278,13 @@ async def test_every_registrant_gets_the_event_cancellation_mail(stage):
     event = await stage.event()
     await stage.register(event, "Ada", "std", "stu")
     await stage.register(event, "Bob")
-    parts = stage.parts()
+    parts = stage.new_process()
     await stage.publish()
     await parts.run()
-    await stage.ask(CancelEvent(), event)
+    await stage.submit(CancelEvent(), event)
     await stage.publish()
     await parts.plan()
-    await stage.parts().dispatch()
+    await stage.new_process().dispatch()
     mails = {mail.recipient: parse_mail(mail.content) for mail in stage.mails()[2:]}
     assert set(mails) == {"ada@example.org", "bob@example.org"}
     for parsed in mails.values():
@@ -295,11 +295,11 @@ async def test_every_registrant_gets_the_event_cancellation_mail(stage):
 async def test_pending_event_mail_is_suppressed_for_a_former_holder(stage):
     event = await stage.event()
     ada = await stage.register(event, "Ada")
-    await stage.ask(ChangeEvent(event_spec(starts_local="2027-10-01T09:00"), 2), event)
+    await stage.submit(ChangeEvent(event_spec(starts_local="2027-10-01T09:00"), if_version=2), event)
     await stage.publish()
-    await stage.parts().plan()
+    await stage.new_process().plan()
     await stage.transfer(ada, "Bob")
-    await stage.parts().dispatch()
+    await stage.new_process().dispatch()
     rows = await stage.notices.of_registration(ada.id)
     assert [(notice.kind, status) for notice, status, _, _ in rows] == [
         ("confirmed", NoticeStatus.ACCEPTED),
@@ -313,13 +313,13 @@ async def test_holder_is_notified_of_expiry_or_cancellation_whichever_came_first
     stage.clock.ms += 600_000
     late = await stage.register(event, "Late")
     stage.clock.ms += 301_000
-    await stage.ask(ExpireHold(early.id, 1), event, actor=Actor.SYSTEM)
+    await stage.submit(ExpireHold(early.id, hold_number=1), event, actor=Actor.SYSTEM)
     stage.clock.ms += 1_000
-    await stage.ask(CancelEvent(), event)
+    await stage.submit(CancelEvent(), event)
     stage.clock.ms += 600_000
-    await stage.ask(ExpireHold(late.id, 1), event, actor=Actor.SYSTEM)
+    await stage.submit(ExpireHold(late.id, hold_number=1), event, actor=Actor.SYSTEM)
     await stage.publish()
-    await stage.parts().run()
+    await stage.new_process().run()
     sent_kinds = [
         [kind for kind, _, status in await stage.notices_of(registration) if status is NoticeStatus.ACCEPTED]
         for registration in (early, late)
@@ -345,7 +345,7 @@ async def test_forget_waits_for_an_in_flight_mail_and_then_deletes_it(stage):
     stage.mailbox = BlockingMailbox()
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.plan()
     await parts.dispatcher.step()
     await stage.mailbox.begun.wait()
@@ -361,7 +361,7 @@ async def test_forget_waits_for_an_in_flight_mail_and_then_deletes_it(stage):
 async def test_mail_is_rendered_again_if_a_guest_is_erased_during_preparation(stage, monkeypatch):
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.plan()
     notice, *_ = await stage.only_notice(ada)
     original_keys, reads = stage.vault.keys, list[int]()
@@ -383,7 +383,7 @@ async def test_stop_waits_for_the_in_flight_mail(stage):
     stage.mailbox = BlockingMailbox()
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.plan()
     task = asyncio.create_task(parts.dispatcher.run())
     await stage.mailbox.begun.wait()
@@ -399,7 +399,7 @@ async def test_stop_times_out_and_marks_the_in_flight_mail_unknown(stage, monkey
     stage.mailbox = BlockingMailbox()
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.plan()
     task = asyncio.create_task(parts.dispatcher.run())
     await stage.mailbox.begun.wait()
@@ -421,7 +421,7 @@ async def test_a_channel_that_raises_leaves_the_outcome_unknown(stage):
     ada = await stage.register(await stage.event())
     await stage.publish()
     with captured() as lines:
-        await stage.parts().run()
+        await stage.new_process().run()
     assert (await stage.only_notice(ada))[1] is NoticeStatus.UNKNOWN
     assert "channel_failed" in [line["message"] for line in lines]
 
@@ -439,28 +439,28 @@ class FlakyNotices(MemoryNotices):
 
 
 async def test_result_survives_a_store_failure_without_resending():
-    stage = await NotificationHarness(notices=FlakyNotices()).begin()
-    ada = await stage.register(await stage.event())
-    await stage.publish()
-    parts = stage.parts()
+    harness = await NotificationHarness(notices=FlakyNotices()).begin()
+    ada = await harness.register(await harness.event())
+    await harness.publish()
+    parts = harness.new_process()
     await parts.plan()
     await parts.dispatcher.step()
     await asyncio.sleep(0)
     with pytest.raises(Unavailable):
         await parts.dispatcher.flush()
     await parts.dispatch()
-    assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
-    assert isinstance(stage.mailbox, MemoryMailbox)
-    assert len(stage.mailbox.tries) == 1
+    assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
+    assert isinstance(harness.mailbox, MemoryMailbox)
+    assert len(harness.mailbox.tries) == 1
 
 
 async def test_missing_registration_or_unknown_kind_does_not_block_other_notices(stage, monkeypatch):
     event = await stage.event()
     ada = await stage.register(event, "Ada")
     bob = await stage.register(event, "Bob")
-    await stage.ask(CancelEvent(), event)
+    await stage.submit(CancelEvent(), event)
     await stage.publish()
-    await stage.parts().plan()
+    await stage.new_process().plan()
     known = (await stage.notices.of_registration(bob.id))[0][0]
     unknown_kind = replace(known, id="ntc_" + "f" * 32, kind="birthday", recipient="other")
     position = stage.facts[-1].seq
@@ -471,7 +471,7 @@ async def test_missing_registration_or_unknown_kind_does_not_block_other_notices
         return None if registration_id == ada.id else await read_registration(registration_id)
 
     monkeypatch.setattr(stage.ledger, "registration", without_ada)
-    await stage.parts().dispatch()
+    await stage.new_process().dispatch()
     statuses = [
         (notice.kind, status, detail)
         for registrant in (ada, bob)
@@ -488,11 +488,11 @@ async def test_missing_registration_or_unknown_kind_does_not_block_other_notices
 
 async def test_in_flight_limit_also_limits_claims(stage):
     stage.mailbox = BlockingMailbox()
-    event = await stage.event(event_spec(pools=(PoolSpec("main", 100),)))
+    event = await stage.event(event_spec(pools=(PoolSpec("main", capacity=100),)))
     for number in range(50):
         await stage.register(event, f"P{number}")
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     parts.dispatcher.in_flight = 4
     await parts.plan()
     while await parts.dispatcher.step():
@@ -507,8 +507,8 @@ async def test_notices_are_requeued_during_a_ledger_outage(stage, monkeypatch):
     event = await stage.event()
     ada = await stage.register(event)
     await stage.publish()
-    await stage.parts().plan()
-    parts = stage.parts()
+    await stage.new_process().plan()
+    parts = stage.new_process()
     is_down = True
     read_facts = stage.ledger.facts
 
@@ -533,8 +533,8 @@ async def test_process_cut_off_from_the_ledger_releases_its_notices_to_others(st
     event = await stage.event()
     ada = await stage.register(event)
     await stage.publish()
-    await stage.parts().plan()
-    cut_off = stage.parts()
+    await stage.new_process().plan()
+    cut_off = stage.new_process()
 
     async def unavailable_facts(partition, after_seq, limit):
         raise Unavailable("the ledger is away")
@@ -546,7 +546,7 @@ async def test_process_cut_off_from_the_ledger_releases_its_notices_to_others(st
                 await cut_off.dispatcher.step()
             await cut_off.dispatcher.flush()
             stage.clock.ms += round(limits.NOTICE_APART_MAX_S * 1000)
-    other = stage.parts()
+    other = stage.new_process()
     await other.dispatch()
     assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
 
@@ -556,8 +556,8 @@ async def test_cut_off_process_with_a_fast_clock_does_not_starve_others(stage, m
     event = await stage.event()
     ada = await stage.register(event)
     await stage.publish()
-    await stage.parts().plan()
-    cut_off, other = stage.parts(), stage.parts()
+    await stage.new_process().plan()
+    cut_off, other = stage.new_process(), stage.new_process()
     behind = NotificationHarness(clock=ManualClock(stage.clock.ms))
     other.dispatcher.clock = SharedClock(behind.clock, behind.now_ms)
 
@@ -578,14 +578,14 @@ async def test_cut_off_process_with_a_fast_clock_does_not_starve_others(stage, m
 async def test_process_with_a_fast_clock_does_not_steal_leased_notices(stage):
     await stage.register(await stage.event())
     await stage.publish()
-    await stage.parts().plan()
+    await stage.new_process().plan()
     assert len(await stage.notices.claim(stage.clock.ms, 10, 60_000)) == 1
-    ahead = stage.parts()
+    ahead = stage.new_process()
     ahead.dispatcher.clock = SharedClock(ManualClock(stage.clock.ms + 120_000), stage.now_ms)
     await ahead.dispatch()
     assert stage.mails() == []
     stage.clock.ms += 60_000
-    ahead.dispatcher.clock.own.ms += 60_000
+    ahead.dispatcher.clock.local_clock.ms += 60_000
     await ahead.dispatch()
     assert len(stage.mails()) == 1
 
@@ -595,7 +595,7 @@ async def test_notice_counts_are_reported_once_per_gauge_interval(stage):
     event = await stage.event()
     await stage.register(event)
     await stage.publish()
-    parts = stage.parts(metrics=meters)
+    parts = stage.new_process(metrics=meters)
     await parts.run()
     await stage.register(event, "Bob")
     await stage.publish()
@@ -612,38 +612,38 @@ def test_every_notice_reaches_a_final_status_despite_failures_and_crashes(data):
 
 async def dispatch_at_random(data: st.DataObject) -> None:
     """Dispatch with random send outcomes and crashes, and check each notice's final status."""
-    stage = await NotificationHarness().begin()
-    mailbox = stage.mailbox
+    harness = await NotificationHarness().begin()
+    mailbox = harness.mailbox
     assert isinstance(mailbox, MemoryMailbox)
-    event = await stage.event(event_spec(pools=(PoolSpec("main", 50),)))
-    people = [await stage.register(event, f"P{number}") for number in range(data.draw(st.integers(1, 5)))]
-    await stage.publish()
-    await stage.parts().plan()
+    event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=50),)))
+    people = [await harness.register(event, f"P{number}") for number in range(data.draw(st.integers(1, 5)))]
+    await harness.publish()
+    await harness.new_process().plan()
     mailbox.script(*data.draw(st.lists(st.sampled_from(Sent), max_size=25)))
     for crashes in [*data.draw(st.lists(st.booleans(), max_size=12)), *[False] * limits.MAIL_ATTEMPTS_MAX]:
-        parts = stage.parts()
+        parts = harness.new_process()
         await parts.dispatcher.step()
         await asyncio.sleep(0)
         if not crashes:  # a crashed process records no results
             await parts.dispatch()
-        stage.clock.ms += 60_001 + 2 * round(max(limits.MAIL_RETRY_S) * 1000)
+        harness.clock.ms += 60_001 + 2 * round(max(limits.MAIL_RETRY_S) * 1000)
     for registration in people:
-        notice, status, _, _ = await stage.only_notice(registration)
+        notice, status, _, _ = await harness.only_notice(registration)
         assert status in (NoticeStatus.ACCEPTED, NoticeStatus.REFUSED, NoticeStatus.DEAD)
         tries = sum(mail.notice == notice.id for mail in mailbox.tries)
         assert tries <= 2 * limits.MAIL_ATTEMPTS_MAX
         if status is NoticeStatus.ACCEPTED:
             assert notice.id in mailbox.sent
     assert {mail.notice for mail in mailbox.tries} == {
-        (await stage.only_notice(registration))[0].id for registration in people
+        (await harness.only_notice(registration))[0].id for registration in people
     }
 
 
 async def test_confirmation_is_sent_before_a_later_cancellation(stage):
     ada = await stage.register(await stage.event())
-    await stage.ask(Cancel(ada.id), ada.event)
+    await stage.submit(Cancel(ada.id), ada.event)
     await stage.publish()
-    await stage.parts().run()
+    await stage.new_process().run()
     subjects = [parse_mail(mail.content).message["subject"].partition(":")[0] for mail in stage.mails()]
     assert subjects == ["You are registered", "Order cancelled"]
 
@@ -670,7 +670,7 @@ async def test_clock_jump_does_not_resend_an_in_flight_mail(stage):
     stage.mailbox = mailbox = GatedMailbox()
     await stage.register(await stage.event(), "Jo")
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.plan()
     await parts.dispatcher.step()
     await asyncio.sleep(0)
@@ -702,14 +702,14 @@ class SlowClaimNotices(MemoryNotices):
 async def test_notice_planned_during_a_claim_is_sent_without_waiting_for_a_poll(monkeypatch):
     monkeypatch.setattr(limits, "NOTICE_POLL_S", 60.0)
     store, mailbox = SlowClaimNotices(), MemoryMailbox()
-    stage = await NotificationHarness(notices=store, mailbox=mailbox).begin()
-    event = await stage.event()
-    parts = stage.parts()
+    harness = await NotificationHarness(notices=store, mailbox=mailbox).begin()
+    event = await harness.event()
+    parts = harness.new_process()
     task = asyncio.create_task(parts.dispatcher.run())
     async with asyncio.timeout(10):
         for name in ("Jo", "Eve"):
-            await stage.register(event, name)
-            await stage.publish()
+            await harness.register(event, name)
+            await harness.publish()
             await parts.plan()
             await store.meanwhile.wait()
         while len(mailbox.sent) < 2:  # noqa: ASYNC110 - a mailbox has no event
@@ -722,7 +722,7 @@ async def test_notice_to_a_person_without_an_address_is_suppressed(stage):
     """People registered at the door may have no address."""
     guest = await stage.register(await stage.event(), "Guest", email="")
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.plan()
     await parts.dispatch()
     assert (await stage.only_notice(guest))[1] is NoticeStatus.SUPPRESSED

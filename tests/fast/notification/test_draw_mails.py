@@ -6,8 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.notification.mails import event, mail_text, parse_mail, registration
-from tests.support.notification.stage import (
+from tests.support.notification.harness import (
     NOW_MS,
     SIGNER,
     NotificationHarness,
@@ -16,6 +15,7 @@ from tests.support.notification.stage import (
     person_of,
     stores_of,
 )
+from tests.support.notification.mails import event, mail_text, parse_mail, registration
 from veltrix.domain import limits
 from veltrix.domain.commands import (
     Actor,
@@ -48,70 +48,70 @@ from veltrix.ports.notification.settings import Reason, Suppression
 SECRET = "5e" * 32
 DRAW = Draw(NOW_MS + 3_600_000, beacon=False, commitment=protocol.commitment(SECRET, None))
 ONLINE = PaymentTerms(online=OnlinePayment(30))
-TRANSFER = PaymentTerms(transfer=BankTransfer("Friends of Autumn", "DE02120300000000202051", 14))
+TRANSFER = PaymentTerms(transfer=BankTransfer("Friends of Autumn", "DE02120300000000202051", days=14))
 
 
 async def create_draw(**changes):
     """Return a test environment and the id of an event with a draw for one seat."""
-    stage = await NotificationHarness().begin()
-    await stage.ask(AdoptRules(limits.NEWEST_RULES))
+    harness = await NotificationHarness().begin()
+    await harness.submit(AdoptRules(limits.NEWEST_RULES))
     spec = event_spec(**{"draw": DRAW, "waitlist": Waitlist(10), **changes})
-    pools = tuple(PoolSpec(pool.key, 1) for pool in spec.pools)
-    return stage, await stage.event(replace(spec, pools=pools))
+    pools = tuple(PoolSpec(pool.key, capacity=1) for pool in spec.pools)
+    return harness, await harness.event(replace(spec, pools=pools))
 
 
-async def enter(stage, event_id, name):
-    entry = await stage.register(event_id, name)
-    await stage.ask(VerifyEntry(entry.id, entry.person, name), event_id, actor=Actor.REGISTRANT)
+async def enter(harness, event_id, name):
+    entry = await harness.register(event_id, name)
+    await harness.submit(VerifyEntry(entry.id, entry.person, name), event_id, actor=Actor.REGISTRANT)
     return entry
 
 
-async def run_draw(stage, event_id):
+async def run_draw(harness, event_id):
     """Run the draw, and return the registrations in the order in which they were decided."""
-    stage.clock.ms = max(stage.clock.ms, DRAW.closes_ms)
+    harness.clock.ms = max(harness.clock.ms, DRAW.closes_ms)
     facts = []
     for command in (CloseDraw(), RevealDraw(SECRET), ContinuePromotions()):
-        facts += await stage.ask(command, event_id, actor=Actor.SYSTEM)
+        facts += await harness.submit(command, event_id, actor=Actor.SYSTEM)
     return [numbered.fact.registration for numbered in facts if numbered.fact.registration]
 
 
-async def new_mails(stage):
+async def new_mails(harness):
     """Send pending mails, and return the subject and text of each."""
-    before = len(stage.mails())
-    await stage.publish()
-    await stage.parts().run()
-    mails = [parse_mail(mail.content) for mail in stage.mails()[before:]]
+    before = len(harness.mails())
+    await harness.publish()
+    await harness.new_process().run()
+    mails = [parse_mail(mail.content) for mail in harness.mails()[before:]]
     return [f"{mail.message['subject']}\n{mail.text}" for mail in mails]
 
 
-async def change_event(stage, event_id, **changes):
-    current = await stage.view(event_id)
-    await stage.ask(ChangeEvent(replace(current.spec, **changes), current.version), event_id)
+async def change_event(harness, event_id, **changes):
+    current = await harness.view(event_id)
+    await harness.submit(ChangeEvent(replace(current.spec, **changes), current.version), event_id)
 
 
 async def test_an_unverified_address_gets_only_the_request_to_confirm():
     """The address may belong to a stranger, so the mail also omits what was typed in the form."""
-    stage, event_id = await create_draw()
-    ada = await stage.register(event_id)
-    await change_event(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 60_000))
-    await stage.ask(CancelEvent(), event_id)
-    [request] = await new_mails(stage)
+    harness, event_id = await create_draw()
+    ada = await harness.register(event_id)
+    await change_event(harness, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 60_000))
+    await harness.submit(CancelEvent(), event_id)
+    [request] = await new_mails(harness)
     assert f"?code={SIGNER.mail_code(ada.id, ada.holder, ada.person)}" in request
     assert "Ada" not in request
 
 
 async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_one_is_notified():
-    stage, event_id = await create_draw()
-    entry = await enter(stage, event_id, "Ada")
-    await new_mails(stage)
+    harness, event_id = await create_draw()
+    entry = await enter(harness, event_id, "Ada")
+    await new_mails(harness)
     for name in "Bo", "Cy":
-        box = await stage.box(event_id, Person(name, address_of(name)))
-        await stage.ask(
+        box = await harness.encrypt_person(event_id, Person(name, address_of(name)))
+        await harness.submit(
             Transfer(entry.id, person_of(name), box, corrects=True, follows=name == "Cy", mailbox=name),
             event_id,
         )
-        await new_mails(stage)
-    mails = [parse_mail(mail.content) for mail in stage.mails()[2:]]
+        await new_mails(harness)
+    mails = [parse_mail(mail.content) for mail in harness.mails()[2:]]
     ada, bo, cy = sorted(mails, key=lambda mail: mail.message["to"].addresses[0].addr_spec)
     assert address_of("Ada") in ada.message["to"]
     assert "once the new address is confirmed" in " ".join(ada.text.split()) and "/r/" not in ada.text
@@ -119,9 +119,9 @@ async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_on
 
 
 async def test_the_receipt_has_entry_id_and_commitment():
-    stage, event_id = await create_draw(payment=TRANSFER)
-    entry_id = protocol.entry_id((await enter(stage, event_id, "Ada")).id)
-    _, receipt = await new_mails(stage)
+    harness, event_id = await create_draw(payment=TRANSFER)
+    entry_id = protocol.entry_id((await enter(harness, event_id, "Ada")).id)
+    _, receipt = await new_mails(harness)
     assert all(part in receipt for part in (entry_id, protocol.short_entry(entry_id), DRAW.commitment))
     assert "DE02" not in receipt and "To pay" not in receipt
 
@@ -130,74 +130,74 @@ async def test_the_receipt_has_entry_id_and_commitment():
     ("payment", "expected_text"), [(None, "Ticket code"), (ONLINE, "Please pay"), (TRANSFER, "DE02")]
 )
 async def test_winner_mail_goes_first_and_waitlist_results_are_delayed(payment, expected_text):
-    stage, event_id = await create_draw(payment=payment)
-    other_event = await stage.event(event_spec(slug="other"))
+    harness, event_id = await create_draw(payment=payment)
+    other_event = await harness.event(event_spec(slug="other"))
     for name in ("Ada", "Bob", "Cy"):
-        await enter(stage, event_id, name)
-    await new_mails(stage)
-    await run_draw(stage, event_id)
-    await stage.register(other_event, "Eve")
-    won, other = await new_mails(stage)
+        await enter(harness, event_id, name)
+    await new_mails(harness)
+    await run_draw(harness, event_id)
+    await harness.register(other_event, "Eve")
+    won, other = await new_mails(harness)
     assert "You won the draw" in won and "place 1 of 3" in won and expected_text in won
     assert ("next in line" in " ".join(won.split())) is (payment is not None)
     assert "You are registered" in other
-    stage.clock.ms += 3 * limits.DRAW_RESULT_GAP_MS
-    second, third = await new_mails(stage)
+    harness.clock.ms += 3 * limits.DRAW_RESULT_GAP_MS
+    second, third = await new_mails(harness)
     assert "place 2 of 3" in second and "place 3 of 3" in third and "waitlist" in third
-    assert await new_mails(stage) == []
+    assert await new_mails(harness) == []
 
 
 async def test_delayed_waitlist_result_is_dropped_after_a_promotion():
-    stage, event_id = await create_draw()
+    harness, event_id = await create_draw()
     for name in ("Ada", "Bob"):
-        await enter(stage, event_id, name)
-    await new_mails(stage)
-    winner, _ = await run_draw(stage, event_id)
-    await stage.ask(Cancel(winner.id), event_id)
-    stage.clock.ms += 1_000
-    subjects = [mail.partition(":")[0] for mail in await new_mails(stage)]
+        await enter(harness, event_id, name)
+    await new_mails(harness)
+    winner, _ = await run_draw(harness, event_id)
+    await harness.submit(Cancel(winner.id), event_id)
+    harness.clock.ms += 1_000
+    subjects = [mail.partition(":")[0] for mail in await new_mails(harness)]
     assert sorted(subjects) == ["Order cancelled", "You are in", "You won the draw"]
 
 
 async def test_late_entry_is_told_that_it_comes_after_the_draw():
-    stage, event_id = await create_draw()
-    stage.clock.ms = DRAW.closes_ms
-    await stage.register(event_id)
-    await run_draw(stage, event_id)
-    late, result = await new_mails(stage)
+    harness, event_id = await create_draw()
+    harness.clock.ms = DRAW.closes_ms
+    await harness.register(event_id)
+    await run_draw(harness, event_id)
+    late, result = await new_mails(harness)
     assert "nobody in the draw can use" in " ".join(late.split()) and DRAW.commitment not in late
     assert result.startswith("You are registered")
 
 
 async def test_entrant_gets_one_mail_per_relevant_change():
-    stage, event_id = await create_draw()
-    ada = await enter(stage, event_id, "Ada")
-    await new_mails(stage)
-    await change_event(stage, event_id, draw=replace(DRAW, payment_days=5))
-    assert await new_mails(stage) == []
-    await change_event(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 60_000))
-    [moved] = await new_mails(stage)
+    harness, event_id = await create_draw()
+    ada = await enter(harness, event_id, "Ada")
+    await new_mails(harness)
+    await change_event(harness, event_id, draw=replace(DRAW, payment_days=5))
+    assert await new_mails(harness) == []
+    await change_event(harness, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 60_000))
+    [moved] = await new_mails(harness)
     assert moved.startswith("New time for the draw")
-    await change_event(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 120_000), venue=None)
-    [changed] = await new_mails(stage)
+    await change_event(harness, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 120_000), venue=None)
+    [changed] = await new_mails(harness)
     assert "Your entry stays" in changed and "The draw is on" in changed
-    await stage.ask(Cancel(ada.id), event_id, actor=Actor.REGISTRANT)
-    [withdrawn] = await new_mails(stage)
+    await harness.submit(Cancel(ada.id), event_id, actor=Actor.REGISTRANT)
+    [withdrawn] = await new_mails(harness)
     assert withdrawn.startswith("Entry withdrawn")
 
 
 async def test_cancellation_mail_to_entrants_mentions_no_refund():
-    stage, event_id = await create_draw(payment=ONLINE)
-    await enter(stage, event_id, "Ada")
-    await new_mails(stage)
-    await stage.ask(CancelEvent(), event_id)
-    [cancelled] = await new_mails(stage)
+    harness, event_id = await create_draw(payment=ONLINE)
+    await enter(harness, event_id, "Ada")
+    await new_mails(harness)
+    await harness.submit(CancelEvent(), event_id)
+    [cancelled] = await new_mails(harness)
     assert "won’t give out" in cancelled and "refund" not in cancelled
 
 
 @pytest.mark.parametrize(("kind", "is_used"), [(NoticeKind.EVENT_CHANGED, False), (NoticeKind.ENTERED, True)])
 def test_templates_for_ticket_holders_are_not_sent_to_entrants(kind, is_used):
-    entry = registration(RegistrationStatus.ENTERED, entry=Entry("mailbox", 1, listed=True))
+    entry = registration(RegistrationStatus.ENTERED, entry=Entry("mailbox", arrival=1, listed=True))
     text = mail_text(kind, entry, event(draw=DRAW), NOW_MS, "Ours: {{ commitment }} {{ entry_id }}")
     assert (text == f"Ours: {DRAW.commitment} {protocol.entry_id(entry.id)}") is is_used
 
@@ -205,45 +205,45 @@ def test_templates_for_ticket_holders_are_not_sent_to_entrants(kind, is_used):
 async def test_results_say_that_the_beacon_was_given_up():
     """The beacon is the draw's public source of randomness. Cy enters late, so only two mails mention it."""
     commitment = protocol.commitment(SECRET, protocol.QUICKNET.chain_hash)
-    stage, event_id = await create_draw(draw=replace(DRAW, beacon=True, commitment=commitment))
+    harness, event_id = await create_draw(draw=replace(DRAW, beacon=True, commitment=commitment))
     for name in ("Ada", "Bob"):
-        await enter(stage, event_id, name)
-    stage.clock.ms = DRAW.closes_ms
-    await stage.ask(CloseDraw(), event_id, actor=Actor.SYSTEM)
-    await stage.register(event_id, "Cy")
-    await new_mails(stage)
-    stage.clock.ms += 2 * limits.BEACON_GIVE_UP_AFTER_MS
-    await stage.ask(GiveUpBeacon(), event_id)
-    await run_draw(stage, event_id)
-    stage.clock.ms += 3 * limits.DRAW_RESULT_GAP_MS
-    mails = [" ".join(mail.split()) for mail in await new_mails(stage)]
+        await enter(harness, event_id, name)
+    harness.clock.ms = DRAW.closes_ms
+    await harness.submit(CloseDraw(), event_id, actor=Actor.SYSTEM)
+    await harness.register(event_id, "Cy")
+    await new_mails(harness)
+    harness.clock.ms += 2 * limits.BEACON_GIVE_UP_AFTER_MS
+    await harness.submit(GiveUpBeacon(), event_id)
+    await run_draw(harness, event_id)
+    harness.clock.ms += 3 * limits.DRAW_RESULT_GAP_MS
+    mails = [" ".join(mail.split()) for mail in await new_mails(harness)]
     assert len(mails) == 3 and sum("gave up waiting" in mail for mail in mails) == 2
     assert sum("too few tickets were left" in mail for mail in mails) == 1
     assert not any("order they joined" in mail for mail in mails)
 
 
 async def test_venue_change_mail_to_an_unpaid_winner_has_both_venues_and_payment_details():
-    stage, event_id = await create_draw(payment=TRANSFER, venue=Text("en", {"en": "School"}))
-    await enter(stage, event_id, "Ada")
-    await run_draw(stage, event_id)
-    await new_mails(stage)
-    await change_event(stage, event_id, venue=Text("en", {"en": "Church"}))
-    (mail,) = await new_mails(stage)
+    harness, event_id = await create_draw(payment=TRANSFER, venue=Text("en", {"en": "School"}))
+    await enter(harness, event_id, "Ada")
+    await run_draw(harness, event_id)
+    await new_mails(harness)
+    await change_event(harness, event_id, venue=Text("en", {"en": "Church"}))
+    (mail,) = await new_mails(harness)
     assert "New place: Church Instead of School" in " ".join(mail.split()) and "Please transfer" in mail
 
 
 @pytest.mark.parametrize("reason", Reason)
 async def test_only_a_manual_block_is_ignored_for_confirmed_entrants(reason):
-    stage, event_id = await create_draw()
-    removed, _ = await enter(stage, event_id, "Ada"), await enter(stage, event_id, "Bob")
-    earlier, stores = len(await new_mails(stage)), stores_of(stage.notices)
+    harness, event_id = await create_draw()
+    removed, _ = await enter(harness, event_id, "Ada"), await enter(harness, event_id, "Bob")
+    earlier, stores = len(await new_mails(harness)), stores_of(harness.notices)
     for name in "Ada", "Bob", "Cyd":
         address = AddressHashes.from_secret(SIGNER.secret).of("org_1", address_of(name))
         await stores.notification_settings.suppress([Suppression("org_1", address, "*", reason, NOW_MS)])
-    await stage.register(event_id, "Cyd")
-    await stage.ask(Cancel(removed.id), event_id)
-    await run_draw(stage, event_id)
-    await stage.publish()
-    await stage.parts(stores).run()
-    recipients = sorted(mail.recipient for mail in stage.mails()[earlier:])
+    await harness.register(event_id, "Cyd")
+    await harness.submit(Cancel(removed.id), event_id)
+    await run_draw(harness, event_id)
+    await harness.publish()
+    await harness.new_process(stores).run()
+    recipients = sorted(mail.recipient for mail in harness.mails()[earlier:])
     assert recipients == ([address_of("Ada"), address_of("Bob")] if reason is Reason.MANUAL else [])

@@ -6,9 +6,9 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.notification.harness import SIGNER, NoPoster, address_of
 from tests.support.notification.mail_faults import mailing, run_retries
 from tests.support.notification.mail_server import MailServer
-from tests.support.notification.stage import SIGNER, NoPoster, address_of
 from veltrix.adapters.memory import MemoryNotices
 from veltrix.domain.commands import Cancel, Move
 from veltrix.encoding.encryption import AddressHashes
@@ -26,7 +26,7 @@ async def test_unknown_mailbox_suppresses_later_notices():
         await stage.publish()
         await parts.run()
         assert (await stage.only_notice(ada))[1] is NoticeStatus.REFUSED
-        await stage.ask(Cancel(ada.id), event)
+        await stage.submit(Cancel(ada.id), event)
         await stage.publish()
         await parts.run()
         rows = await stage.notices.of_registration(ada.id)
@@ -47,7 +47,7 @@ async def test_full_mailbox_or_policy_rejection_does_not_suppress_later_notices(
         await parts.run()
         await run_retries(stage, parts, days=8)  # without other mail, only time shows that the account works
         server.answers.clear()
-        await stage.ask(Move(ada.id, 1, "stu"), event)
+        await stage.submit(Move(ada.id, seat=1, category="stu"), event)
         await stage.publish()
         await parts.plan()
         await run_retries(stage, parts)
@@ -61,7 +61,7 @@ async def test_unknown_outcome_is_not_retried_in_hold_mode():
     async with mailing(server) as (stage, _, notification_settings):
         notices = stage.notices
         assert isinstance(notices, MemoryNotices)
-        parts = stage.parts(
+        parts = stage.new_process(
             stores=NotificationStores(notification_settings, notices, notices, NoPoster(), b"k" * 32),
             hold=True,
         )

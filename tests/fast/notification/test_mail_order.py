@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.support.notification.stage import ORGANIZER, NotificationHarness
+from tests.support.notification.harness import ORGANIZER, NotificationHarness
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import Cancel
@@ -29,78 +29,80 @@ class GreylistingMailbox(MemoryMailbox):
 
 
 async def test_a_cancellation_waits_for_the_deferred_confirmation():
-    stage = await NotificationHarness(mailbox=GreylistingMailbox()).begin()
-    event = await stage.event()
-    registration = await stage.register(event)
-    await stage.ask(Cancel(registration.id), event)
-    await stage.publish()
-    for process in (stage.parts(), stage.parts()):
+    harness = await NotificationHarness(mailbox=GreylistingMailbox()).begin()
+    event = await harness.event()
+    registration = await harness.register(event)
+    await harness.submit(Cancel(registration.id), event)
+    await harness.publish()
+    for process in (harness.new_process(), harness.new_process()):
         await process.run()
-    assert stage.mails() == []
-    stage.clock.ms += 10_000
-    for process in (stage.parts(), stage.parts()):
+    assert harness.mails() == []
+    harness.clock.ms += 10_000
+    for process in (harness.new_process(), harness.new_process()):
         await process.run()
-    planned = [notice.id for notice, *_ in await stage.notices.of_registration(registration.id)]
-    assert len(planned) == 2 and list(stage.mailbox.sent) == planned
+    planned = [notice.id for notice, *_ in await harness.notices.of_registration(registration.id)]
+    assert len(planned) == 2 and list(harness.mailbox.sent) == planned
 
 
 async def test_a_held_mail_is_dropped_if_a_later_one_has_overtaken_it():
-    stage = await NotificationHarness().begin()
-    event, parts = await stage.event(), stage.parts()
-    cancelled, kept = await stage.register(event), await stage.register(event, "Bo")
-    await stage.publish()
+    harness = await NotificationHarness().begin()
+    event, parts = await harness.event(), harness.new_process()
+    cancelled, kept = await harness.register(event), await harness.register(event, "Bo")
+    await harness.publish()
     await parts.plan()
-    assert await stage.notices.hold(0, await stage.notices.position(0)) == 2
-    stage.clock.ms += 10_000
-    await stage.ask(Cancel(cancelled.id), event)
-    await stage.publish()
+    assert await harness.notices.hold(0, await harness.notices.position(0)) == 2
+    harness.clock.ms += 10_000
+    await harness.submit(Cancel(cancelled.id), event)
+    await harness.publish()
     await parts.run()
-    await stage.notices.release(send=True)
+    await harness.notices.release(send=True)
     await parts.run()
     assert [
         (notice.kind, status.value)
         for registration in (cancelled, kept)
-        for notice, status, *_ in await stage.notices.of_registration(registration.id)
+        for notice, status, *_ in await harness.notices.of_registration(registration.id)
     ] == [("confirmed", "suppressed"), ("cancelled", "accepted"), ("confirmed", "accepted")]
 
 
 async def direct_mail_before_its_predecessor_is_planned():
     """Plan a direct mail while the order's earlier confirmation is neither published nor planned."""
-    stage, actions = await NotificationHarness().begin(), MemoryNotificationSettings()
-    parts = stage.parts(NotificationStores(actions, stage.notices, stage.notices, None, b"k" * 32))
-    registration = await stage.register(await stage.event())
-    stage.clock.ms += 1_000
+    harness, actions = await NotificationHarness().begin(), MemoryNotificationSettings()
+    parts = harness.new_process(
+        NotificationStores(actions, harness.notices, harness.notices, poster=None, secret_key=b"k" * 32)
+    )
+    registration = await harness.register(await harness.event())
+    harness.clock.ms += 1_000
     thread = Wanted(registration=thread_of(order_of(registration)))
     await actions.add_action(
-        AdminAction(AdminActionKind.DIRECT_MAIL, ORGANIZER, stage.clock.ms, thread, NoticeKind.LETTER)
+        AdminAction(AdminActionKind.DIRECT_MAIL, ORGANIZER, harness.clock.ms, thread, NoticeKind.LETTER)
     )
-    await AdminActionRunner(actions, stage.notices, parts.dispatcher.clock, lambda: None, ("email",)).step()
-    return stage, parts
+    await AdminActionRunner(actions, harness.notices, parts.dispatcher.clock, lambda: None, ("email",)).step()
+    return harness, parts
 
 
-async def is_waiting(stage: NotificationHarness) -> bool:
-    [direct] = await stage.notices.search(Wanted(kind=NoticeKind.LETTER), None, 2)
+async def is_waiting(harness: NotificationHarness) -> bool:
+    [direct] = await harness.notices.search(Wanted(kind=NoticeKind.LETTER), None, 2)
     return direct.status is NoticeStatus.PENDING
 
 
 async def test_a_direct_mail_waits_until_earlier_facts_are_planned_and_sent():
-    stage, parts = await direct_mail_before_its_predecessor_is_planned()
+    harness, parts = await direct_mail_before_its_predecessor_is_planned()
     await parts.dispatch()
-    assert await is_waiting(stage)
-    await stage.publish()
+    assert await is_waiting(harness)
+    await harness.publish()
     await parts.plan()
-    stage.clock.ms += limits.MAIL_ORDER_POLL_MS
+    harness.clock.ms += limits.MAIL_ORDER_POLL_MS
     await parts.dispatch()
     confirmation, direct = sorted(
-        await stage.notices.search(Wanted(), None, 3), key=lambda delivery: delivery.notice.created_ms
+        await harness.notices.search(Wanted(), None, 3), key=lambda delivery: delivery.notice.created_ms
     )
     assert confirmation.status is NoticeStatus.ACCEPTED and direct.notice.thread
-    assert not await is_waiting(stage)
+    assert not await is_waiting(harness)
 
 
 async def test_direct_mail_stops_waiting_if_the_earlier_fact_is_never_planned():
-    stage, parts = await direct_mail_before_its_predecessor_is_planned()
+    harness, parts = await direct_mail_before_its_predecessor_is_planned()
     for _ in range(limits.MAIL_ORDER_CLAIMS_MAX + 1):
-        stage.clock.ms += limits.MAIL_ORDER_POLL_MS
+        harness.clock.ms += limits.MAIL_ORDER_POLL_MS
         await parts.dispatch()
-    assert not await is_waiting(stage)
+    assert not await is_waiting(harness)

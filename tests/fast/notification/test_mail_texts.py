@@ -15,6 +15,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from tests.support.notification.harness import HOLDS, NOW_MS, SENDER, SIGNER, TEXTS, attendees, text
 from tests.support.notification.mails import (
     CONFIRMED,
     EVENT,
@@ -27,9 +28,8 @@ from tests.support.notification.mails import (
     event,
     notice_data,
     registration,
-    rendered,
+    render_notice,
 )
-from tests.support.notification.stage import HOLDS, NOW_MS, SENDER, SIGNER, TEXTS, attendees, text
 from veltrix.domain.colours import shades_of
 from veltrix.domain.events.event import BankTransfer, Holds, OfSeries, PassTerms, PaymentTerms, TicketType
 from veltrix.domain.facts import FactKind
@@ -53,7 +53,7 @@ TICKETS = [SIGNER.ticket(EVENT, ticket.number, ticket.holder) for ticket in SEAT
 @pytest.mark.parametrize("person", [ADA, ANNA], ids=["en", "de"])
 @pytest.mark.parametrize("kind", TEMPLATED)
 def test_every_mail_kind_renders_completely_in_english_and_german(kind, person):
-    parsed = rendered(notice_data(kind, person))
+    parsed = render_notice(notice_data(kind, person))
     german = person is ANNA
     title = "Herbsttagung & Messe" if german else "Autumn Conference & Fair"
     when = "Freitag, 1. Oktober, 10:00 bis 18:00 Uhr" if german else "Friday 1 October, 10:00 to 18:00"
@@ -87,7 +87,7 @@ def unsubscribe_url(parsed: ParsedMail) -> str:
 
 @pytest.mark.parametrize("kind", TEMPLATED)
 def test_only_optional_mails_have_unsubscribe_headers(kind):
-    parsed = rendered(notice_data(kind))
+    parsed = render_notice(notice_data(kind))
     if not spec_of(kind).category:
         assert parsed.message["list-unsubscribe"] is None
         assert parsed.message["list-unsubscribe-post"] is None
@@ -102,7 +102,7 @@ def test_only_optional_mails_have_unsubscribe_headers(kind):
 
 
 def test_confirmation_embeds_a_qr_code_per_ticket():
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED))
+    parsed = render_notice(notice_data(NoticeKind.CONFIRMED))
     assert [f"<{source.removeprefix('cid:')}>" for source in parsed.images] == list(parsed.pictures)
     assert list(parsed.pictures.values()) == [
         ticket_qr_code("https://tickets.example", notice_data(NoticeKind.CONFIRMED).event.id, ticket).png()
@@ -113,7 +113,7 @@ def test_confirmation_embeds_a_qr_code_per_ticket():
 
 @pytest.mark.parametrize("kind", [NoticeKind.HELD, NoticeKind.WAITLISTED, NoticeKind.CANCELLED])
 def test_mail_without_valid_tickets_has_no_images(kind):
-    parsed = rendered(notice_data(kind))
+    parsed = render_notice(notice_data(kind))
     assert parsed.images == []
     assert parsed.pictures == {}
     assert "multipart/related" not in [part.get_content_type() for part in parsed.message.walk()]
@@ -134,7 +134,7 @@ def test_envelope_sender_has_a_signed_notice_id_if_a_bounce_address_is_set():
 
 def test_confirmation_has_tickets_prices_total_and_calendar_invitation():
     person = replace_attendees(ADA, None, "Grace Hopper")
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED, person))
+    parsed = render_notice(notice_data(NoticeKind.CONFIRMED, person))
     assert parsed.message["subject"] == "You are registered: Autumn Conference & Fair"
     assert ("€49.00" in parsed.text, "€49.00" in parsed.visible_text) == (False, True), (
         "only HTML has columns"
@@ -152,7 +152,7 @@ def replace_attendees(person: Person, *names: str | None) -> Person:
 
 
 def test_confirmation_has_the_expected_headers_and_mime_structure():
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED))
+    parsed = render_notice(notice_data(NoticeKind.CONFIRMED))
     message = parsed.message
     assert message["from"] == "Autumn Tickets <no-reply@tickets.example>"
     assert message["to"] == "Ada Lovelace <ada@example.org>"
@@ -178,12 +178,16 @@ def test_confirmation_has_the_expected_headers_and_mime_structure():
 def test_configured_reply_to_is_set():
     renderer = Renderer(replace(SENDER, reply_to="hello@organizer.example"), SIGNER, TEXTS)
     assert (
-        rendered(notice_data(NoticeKind.CONFIRMED), renderer).message["reply-to"] == "hello@organizer.example"
+        render_notice(notice_data(NoticeKind.CONFIRMED), renderer).message["reply-to"]
+        == "hello@organizer.example"
     )
 
 
 def test_rendering_a_notice_twice_gives_the_same_bytes():
-    assert rendered(notice_data(NoticeKind.CONFIRMED)).raw == rendered(notice_data(NoticeKind.CONFIRMED)).raw
+    assert (
+        render_notice(notice_data(NoticeKind.CONFIRMED)).raw
+        == render_notice(notice_data(NoticeKind.CONFIRMED)).raw
+    )
 
 
 async def test_branding_sets_sender_logo_and_links_without_leaking_into_other_mails():
@@ -197,10 +201,10 @@ async def test_branding_sets_sender_logo_and_links_without_leaking_into_other_ma
             return branding if (organizer, event) == ("org_1", EVENT) else NO_BRANDING
 
     renderer = Renderer(SENDER, SIGNER, TEXTS, brandings=MailBrandings(FakeBrandingStore()))
-    plain = rendered(notice_data(NoticeKind.CONFIRMED), renderer)
+    plain = render_notice(notice_data(NoticeKind.CONFIRMED), renderer)
     data = notice_data(NoticeKind.CONFIRMED)
     await renderer.brandings.prepare([data.notice])
-    parsed = rendered(data, renderer)
+    parsed = render_notice(data, renderer)
     assert parsed.message["from"] == f"Müller & Söhne <{SENDER.address}>"
     assert parsed.message["reply-to"] == "Müller & Söhne <events@example.org>"
     logo = '<img class="logo" src="https://tickets.example/images/org_1/a-640x160.png"'
@@ -210,7 +214,7 @@ async def test_branding_sets_sender_logo_and_links_without_leaking_into_other_ma
         assert link in parsed.text
         assert link.replace("&", "&amp;") in parsed.html
     renderer.brandings = MailBrandings()
-    assert rendered(data, renderer).raw == plain.raw
+    assert render_notice(data, renderer).raw == plain.raw
 
 
 CANCELLED_DATE = {
@@ -230,14 +234,14 @@ def test_mail_about_a_cancelled_series_date_says_that_other_dates_remain(languag
     day, other_dates_text, rebooking_text = CANCELLED_DATE[language]
     reader = Person("Ada", "ada@example.org", language)
     mail_event = event(series=OfSeries("srs_1"))
-    parsed = rendered(notice_data(NoticeKind.EVENT_CANCELLED, reader, of=mail_event))
+    parsed = render_notice(notice_data(NoticeKind.EVENT_CANCELLED, reader, of=mail_event))
     assert day in parsed.message["subject"]
     for body in (parsed.text, parsed.visible_text):
         lead = " ".join(body.replace("\u00a0", " ").split())
         assert re.match(r"\w+,? \S+ \w+", day)[0] in lead
         assert other_dates_text in lead
         assert rebooking_text in lead
-    guest = rendered(
+    guest = render_notice(
         notice_data(NoticeKind.EVENT_CANCELLED, reader, of=mail_event, single=True, about=WITH_GUEST)
     )
     assert other_dates_text in " ".join(guest.text.split())
@@ -249,11 +253,13 @@ def test_mail_identifies_a_moved_series_date_by_its_previous_time(language):
     reader = Person("Ada", "ada@example.org", language)
     mail_event = event(series=OfSeries("srs_1", moved_from="2027-09-24T10:00"))
     data = notice_data(
-        NoticeKind.EVENT_CHANGED, reader, of=event(series=OfSeries("srs_1", None, "2027-09-30T10:00"))
+        NoticeKind.EVENT_CHANGED,
+        reader,
+        of=event(series=OfSeries("srs_1", told=None, moved_from="2027-09-30T10:00")),
     )
     for reason, day in (("starts_local,venue", "24"), ("venue", "1")):
         data.fact = replace(data.fact, event_after=mail_event, reason=reason)
-        parsed = rendered(data)
+        parsed = render_notice(data)
         date_match = re.search(r"\((.+)\)$", parsed.message["subject"])
         assert date_match is not None
         assert day in re.findall(r"\d+", date_match[1])
@@ -273,7 +279,7 @@ def test_cancelled_date_mail_says_that_the_visit_returns_to_the_pass(language, e
     order = registration(visit=PassVisit("vis_1", "reg_card"))
     reader, mail_event = Person("Ada", "ada@example.org", language), event(series=OfSeries("srs_1"))
     body = " ".join(
-        rendered(notice_data(NoticeKind.EVENT_CANCELLED, reader, order, of=mail_event)).text.split()
+        render_notice(notice_data(NoticeKind.EVENT_CANCELLED, reader, order, of=mail_event)).text.split()
     )
     assert (expected in body, unexpected in body) == (True, False)
 
@@ -281,7 +287,7 @@ def test_cancelled_date_mail_says_that_the_visit_returns_to_the_pass(language, e
 def series_mail_text(kind, order=None, person=ADA, **changes):
     """Return the text of a mail about a series date, with whitespace collapsed."""
     mail_event = event(series=OfSeries("srs_1"), **changes)
-    return " ".join(rendered(notice_data(kind, person, order, of=mail_event)).text.split())
+    return " ".join(render_notice(notice_data(kind, person, order, of=mail_event)).text.split())
 
 
 def test_mails_about_a_pass_visit_mention_the_pass_instead_of_money():
@@ -304,7 +310,7 @@ def test_mails_do_not_mention_a_pass_that_was_transferred(kind):
     status = RegistrationStatus.CANCELLED if kind is NoticeKind.CANCELLED else RegistrationStatus.CONFIRMED
     order = registration(status, visit=PassVisit("vis_1", "reg_card"))
     data = notice_data(kind, ADA, order, of=event(series=OfSeries("srs_1")))
-    mails = [rendered(replace(data, pass_is_gone=is_gone)).text for is_gone in (False, True)]
+    mails = [render_notice(replace(data, pass_is_gone=is_gone)).text for is_gone in (False, True)]
     assert ["your pass" in " ".join(mail.split()) for mail in mails] == [True, False]
 
 
@@ -335,7 +341,7 @@ def test_expiry_mail_for_a_booking_mentions_the_other_dates():
     """Only the booking's first date gets a mail."""
     order = registration(RegistrationStatus.EXPIRED)
     bodies = [
-        rendered(notice_data(NoticeKind.EXPIRED, about=variant)).text
+        render_notice(notice_data(NoticeKind.EXPIRED, about=variant)).text
         for variant in (order, replace(order, booking="bok_1"))
     ]
     assert ["other dates" in body for body in bodies] == [False, True]
@@ -351,10 +357,16 @@ def test_cancellation_mail_in_a_booking_says_that_it_covers_only_one_date():
 
 
 def test_cancelled_pass_sale_has_no_date_in_the_subject():
-    card = TicketType("ten", text("Ten visits"), ("main",), 9000, card=PassTerms(10, 12, "std"))
+    card = TicketType(
+        "ten",
+        text("Ten visits"),
+        ("main",),
+        price_minor=9000,
+        card=PassTerms(visits=10, months=12, ticket="std"),
+    )
     mail_event = event(series=OfSeries("srs_1"), categories=(card,))
-    order = registration(seats=(Ticket(1, "ten", 9000, "EUR"),))
-    parsed = rendered(notice_data(NoticeKind.EVENT_CANCELLED, about=order, of=mail_event))
+    order = registration(seats=(Ticket(number=1, category="ten", price_minor=9000, currency="EUR"),))
+    parsed = render_notice(notice_data(NoticeKind.EVENT_CANCELLED, about=order, of=mail_event))
     assert parsed.message["subject"] == "Cancelled: Autumn Conference & Fair"
 
 
@@ -367,7 +379,7 @@ def test_render_cache_does_not_leak_text_between_event_versions():
 
 def test_raw_mail_is_ascii_with_crlf_and_short_lines():
     for kind in TEMPLATED:
-        raw = rendered(notice_data(kind, ANNA)).raw
+        raw = render_notice(notice_data(kind, ANNA)).raw
         assert raw.isascii()
         assert b"\n" not in raw.replace(b"\r\n", b"")
         assert b"\r" not in raw.replace(b"\r\n", b"")
@@ -377,7 +389,7 @@ def test_raw_mail_is_ascii_with_crlf_and_short_lines():
 
 
 def test_hold_mail_shows_the_local_deadline_and_asks_for_confirmation():
-    parsed = rendered(notice_data(NoticeKind.HELD))
+    parsed = render_notice(notice_data(NoticeKind.HELD))
     for body in (parsed.text, parsed.visible_text.replace("\u00a0", " ")):
         assert "until 15 January, 09:15." in body
         assert "Confirm your order" in body
@@ -388,21 +400,26 @@ def test_hold_mail_shows_the_local_deadline_and_asks_for_confirmation():
 
 def test_hold_mail_asks_for_nothing_if_only_the_organizer_can_confirm():
     mail_event = event(holds=Holds(900, registrant_may_confirm=False))
-    parsed = rendered(notice_data(NoticeKind.HELD, of=mail_event))
+    parsed = render_notice(notice_data(NoticeKind.HELD, of=mail_event))
     assert parsed.message["subject"].startswith("Tickets reserved")
     assert "Confirm" not in parsed.text
     assert "The organizer still has to confirm it" in parsed.text
 
 
 def test_existing_hold_can_be_confirmed_after_the_event_disables_holds():
-    parsed = rendered(notice_data(NoticeKind.HOLD_EXTENDED, of=event(holds=None)))
+    parsed = render_notice(notice_data(NoticeKind.HOLD_EXTENDED, of=event(holds=None)))
     assert "Confirm your order" in parsed.text
 
 
 def test_free_tickets_show_no_price_or_total():
     mail_event = event(categories=(TicketType("std", text("Standard"), ("main",)),))
-    tickets = (Ticket(1, "std", 0, "EUR"), Ticket(2, "std", 0, "EUR"))
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED, about=registration(seats=tickets), of=mail_event))
+    tickets = (
+        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        Ticket(number=2, category="std", price_minor=0, currency="EUR"),
+    )
+    parsed = render_notice(
+        notice_data(NoticeKind.CONFIRMED, about=registration(seats=tickets), of=mail_event)
+    )
     assert "€" not in parsed.text
     assert "Total" not in parsed.text
 
@@ -410,7 +427,7 @@ def test_free_tickets_show_no_price_or_total():
 def test_contact_sees_neither_code_nor_holder_of_a_transferred_ticket():
     order = registration(seats=(SEATS[0], GUEST_SEAT))
     person = replace_attendees(ADA, None, "Grace Hopper")
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED, person, order))
+    parsed = render_notice(notice_data(NoticeKind.CONFIRMED, person, order))
     guest_code = SIGNER.ticket(EVENT, 18, 2)
     for body in (parsed.text, parsed.visible_text):
         assert "passed on" in body
@@ -421,7 +438,7 @@ def test_contact_sees_neither_code_nor_holder_of_a_transferred_ticket():
 
 
 def test_single_ticket_holder_sees_only_their_ticket_and_no_price():
-    parsed = rendered(notice_data(NoticeKind.TICKET, Person("Bob", "bob@example.org")))
+    parsed = render_notice(notice_data(NoticeKind.TICKET, Person("Bob", "bob@example.org")))
     assert SIGNER.ticket(EVENT, 18, 2) in parsed.text
     assert "Standard" not in parsed.text
     assert "€" not in parsed.text + parsed.visible_text
@@ -437,7 +454,7 @@ def test_cancelled_ticket_is_marked_and_excluded_from_the_total():
         fact=FactKind.REGISTRATION_SEAT_CANCELLED,
         seat=18,
     )
-    parsed = rendered(data)
+    parsed = render_notice(data)
     assert "- Student, €19.50 (cancelled)" in parsed.text
     assert TICKETS[1] not in parsed.text
     assert "Total: €49\r" in parsed.text
@@ -445,7 +462,7 @@ def test_cancelled_ticket_is_marked_and_excluded_from_the_total():
 
 def test_ticket_with_a_changed_type_is_marked():
     data = notice_data(NoticeKind.MOVED, fact=FactKind.REGISTRATION_MOVED, seat=17)
-    assert "- Standard, €49 (changed)" in rendered(data).text
+    assert "- Standard, €49 (changed)" in render_notice(data).text
 
 
 @pytest.mark.parametrize(
@@ -470,7 +487,7 @@ def test_ticket_with_a_changed_type_is_marked():
     ],
 )
 def test_calendar_method_depends_on_mail_kind_and_registration_status(kind, status, method):
-    parsed = rendered(notice_data(kind, about=registration(status), of=event(holds=HOLDS)))
+    parsed = render_notice(notice_data(kind, about=registration(status), of=event(holds=HOLDS)))
     assert parsed.method == method
     if parsed.calendar is not None:
         assert parsed.calendar["status"] == ("CANCELLED" if method == "CANCEL" else "CONFIRMED")
@@ -478,7 +495,7 @@ def test_calendar_method_depends_on_mail_kind_and_registration_status(kind, stat
 
 def test_times_are_correct_across_a_daylight_saving_change():
     night = event(starts_local="2027-10-30T20:00", ends_local="2027-10-31T04:00")
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED, ANNA, of=night))
+    parsed = render_notice(notice_data(NoticeKind.CONFIRMED, ANNA, of=night))
     when = "Sa., 30. Okt. 2027, 20:00 bis 04:00 Uhr"
     assert when in parsed.text
     assert when in parsed.visible_text.replace("\u00a0", " ")
@@ -489,7 +506,7 @@ def test_times_are_correct_across_a_daylight_saving_change():
 
 def test_invisible_characters_are_removed_from_every_part():
     mail_event = event(title=text("Donau\u00addampf\u200bschiff"), venue=text("Halle\ufeff 3"))
-    parsed = rendered(
+    parsed = render_notice(
         notice_data(NoticeKind.CONFIRMED, Person("An\u00adna\u200b", "anna@example.org"), of=mail_event)
     )
     assert parsed.calendar is not None
@@ -500,8 +517,8 @@ def test_invisible_characters_are_removed_from_every_part():
 
 
 def test_calendar_entry_has_a_stable_uid_rising_sequence_and_no_secrets():
-    first = rendered(notice_data(NoticeKind.CONFIRMED, ANNA, seq=42)).calendar
-    last = rendered(notice_data(NoticeKind.EVENT_CANCELLED, ANNA, seq=43)).calendar
+    first = render_notice(notice_data(NoticeKind.CONFIRMED, ANNA, seq=42)).calendar
+    last = render_notice(notice_data(NoticeKind.EVENT_CANCELLED, ANNA, seq=43)).calendar
     assert first is not None
     assert last is not None
     assert first["uid"] == last["uid"] == REGISTRATION
@@ -532,7 +549,7 @@ def test_calendar_attachment_is_valid_itip(name, local, kind):
     3.2.5), and the escaping of the attendee's URI (RFC 6068).
     """
     email = f"{local}@example.org"
-    message = rendered(notice_data(kind, Person(name, email))).message
+    message = render_notice(notice_data(kind, Person(name, email))).message
     [part] = [mime_part for mime_part in message.walk() if mime_part.get_content_type() == "text/calendar"]
     raw = part.get_payload(decode=True)
     assert isinstance(raw, bytes)
@@ -585,7 +602,7 @@ HOSTILE = [
 )
 def test_name_cannot_inject_headers_html_or_calendar_properties(name, kind):
     person = Person(name, "ada@example.org", "en", attendees(name, name))
-    parsed = rendered(notice_data(kind, person))
+    parsed = render_notice(notice_data(kind, person))
     assert [address.addr_spec for address in parsed.message["to"].addresses] == ["ada@example.org"]
     assert parsed.message["bcc"] is None
     assert parsed.message.keys().count("Subject") == 1
@@ -602,7 +619,7 @@ def test_name_cannot_inject_headers_html_or_calendar_properties(name, kind):
 )
 def test_event_title_cannot_inject_headers_html_or_links(title):
     mail_event = event(title=text(title or "x"), venue=text(title or "x"))
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED, of=mail_event))
+    parsed = render_notice(notice_data(NoticeKind.CONFIRMED, of=mail_event))
     assert parsed.message["bcc"] is None
     assert "<script" not in parsed.html
     assert [link for link in parsed.links if link != title] == [LINK]
@@ -612,7 +629,7 @@ def test_event_title_cannot_inject_headers_html_or_links(title):
 def test_greeting_falls_back_to_the_address_if_the_name_is_empty():
     assert (
         "You’re going, ada@example.org"
-        in rendered(notice_data(NoticeKind.CONFIRMED, Person("\u202e", "ada@example.org"))).text
+        in render_notice(notice_data(NoticeKind.CONFIRMED, Person("\u202e", "ada@example.org"))).text
     )
 
 
@@ -622,7 +639,7 @@ def test_greeting_falls_back_to_the_address_if_the_name_is_empty():
 )
 def test_invalid_address_raises_an_error_that_omits_the_address(address):
     with pytest.raises(MailImpossible) as caught:
-        rendered(notice_data(NoticeKind.CONFIRMED, Person("Ada", address)))
+        render_notice(notice_data(NoticeKind.CONFIRMED, Person("Ada", address)))
     assert str(caught.value) == "invalid e-mail address"
 
 
@@ -650,9 +667,9 @@ def test_locale_is_reduced_to_one_that_the_event_has_texts_for(locale, tag):
 
 def test_mail_language_and_event_texts_fall_back_independently():
     mail_event = event(title=text("Fair"), venue=text("Hall"))
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED, ANNA, of=mail_event))
+    parsed = render_notice(notice_data(NoticeKind.CONFIRMED, ANNA, of=mail_event))
     assert parsed.message["subject"] == "Sie sind angemeldet: Fair"
-    italian = rendered(notice_data(NoticeKind.CONFIRMED, Person("Zoe", "zoe@example.org", "it")))
+    italian = render_notice(notice_data(NoticeKind.CONFIRMED, Person("Zoe", "zoe@example.org", "it")))
     assert italian.message["subject"].startswith("You are registered")
 
 
@@ -670,7 +687,7 @@ GOLDEN_MAILS = {
 
 @pytest.mark.parametrize("name", GOLDEN_MAILS)
 def test_mail_matches_its_golden_file(name, goldens):
-    raw = rendered(GOLDEN_MAILS[name]).raw.replace(b"\r\n", b"\n")
+    raw = render_notice(GOLDEN_MAILS[name]).raw.replace(b"\r\n", b"\n")
     # Each zlib packs a picture in its own way; test_qr_codes.py looks at the pixels.
     raw = re.sub(rb'(filename="ticket-\d+\.png"\n\n)[A-Za-z0-9+/=\n]+?(?=\n--)', rb"\1(a picture)", raw)
     goldens.check(f"mail/{name}.eml", raw)
@@ -681,16 +698,16 @@ def test_wallet_link_needs_wallet_support_and_a_valid_ticket():
     offered = {
         kind
         for kind in (NoticeKind.CONFIRMED, NoticeKind.WAITLISTED, NoticeKind.CANCELLED)
-        if LINK + "/wallet" in rendered(notice_data(kind), wallet_renderer).text
+        if LINK + "/wallet" in render_notice(notice_data(kind), wallet_renderer).text
     }
     assert offered == {NoticeKind.CONFIRMED}
-    assert "/wallet" in rendered(notice_data(NoticeKind.CONFIRMED), wallet_renderer).html
-    assert "/wallet" not in rendered(notice_data(NoticeKind.CONFIRMED)).text
+    assert "/wallet" in render_notice(notice_data(NoticeKind.CONFIRMED), wallet_renderer).html
+    assert "/wallet" not in render_notice(notice_data(NoticeKind.CONFIRMED)).text
 
 
 def test_an_online_event_has_its_time_zone_and_a_link():
     url = "https://meet.example.org/room/1?key=a&b"
-    parsed = rendered(notice_data(NoticeKind.HELD, of=event(venue=text(url))))
+    parsed = render_notice(notice_data(NoticeKind.HELD, of=event(venue=text(url))))
     assert url in parsed.text and url in parsed.links
     assert "10:00 to 18:00 Berlin time (UTC+2) meet.example.org" in parsed.visible_text
     assert "09:15 Berlin time (UTC+1)" in parsed.visible_text
@@ -699,5 +716,5 @@ def test_an_online_event_has_its_time_zone_and_a_link():
 def test_year_is_shown_based_on_the_notice_date_despite_the_render_cache():
     renderer, recent = Renderer(SENDER, SIGNER, TEXTS), notice_data(NoticeKind.CONFIRMED)
     early = replace(recent, notice=replace(recent.notice, created_ms=NOW_MS - 200 * 24 * 3_600_000))
-    assert "1 October 2027, 10:00" in rendered(early, renderer).text
-    assert rendered(recent, renderer).raw == rendered(recent).raw
+    assert "1 October 2027, 10:00" in render_notice(early, renderer).text
+    assert render_notice(recent, renderer).raw == render_notice(recent).raw

@@ -10,8 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from tests.support.notification.mails import notice_data, parse_mail, rendered
-from tests.support.notification.stage import (
+from tests.support.notification.harness import (
     ORGANIZER,
     SENDER,
     SIGNER,
@@ -20,6 +19,7 @@ from tests.support.notification.stage import (
     address_of,
     person_of,
 )
+from tests.support.notification.mails import notice_data, parse_mail, render_notice
 from tests.support.webhook.delivering import KEY
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.mail.kinds import NoticeKind
@@ -50,13 +50,13 @@ MESSAGE_TEXTS = (
 class MessageHarness:
     """A helper that queues messages for one event and collects the resulting mails."""
 
-    def __init__(self, stage: NotificationHarness, event: str) -> None:
-        self.stage, self.event = stage, event
+    def __init__(self, harness: NotificationHarness, event: str) -> None:
+        self.stage, self.event = harness, event
         self.settings = MemoryNotificationSettings()
-        notices: Any = stage.notices
-        self.parts = stage.parts(NotificationStores(self.settings, notices, notices, Any, KEY))
+        notices: Any = harness.notices
+        self.parts = harness.new_process(NotificationStores(self.settings, notices, notices, Any, KEY))
         self.runner = AdminActionRunner(
-            self.settings, notices, self.parts.dispatcher.clock, lambda: None, ("email",), stage.ledger
+            self.settings, notices, self.parts.dispatcher.clock, lambda: None, ("email",), harness.ledger
         )
 
     async def create_message(
@@ -96,8 +96,8 @@ class MessageHarness:
 
 @pytest.fixture
 async def harness():
-    stage = await NotificationHarness().begin()
-    return MessageHarness(stage, await stage.event())
+    harness = await NotificationHarness().begin()
+    return MessageHarness(harness, await harness.event())
 
 
 async def test_each_person_gets_a_message_once_in_their_language(harness):
@@ -140,13 +140,15 @@ async def test_unsubscribing_after_planning_suppresses_the_message(harness):
     number = await harness.create_message()
     await harness.plan(number, {"Ada": ada.id})
     address = AddressHashes.from_secret(SIGNER.secret).of(ORGANIZER, address_of("Ada"))
-    await harness.settings.suppress([Suppression(ORGANIZER, address, "message", Reason.UNSUBSCRIBE, 1)])
+    await harness.settings.suppress(
+        [Suppression(ORGANIZER, address, "message", Reason.UNSUBSCRIBE, created_ms=1)]
+    )
     assert await harness.sent() == {}
     assert await harness.statuses(number) == {NoticeStatus.SUPPRESSED: 1}
 
 
 async def test_message_starts_with_the_organizers_logo_or_name():
-    branding = Branding("Tea & Co", "/images/a.png", 640, 160)
+    branding = Branding("Tea & Co", "/images/a.png", logo_width=640, logo_height=160)
 
     class FakeBrandingStore:
         async def find(self, organizer, event=""):
@@ -161,5 +163,5 @@ async def test_message_starts_with_the_organizers_logo_or_name():
             SENDER, SIGNER, TEXTS, messages=messages, brandings=MailBrandings(FakeBrandingStore())
         )
         await renderer.brandings.prepare([data.notice])
-        html = rendered(data, renderer).html
+        html = render_notice(data, renderer).html
         assert html.index(start) < html.index("Tea &amp; Co") < html.index("Hello")

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.notification.stage import (
+from tests.support.notification.harness import (
     HOLDS,
     TERM,
     NotificationHarness,
@@ -67,16 +67,16 @@ async def stage(request, tmp_path):
 async def test_each_registration_change_except_check_in_gets_one_notice(stage):
     event = await stage.event()
     ada = await stage.register(event, "Ada", "std", "std")
-    await stage.ask(Move(ada.id, 1, "stu"), event)
-    box = await stage.box(event, Person("A", "ada@example.org"))
-    await stage.ask(ChangeAnswers(ada.id, ADA, box, 1), event)
-    await stage.ask(Cancel(ada.id, 2), event)
-    await stage.ask(CheckIn(1, 1, "scan-1"), event)
-    await stage.ask(CheckIn(1, 1, "scan-2", undo=True), event)
+    await stage.submit(Move(ada.id, seat=1, category="stu"), event)
+    box = await stage.encrypt_person(event, Person("A", "ada@example.org"))
+    await stage.submit(ChangeAnswers(ada.id, ADA, box, form_version=1), event)
+    await stage.submit(Cancel(ada.id, seat=2), event)
+    await stage.submit(CheckIn(seat=1, holder=1, scan_id="scan-1"), event)
+    await stage.submit(CheckIn(seat=1, holder=1, scan_id="scan-2", undo=True), event)
     await stage.transfer(ada, "Bob")
-    await stage.ask(Cancel(ada.id), event)
+    await stage.submit(Cancel(ada.id), event)
     await stage.publish()
-    await stage.parts().plan()
+    await stage.new_process().plan()
     assert await stage.kinds_and_recipients(ada) == [
         ("confirmed", ADA),
         ("moved", ADA),
@@ -89,17 +89,17 @@ async def test_each_registration_change_except_check_in_gets_one_notice(stage):
 
 
 async def test_hold_and_waitlist_changes_get_notices(stage):
-    event = await stage.event(event_spec(pools=(PoolSpec("main", 1),), holds=HOLDS))
+    event = await stage.event(event_spec(pools=(PoolSpec("main", capacity=1),), holds=HOLDS))
     ada = await stage.register(event, "Ada")
     bob = await stage.register(event, "Bob")
     eve = await stage.register(event, "Eve")
-    await stage.ask(ExtendHold(ada.id, 1800), event)
-    await stage.ask(ReleaseHold(ada.id), event)
+    await stage.submit(ExtendHold(ada.id, ttl_s=1800), event)
+    await stage.submit(ReleaseHold(ada.id), event)
     stage.clock.ms += 900_000
-    await stage.ask(ExpireHold(bob.id, 1), event)
-    await stage.ask(ConfirmHold(eve.id), event)
+    await stage.submit(ExpireHold(bob.id, hold_number=1), event)
+    await stage.submit(ConfirmHold(eve.id), event)
     await stage.publish()
-    await stage.parts().plan()
+    await stage.new_process().plan()
     assert await stage.kinds_and_recipients(ada) == [("held", ADA), ("hold_extended", ADA), ("released", ADA)]
     assert await stage.kinds_and_recipients(bob) == [
         ("waitlisted", BOB),
@@ -117,12 +117,12 @@ async def test_later_facts_reach_the_holder_of_a_transferred_ticket(stage):
     event = await stage.event(event_spec(holds=HOLDS))
     ada = await stage.register(event, "Ada", "std", "std")
     await stage.transfer(ada, "Bob", 2)
-    await stage.ask(ConfirmHold(ada.id), event)
+    await stage.submit(ConfirmHold(ada.id), event)
     await stage.publish()
-    await stage.parts().plan()
-    await stage.ask(Cancel(ada.id, 2), event)
+    await stage.new_process().plan()
+    await stage.submit(Cancel(ada.id, seat=2), event)
     await stage.publish()
-    await stage.parts().plan()
+    await stage.new_process().plan()
     assert await stage.kinds_and_recipients(ada) == [
         ("held", ADA),
         ("ticket", BOB),
@@ -140,7 +140,7 @@ async def test_second_transfer_notifies_the_intermediate_holder(stage):
     await stage.transfer(ada, "Bob", 2)
     await stage.transfer(ada, "Eve", 2)
     await stage.publish()
-    await stage.parts().plan()
+    await stage.new_process().plan()
     assert (await stage.kinds_and_recipients(ada))[3:] == [
         ("ticket", EVE),
         ("seat_handed_over", ADA),
@@ -149,15 +149,15 @@ async def test_second_transfer_notifies_the_intermediate_holder(stage):
 
 
 async def test_event_cancellation_notifies_only_active_registrations(stage):
-    event = await stage.event(event_spec(pools=(PoolSpec("main", 2),)))
+    event = await stage.event(event_spec(pools=(PoolSpec("main", capacity=2),)))
     ada = await stage.register(event, "Ada", "std")
     cancelled = await stage.register(event, "Gone", "std")
     waiting = await stage.register(event, "Eve", "std")
     await stage.transfer(ada, "Bob", 1)
-    await stage.ask(Cancel(cancelled.id), event)
-    await stage.ask(CancelEvent(), event)
+    await stage.submit(Cancel(cancelled.id), event)
+    await stage.submit(CancelEvent(), event)
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.plan()
     assert (await stage.kinds_and_recipients(ada))[-2:] == [
         ("event_cancelled", ADA),
@@ -171,33 +171,34 @@ async def test_event_cancellation_notifies_only_active_registrations(stage):
 async def test_time_change_notifies_existing_registrations_but_a_limit_change_does_not(stage):
     event = await stage.event()
     ada = await stage.register(event, "Ada")
-    await stage.ask(ChangeEvent(event_spec(seats_per_registration=3), 2), event)
+    await stage.submit(ChangeEvent(event_spec(seats_per_registration=3), if_version=2), event)
     stage.clock.ms += 1
-    await stage.ask(
-        ChangeEvent(event_spec(seats_per_registration=3, starts_local="2027-10-01T09:00"), 3), event
+    await stage.submit(
+        ChangeEvent(event_spec(seats_per_registration=3, starts_local="2027-10-01T09:00"), if_version=3),
+        event,
     )
     stage.clock.ms += 1
     bob = await stage.register(event, "Bob")
     await stage.publish()
-    await stage.parts().plan()
+    await stage.new_process().plan()
     assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA), ("event_changed", ADA)]
     assert await stage.kinds_and_recipients(bob) == [("confirmed", BOB)]
 
 
 async def test_interrupted_fan_out_resumes_without_duplicates(stage, monkeypatch):
     monkeypatch.setattr("veltrix.domain.limits.FAN_OUT_PAGE", 2)
-    event = await stage.event(event_spec(pools=(PoolSpec("main", 50),)))
+    event = await stage.event(event_spec(pools=(PoolSpec("main", capacity=50),)))
     registrations = [await stage.register(event, f"P{number}") for number in range(7)]
-    await stage.ask(CancelEvent(), event)
+    await stage.submit(CancelEvent(), event)
     await stage.publish()
-    first = stage.parts()
+    first = stage.new_process()
     first.planner.sweep()
     while await first.planner.step():
         pass
     await first.fan_outs.step()
     [job] = await stage.notices.jobs(10)
     assert job.after_arrival == registrations[1].arrival
-    await stage.parts().plan()
+    await stage.new_process().plan()
     for registration in registrations:
         assert [kind for kind, _ in await stage.kinds_and_recipients(registration)] == [
             "confirmed",
@@ -207,14 +208,14 @@ async def test_interrupted_fan_out_resumes_without_duplicates(stage, monkeypatch
 
 async def test_erasure_suppresses_pending_notices_but_not_later_registrations(stage):
     event = await stage.event()
-    parts = stage.parts()
+    parts = stage.new_process()
     ada = await stage.register(event, "Ada")
     bob = await stage.register(event, "Bob")
     await stage.publish()
     await parts.run()
     assert len(stage.mails()) == 2
-    await stage.ask(Move(ada.id, 1, "stu"), event)
-    await stage.ask(ErasePerson(ADA), event)
+    await stage.submit(Move(ada.id, seat=1, category="stu"), event)
+    await stage.submit(ErasePerson(ADA), event)
     second_registration = await stage.register(event, "Ada")
     await stage.publish()
     await parts.run()
@@ -229,20 +230,20 @@ async def test_erasure_suppresses_pending_notices_but_not_later_registrations(st
 
 async def test_erasing_a_guest_deletes_sent_mails_and_omits_them_from_pending_ones(stage):
     event = await stage.event()
-    await stage.ask(AdoptRules(NEWEST_RULES))
+    await stage.submit(AdoptRules(NEWEST_RULES))
     ada = await stage.register(event, "Ada", "std", "std", attendees=attendees(None, "Gina"))
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.run()
     [confirmed] = stage.mails()
     assert b"Gina" in confirmed.content
-    await stage.ask(Move(ada.id, 1, "stu"), event)
+    await stage.submit(Move(ada.id, seat=1, category="stu"), event)
     await stage.publish()
     await parts.plan()
-    remaining_payload = await stage.box(event, Person("Ada", address_of("Ada")))
-    await stage.ask(RemoveAttendee(ada.id, ada.person, remaining_payload), event, actor=Actor.SYSTEM)
-    await stage.ask(AttributeKey(person_of("Gina"), ada.box.key_id, ada.id), event, actor=Actor.SYSTEM)
-    await stage.ask(ErasePerson(person_of("Gina")), event)
+    remaining_payload = await stage.encrypt_person(event, Person("Ada", address_of("Ada")))
+    await stage.submit(RemoveAttendee(ada.id, ada.person, remaining_payload), event, actor=Actor.SYSTEM)
+    await stage.submit(AttributeKey(person_of("Gina"), ada.box.key_id, ada.id), event, actor=Actor.SYSTEM)
+    await stage.submit(ErasePerson(person_of("Gina")), event)
     await stage.vault.destroy([ada.box.key_id])
     await stage.publish()
     await parts.plan()
@@ -261,18 +262,22 @@ async def test_a_guests_pending_mail_outlives_the_deletion_of_answers(stage, is_
     The mail must not go to a later ticket holder.
     """
     event = await stage.event()
-    await stage.ask(AdoptRules(NEWEST_RULES))
+    await stage.submit(AdoptRules(NEWEST_RULES))
     old, new = [
-        {name: await stage.box(event, Person(name, address_of(name))) for name in ("Ada", "Gina")}
+        {name: await stage.encrypt_person(event, Person(name, address_of(name))) for name in ("Ada", "Gina")}
         for _ in range(2)
     ]
     guests = None, Guest(person_of("Gina"), old["Gina"])
-    facts = await stage.ask(Register(ADA, old["Ada"], ("std", "std"), 1, guests=guests), event)
-    ada, parts = facts[0].fact.registration, stage.parts()
+    facts = await stage.submit(
+        Register(ADA, old["Ada"], ("std", "std"), form_version=1, guests=guests), event
+    )
+    ada, parts = facts[0].fact.registration, stage.new_process()
     await stage.publish()
     await parts.plan()
-    await stage.ask(RemoveAttendee(ada.id, ADA, new["Ada"]), event, actor=Actor.SYSTEM)
-    await stage.ask(RemoveAttendee(ada.id, person_of("Gina"), new["Gina"], 2), event, actor=Actor.SYSTEM)
+    await stage.submit(RemoveAttendee(ada.id, ADA, new["Ada"]), event, actor=Actor.SYSTEM)
+    await stage.submit(
+        RemoveAttendee(ada.id, person_of("Gina"), new["Gina"], seat=2), event, actor=Actor.SYSTEM
+    )
     if is_transferred:
         await stage.transfer(ada, "Bob", 2)
     await stage.vault.destroy([box.key_id for box in old.values()])
@@ -303,18 +308,18 @@ async def test_planner_does_not_advance_past_an_erasure_until_mails_are_deleted(
     event = await stage.event()
     await stage.register(event, "Ada")
     await stage.publish()
-    await stage.parts().run()
+    await stage.new_process().run()
     [mail] = stage.mails()
     mailbox = stage.mailbox
     stage.mailbox = FlakyMailbox(mailbox)
-    facts = await stage.ask(ErasePerson(ADA), event)
+    facts = await stage.submit(ErasePerson(ADA), event)
     await stage.publish()
-    parts = stage.parts()
+    parts = stage.new_process()
     with pytest.raises(Unavailable):
         await parts.plan()
     assert await stage.notices.position(0) == facts[0].seq - 1
     assert mail.notice in mailbox.sent
-    await stage.parts().plan()
+    await stage.new_process().plan()
     assert await stage.notices.position(0) == facts[0].seq
     assert mailbox.sent == {}
 
@@ -323,7 +328,7 @@ async def test_unpublished_facts_are_not_planned(stage):
     """Before a fact is published, an erased person's keys may still exist."""
     event = await stage.event()
     ada = await stage.register(event, "Ada")
-    parts = stage.parts()
+    parts = stage.new_process()
     await parts.plan()
     assert await stage.kinds_and_recipients(ada) == []
     await stage.publish()
@@ -332,17 +337,17 @@ async def test_unpublished_facts_are_not_planned(stage):
 
 
 async def test_notices_lost_in_a_failover_are_planned_again():
-    stage = await NotificationHarness(notices=MemoryNotices()).begin()
-    ada = await stage.register(await stage.event(), "Ada")
-    await stage.publish()
-    parts = stage.parts()
+    harness = await NotificationHarness(notices=MemoryNotices()).begin()
+    ada = await harness.register(await harness.event(), "Ada")
+    await harness.publish()
+    parts = harness.new_process()
     await parts.plan()
-    assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA)]
-    vars(stage.notices).update(vars(MemoryNotices()))
-    assert await stage.kinds_and_recipients(ada) == []
+    assert await harness.kinds_and_recipients(ada) == [("confirmed", ADA)]
+    vars(harness.notices).update(vars(MemoryNotices()))
+    assert await harness.kinds_and_recipients(ada) == []
     parts.planner.sweep()
     await parts.plan()
-    assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA)]
+    assert await harness.kinds_and_recipients(ada) == [("confirmed", ADA)]
 
 
 class CountingLedger(MemoryLedger):
@@ -357,30 +362,30 @@ class CountingLedger(MemoryLedger):
 
 async def test_ledger_is_read_only_after_a_gap_in_the_feed():
     ledger = CountingLedger()
-    stage = await NotificationHarness(ledger=ledger).begin()
-    parts = stage.parts()
-    event = await stage.event()
-    first = await stage.register(event, "Ada")
-    await stage.publish()
+    harness = await NotificationHarness(ledger=ledger).begin()
+    parts = harness.new_process()
+    event = await harness.event()
+    first = await harness.register(event, "Ada")
+    await harness.publish()
     await parts.plan()
     reads = ledger.reads
-    second = await stage.register(event, "Bob")
-    parts.planner.receive(stage.hint(stage.facts[-1:]))
+    second = await harness.register(event, "Bob")
+    parts.planner.receive(harness.hint(harness.facts[-1:]))
     while await parts.planner.step():
         pass
     assert ledger.reads == reads
-    third, fourth = await stage.register(event, "Eve"), await stage.register(event, "Fay")
-    await stage.publish()
-    parts.planner.receive(stage.hint(stage.facts[-1:]))
+    third, fourth = await harness.register(event, "Eve"), await harness.register(event, "Fay")
+    await harness.publish()
+    parts.planner.receive(harness.hint(harness.facts[-1:]))
     while await parts.planner.step():
         pass
     assert ledger.reads > reads
     for registration in (first, second, third, fourth):
-        assert [kind for kind, _ in await stage.kinds_and_recipients(registration)] == ["confirmed"]
+        assert [kind for kind, _ in await harness.kinds_and_recipients(registration)] == ["confirmed"]
 
 
 async def test_running_planner_is_woken_by_the_feed(stage):
-    parts = stage.parts()
+    parts = stage.new_process()
     running = asyncio.create_task(parts.planner.run())
     event = await stage.event()
     ada = await stage.register(event, "Ada")
@@ -410,33 +415,33 @@ def test_each_notice_is_planned_once_despite_an_unreliable_feed_and_restarts(dat
 
 async def deliver_at_random(data: st.DataObject) -> None:
     """Run random commands, deliver their facts unreliably to two planners, and check the notices."""
-    stage = await NotificationHarness().begin()
-    event = await stage.event(event_spec(pools=(PoolSpec("main", 2),)))
-    planners = [stage.parts(), stage.parts()]
+    harness = await NotificationHarness().begin()
+    event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=2),)))
+    planners = [harness.new_process(), harness.new_process()]
     registrations = []
     for number in range(data.draw(st.integers(1, 6))):
-        registration = await stage.register(event, f"P{number}", "std", "std")
+        registration = await harness.register(event, f"P{number}", "std", "std")
         registrations.append(registration)
         follow_up = data.draw(st.sampled_from(["nothing", "cancel", "transfer", "seat"]))
         if follow_up == "cancel":
-            await stage.ask(Cancel(registration.id), event)
+            await harness.submit(Cancel(registration.id), event)
         elif follow_up == "transfer":
-            await stage.transfer(registration, f"Q{number}")
-        elif follow_up == "seat" and stage.facts[-1].fact.registration is not None:
-            await stage.transfer(
-                registration, f"Q{number}", stage.facts[-1].fact.registration.seats[0].number
+            await harness.transfer(registration, f"Q{number}")
+        elif follow_up == "seat" and harness.facts[-1].fact.registration is not None:
+            await harness.transfer(
+                registration, f"Q{number}", harness.facts[-1].fact.registration.seats[0].number
             )
-        await stage.ledger.relayed(0, TERM, data.draw(st.integers(0, stage.facts[-1].seq)))
-        for hint in random_batches(stage.facts, data):
+        await harness.ledger.relayed(0, TERM, data.draw(st.integers(0, harness.facts[-1].seq)))
+        for hint in random_batches(harness.facts, data):
             parts = data.draw(st.sampled_from(planners))
-            parts.planner.receive(stage.hint(hint))
+            parts.planner.receive(harness.hint(hint))
             if data.draw(st.booleans()):
                 await step(parts)
         if data.draw(st.booleans()):
-            planners[data.draw(st.integers(0, 1))] = stage.parts()
-    await stage.publish()
+            planners[data.draw(st.integers(0, 1))] = harness.new_process()
+    await harness.publish()
     await asyncio.gather(*(finish(parts) for parts in planners))
-    await assert_notices_match_facts(stage)
+    await assert_notices_match_facts(harness)
 
 
 async def step(parts) -> None:
@@ -456,17 +461,17 @@ async def finish(parts) -> None:
         await step(parts)
 
 
-async def assert_notices_match_facts(stage: NotificationHarness) -> None:
+async def assert_notices_match_facts(harness: NotificationHarness) -> None:
     expected = set()
     holders: dict[str, str] = {}
-    for numbered in stage.facts:
+    for numbered in harness.facts:
         for addressee in addressees(numbered.fact):
             if addressee.recipient is not None:
                 holders[addressee.key_id] = addressee.recipient
             expected.add((numbered.seq, addressee.recipient or holders[addressee.key_id]))
     recorded = []
-    for registration in {fact.fact.registration.id for fact in stage.facts if fact.fact.registration}:
-        for notice, *_ in await stage.notices.of_registration(registration):
+    for registration in {fact.fact.registration.id for fact in harness.facts if fact.fact.registration}:
+        for notice, *_ in await harness.notices.of_registration(registration):
             recorded.append((notice.seq, notice.recipient))
     assert sorted(recorded) == sorted(expected)
-    assert await stage.notices.position(0) == stage.facts[-1].seq
+    assert await harness.notices.position(0) == harness.facts[-1].seq

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.notification.stage import NotificationHarness
+from tests.support.notification.harness import NotificationHarness
 from veltrix.adapters.memory import MemoryNotices
 
 
@@ -30,15 +30,15 @@ async def stage():
     return await NotificationHarness(notices=CountedNotices()).begin()
 
 
-async def set_up_two_planners(stage):
+async def set_up_two_planners(harness):
     """Return an event, the active planner, and a planner that it has fenced off."""
-    event = await stage.event()
-    await stage.register(event, "Ada")
-    await stage.publish()
-    first, second = stage.parts(), stage.parts()
+    event = await harness.event()
+    await harness.register(event, "Ada")
+    await harness.publish()
+    first, second = harness.new_process(), harness.new_process()
     await second.plan()
-    await stage.register(event, "Bob")
-    await stage.publish()
+    await harness.register(event, "Bob")
+    await harness.publish()
     await first.plan()
     await second.plan()
     return event, first, second

@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.console.browsing import mails
 from tests.support.payments.shop import eventually
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 from tests.support.series.changes import series_mails
 from tests.support.series.date_changes import create_rebookable_series, submit_date_change
 from tests.support.series.passes import buy_pass, create_pass_sale
@@ -45,7 +45,7 @@ async def test_payer_is_notified_of_cancellation_refund_and_rebooking(way):
         assert (await scene.platform.organizer.post(f"/v1/events/{scene.event}/cancel")).is_success
         assert "A date you paid for is cancelled" in await mail_to_ada(scene, ada_link)
         body = {"action": "return_money", "at_once": True}
-        path, headers = f"/v1/events/{scene.event}/actions", {"idempotency-key": strong_key()}
+        path, headers = f"/v1/events/{scene.event}/actions", {"idempotency-key": new_idempotency_key()}
         assert (await scene.platform.organizer.post(path, json=body, headers=headers)).is_success
 
         async def is_owed():
@@ -143,7 +143,7 @@ async def test_transferred_pass_is_called_a_pass_and_is_refunded_to_the_payer():
         page = await scene.page("ada", ada_link)
         assert ("2031" in page, "ickets" in page) == (False, False), page
         assert TO_PAYER in (await scene.platform.public.get(f"/r/{bo_link}/withdraw?lang=en")).text
-        await scene.platform.public.post(f"/r/{bo_link}/withdraw", data=BO | {"key": strong_key()})
+        await scene.platform.public.post(f"/r/{bo_link}/withdraw", data=BO | {"key": new_idempotency_key()})
         assert MAILED_TO_PAYER in (await scene.mails())["bo"]
 
 

@@ -9,8 +9,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.notification.stage import event_spec
-from veltrix.domain.events.event import Event, EventStatus, OfSeries, Told
+from tests.support.notification.harness import event_spec
+from veltrix.domain.events.event import Event, EventStatus, OfSeries, SeriesAnnouncement
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees, erased, everyone, fan_out
@@ -31,7 +31,7 @@ CONTACT = ("key_contact", "contact")
 
 def box(key_id: str) -> EncryptedPayload:
     """Return an empty encrypted payload under this key."""
-    return EncryptedPayload(key_id, "cmd_" + "1" * 32, 1, b"")
+    return EncryptedPayload(key_id, "cmd_" + "1" * 32, form_version=1, sealed=b"")
 
 
 def registration(status: RegistrationStatus = RegistrationStatus.CONFIRMED, *seats: Ticket) -> Registration:
@@ -39,13 +39,13 @@ def registration(status: RegistrationStatus = RegistrationStatus.CONFIRMED, *sea
     return Registration(
         "reg_" + "a" * 32,
         EVENT,
-        7,
-        status,
-        "contact",
-        box("key_contact"),
-        seats or (Ticket(1, "std", 0, "EUR"),),
-        0,
-        0,
+        arrival=7,
+        status=status,
+        person="contact",
+        box=box("key_contact"),
+        seats=seats or (Ticket(number=1, category="std", price_minor=0, currency="EUR"),),
+        decided_ms=0,
+        changed_ms=0,
     )
 
 
@@ -113,13 +113,19 @@ def test_transfer_to_oneself_gives_one_notice():
     assert notices_for(source_fact) == [("received", "key_new", "contact")]
 
 
-TRANSFERRED_TICKET = Ticket(2, "std", 0, "EUR", holder=2, box=box("key_guest"))
+TRANSFERRED_TICKET = Ticket(
+    number=2, category="std", price_minor=0, currency="EUR", holder=2, box=box("key_guest")
+)
 
 
 def test_ticket_transfer_notifies_guest_and_contact():
     source_fact = fact(
         FactKind.REGISTRATION_TRANSFERRED,
-        registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), TRANSFERRED_TICKET),
+        registration(
+            RegistrationStatus.CONFIRMED,
+            Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+            TRANSFERRED_TICKET,
+        ),
         seat=2,
         person="guest",
     )
@@ -127,7 +133,11 @@ def test_ticket_transfer_notifies_guest_and_contact():
 
 
 def test_second_ticket_transfer_also_notifies_the_former_guest():
-    before = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), TRANSFERRED_TICKET)
+    before = registration(
+        RegistrationStatus.CONFIRMED,
+        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        TRANSFERRED_TICKET,
+    )
     after = replace(
         before, seats=(before.seats[0], replace(TRANSFERRED_TICKET, holder=3, box=box("key_second")))
     )
@@ -155,15 +165,25 @@ def test_second_ticket_transfer_also_notifies_the_former_guest():
     ],
 )
 def test_holder_of_a_transferred_ticket_is_notified_only_about_that_ticket(kind, seat, expected_kind):
-    order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), TRANSFERRED_TICKET)
+    order = registration(
+        RegistrationStatus.CONFIRMED,
+        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        TRANSFERRED_TICKET,
+    )
     guest_notices = [
         addressee for addressee in notices_for(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
     ]
     assert guest_notices == ([] if expected_kind is None else [(expected_kind, "key_guest", None)])
 
 
-GUEST = Ticket(2, "std", 0, "EUR", box=box("key_guest"), person="guest")
-WORKSHOP = Ticket(3, "workshop", 0, "EUR", addon=AddOn(2, 7, AddOnStatus.GIVEN))
+GUEST = Ticket(number=2, category="std", price_minor=0, currency="EUR", box=box("key_guest"), person="guest")
+WORKSHOP = Ticket(
+    number=3,
+    category="workshop",
+    price_minor=0,
+    currency="EUR",
+    addon=AddOn(ticket=2, arrival=7, status=AddOnStatus.GIVEN),
+)
 
 
 @pytest.mark.parametrize(
@@ -183,7 +203,12 @@ WORKSHOP = Ticket(3, "workshop", 0, "EUR", addon=AddOn(2, 7, AddOnStatus.GIVEN))
     ],
 )
 def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, seat, expected_kind):
-    order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), GUEST, WORKSHOP)
+    order = registration(
+        RegistrationStatus.CONFIRMED,
+        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        GUEST,
+        WORKSHOP,
+    )
     guest_notices = [
         addressee for addressee in notices_for(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
     ]
@@ -193,16 +218,22 @@ def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, seat, ex
 @pytest.mark.parametrize("kind", [FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_EXPIRED])
 def test_guest_is_notified_only_of_holds_that_await_a_bank_transfer(kind):
     status = RegistrationStatus.HELD if kind is FactKind.REGISTRATION_HELD else RegistrationStatus.EXPIRED
-    short_hold = registration(status, Ticket(1, "std", 0, "EUR"), GUEST)
+    short_hold = registration(status, Ticket(number=1, category="std", price_minor=0, currency="EUR"), GUEST)
     assert len(notices_for(fact(kind, short_hold))) == 1
     long_hold = replace(short_hold, payment=Payment(PaymentMethod.TRANSFER))
     assert [recipient for _, _, recipient in notices_for(fact(kind, long_hold))] == ["contact", "guest"]
 
 
 def test_expired_addon_notifies_only_the_contact_and_its_attendee():
-    lost = replace(WORKSHOP, active=False, addon=AddOn(2, 7, AddOnStatus.EXPIRED))
+    lost = replace(WORKSHOP, active=False, addon=AddOn(ticket=2, arrival=7, status=AddOnStatus.EXPIRED))
     other = replace(GUEST, number=4, box=box("key_other"), person="other")
-    order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), GUEST, lost, other)
+    order = registration(
+        RegistrationStatus.CONFIRMED,
+        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        GUEST,
+        lost,
+        other,
+    )
     assert notices_for(fact(FactKind.ADDON_EXPIRED, order)) == [
         ("addon_expired", *CONTACT),
         ("addon_expired", "key_guest", "guest"),
@@ -210,7 +241,9 @@ def test_expired_addon_notifies_only_the_contact_and_its_attendee():
 
 
 def test_guest_changing_their_own_data_is_the_only_one_notified():
-    order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), GUEST)
+    order = registration(
+        RegistrationStatus.CONFIRMED, Ticket(number=1, category="std", price_minor=0, currency="EUR"), GUEST
+    )
     assert notices_for(fact(FactKind.REGISTRATION_CHANGED, order, seat=2)) == [
         ("changed", "key_guest", "guest")
     ]
@@ -223,7 +256,7 @@ def test_contact_and_attendee_in_one_person_get_one_notice():
 
 
 def event(status: EventStatus = EventStatus.OPEN) -> Event:
-    return Event(EVENT, "org_1", event_spec(), "key_hash", 0, 0, status)
+    return Event(EVENT, "org_1", event_spec(), "key_hash", created_ms=0, changed_ms=0, status=status)
 
 
 @pytest.mark.parametrize(
@@ -251,8 +284,8 @@ def test_event_cancellation_notifies_everyone():
     ("announced", "changed", "cancelled"),
     [
         (None, NoticeKind.EVENT_CHANGED, NoticeKind.EVENT_CANCELLED),
-        (Told.CHANGE, None, NoticeKind.EVENT_CANCELLED),
-        (Told.CANCELLATION, None, None),
+        (SeriesAnnouncement.CHANGE, None, NoticeKind.EVENT_CANCELLED),
+        (SeriesAnnouncement.CANCELLATION, None, None),
     ],
 )
 def test_change_announced_by_the_series_is_not_announced_again(announced, changed, cancelled):
@@ -266,7 +299,10 @@ def test_change_announced_by_the_series_is_not_announced_again(announced, change
 def test_fan_out_reaches_the_contact_and_holders_of_active_tickets():
     cancelled_ticket = replace(TRANSFERRED_TICKET, number=3, active=False, box=box("key_gone"))
     order = registration(
-        RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), TRANSFERRED_TICKET, cancelled_ticket
+        RegistrationStatus.CONFIRMED,
+        Ticket(number=1, category="std", price_minor=0, currency="EUR"),
+        TRANSFERRED_TICKET,
+        cancelled_ticket,
     )
     recipients = [
         (addressee.key_id, addressee.recipient) for addressee in everyone(order, NoticeKind.EVENT_CANCELLED)
@@ -283,7 +319,9 @@ def test_only_person_erased_facts_count_as_erasures():
 def test_a_companion_gets_no_mail_while_the_contact_pays_online(method):
     """A bank transfer takes days, so the companion is notified of that reservation."""
     order = registration(
-        RegistrationStatus.HELD, Ticket(1, "std", 900, "EUR"), replace(TRANSFERRED_TICKET, person="guest")
+        RegistrationStatus.HELD,
+        Ticket(number=1, category="std", price_minor=900, currency="EUR"),
+        replace(TRANSFERRED_TICKET, person="guest"),
     )
     notices = notices_for(fact(FactKind.REGISTRATION_HELD, replace(order, payment=Payment(method))))
     assert (("ticket", "key_guest", "guest") in notices) == (method is PaymentMethod.TRANSFER)

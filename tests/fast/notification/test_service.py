@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.notification.stage import (
+from tests.support.notification.harness import (
     NotificationHarness,
     SeededRandomBytes,
     event_spec,
@@ -39,18 +39,20 @@ class SignallingMailbox(MemoryMailbox):
         return attempt
 
 
-def make_service(stage: NotificationHarness, requests_first=lambda: False, **changes) -> NotificationService:
+def make_service(
+    harness: NotificationHarness, requests_first=lambda: False, **changes
+) -> NotificationService:
     """Return a service whose notice store uses the test environment's clock."""
-    store: Any = stage.notices
-    store.now_ms = stage.now_ms
+    store: Any = harness.notices
+    store.now_ms = harness.now_ms
     return NotificationService(
-        notices=stage.notices,
-        queries=stage.ledger,
-        feed=stage.feed,
-        vault=stage.vault,
-        stores=stores_of(stage.notices),
-        mail=[stage.mailbox],
-        clock=stage.clock,
+        notices=harness.notices,
+        queries=harness.ledger,
+        feed=harness.feed,
+        vault=harness.vault,
+        stores=stores_of(harness.notices),
+        mail=[harness.mailbox],
+        clock=harness.clock,
         entropy=SeededRandomBytes(),
         settings=settings(**changes),
         requests_first=requests_first,
@@ -64,23 +66,23 @@ def _ready(running: NotificationService) -> bool:
 async def test_service_mails_published_facts_and_resumes_after_a_restart(tmp_path):
     mailbox = SignallingMailbox(30)
     store = await SqliteNotices.open(tmp_path / "notices.db")
-    stage = await NotificationHarness(notices=store, mailbox=mailbox).begin()
-    event = await stage.event(event_spec(pools=(PoolSpec("main", 100),)))
-    first = make_service(stage)
+    harness = await NotificationHarness(notices=store, mailbox=mailbox).begin()
+    event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=100),)))
+    first = make_service(harness)
     await first.start()
     assert _ready(first)
     for number in range(30):
-        await stage.register(event, f"P{number}")
-    await stage.publish()
+        await harness.register(event, f"P{number}")
+    await harness.publish()
     await asyncio.wait_for(mailbox.full.wait(), 10)
     await first.stop()
     await first.stop()
     assert not _ready(first)
     mailbox.full.clear()
     mailbox.expected = 60
-    await stage.ask(CancelEvent(), event)
-    await stage.publish()
-    second = make_service(stage)
+    await harness.submit(CancelEvent(), event)
+    await harness.publish()
+    second = make_service(harness)
     await second.start()
     await asyncio.wait_for(mailbox.full.wait(), 10)
     await second.stop()
@@ -92,14 +94,14 @@ async def test_service_mails_published_facts_and_resumes_after_a_restart(tmp_pat
 async def test_two_services_on_one_store_send_each_mail_once(tmp_path):
     mailbox = SignallingMailbox(100)
     store = await SqliteNotices.open(tmp_path / "notices.db")
-    stage = await NotificationHarness(notices=store, mailbox=mailbox).begin()
-    event = await stage.event(event_spec(pools=(PoolSpec("main", 200),)))
-    services = [make_service(stage), make_service(stage)]
+    harness = await NotificationHarness(notices=store, mailbox=mailbox).begin()
+    event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=200),)))
+    services = [make_service(harness), make_service(harness)]
     for instance in services:
         await instance.start()
     for number in range(100):
-        await stage.register(event, f"P{number}")
-        await stage.publish(stage.facts[-1:])
+        await harness.register(event, f"P{number}")
+        await harness.publish(harness.facts[-1:])
     await asyncio.wait_for(mailbox.full.wait(), 10)
     for instance in services:
         await instance.stop()
@@ -112,44 +114,44 @@ async def test_planning_yields_to_requests_unless_the_fact_cache_is_full(monkeyp
     if cache_full:
         monkeypatch.setattr(limits, "NOTICE_RECENT_MAX", 1)
     mailbox = SignallingMailbox(1)
-    stage = await NotificationHarness(mailbox=mailbox).begin()
-    event = await stage.event()
-    await stage.publish()
+    harness = await NotificationHarness(mailbox=mailbox).begin()
+    event = await harness.event()
+    await harness.publish()
     polled, is_busy = asyncio.Event(), True
 
     def requests_first() -> bool:
         polled.set()
         return is_busy
 
-    running = make_service(stage, requests_first)
+    running = make_service(harness, requests_first)
     await running.start()
     await asyncio.wait_for(polled.wait(), 10)
-    before = await stage.notices.position(0)
-    await stage.register(event)
-    await stage.publish()
+    before = await harness.notices.position(0)
+    await harness.register(event)
+    await harness.publish()
     for _ in range(0 if cache_full else 3):
         polled.clear()
         await asyncio.wait_for(polled.wait(), 10)
-        assert await stage.notices.position(0) == before
+        assert await harness.notices.position(0) == before
     is_busy = cache_full
     await asyncio.wait_for(mailbox.full.wait(), 10)
     await running.stop()
 
 
 async def test_service_is_not_settled_while_facts_are_unprocessed():
-    stage = await NotificationHarness().begin()
-    event = await stage.event()
-    unstarted = make_service(stage)
+    harness = await NotificationHarness().begin()
+    event = await harness.event()
+    unstarted = make_service(harness)
     assert not await unstarted.settled()
-    await stage.register(event)
-    await stage.publish()
-    mailbox = stage.mailbox = SignallingMailbox(1)
-    running = make_service(stage)
+    await harness.register(event)
+    await harness.publish()
+    mailbox = harness.mailbox = SignallingMailbox(1)
+    running = make_service(harness)
     await running.start()
     await asyncio.wait_for(mailbox.full.wait(), 10)
     await running.stop()
     assert await running.settled()
-    await stage.ask(CancelEvent(), event)
+    await harness.submit(CancelEvent(), event)
     assert not await running.settled()
 
 
@@ -158,9 +160,9 @@ async def test_service_is_not_settled_while_facts_are_unprocessed():
     [{"sender": "nobody"}, {"sender": "A <a@b\r\nBcc: c@d>"}, {"reply_to": "not an address"}],
 )
 async def test_invalid_sender_or_reply_to_fails_at_construction(invalid_setting):
-    stage = await NotificationHarness().begin()
+    harness = await NotificationHarness().begin()
     with pytest.raises(ValueError, match=r"not a valid (sender|address)"):
-        make_service(stage, **invalid_setting)
+        make_service(harness, **invalid_setting)
 
 
 @pytest.mark.parametrize("name", ["EncryptedPayload office", "Büro für Karten", ""])

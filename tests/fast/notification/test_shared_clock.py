@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.manual_clock import ManualClock
-from tests.support.notification.stage import NOW_MS
+from tests.support.notification.harness import NOW_MS
 from veltrix.domain import limits
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.ports.errors import Unavailable
@@ -45,14 +45,14 @@ class FakeStore:
     async def error_after_sync_ms(self) -> int:
         """Synchronize again, and return the shared clock's offset from the store's clock."""
         self.local_clock.ms += FRESH_MS
-        await self.clock.agree()
+        await self.clock.synchronize()
         return self.clock.now_ms() - self.local_clock.ms - self.ahead_ms
 
 
 @pytest.mark.parametrize("ahead_ms", [0, 3 * MINUTE_MS, -3 * MINUTE_MS])
 async def test_clock_follows_the_store_and_advances_between_syncs(ahead_ms):
     store = FakeStore(ahead_ms)
-    await store.clock.agree()
+    await store.clock.synchronize()
     assert store.clock.now_ms() == NOW_MS + ahead_ms
     store.local_clock.ms += 1_000
     assert store.clock.now_ms() == NOW_MS + ahead_ms + 1_000
@@ -62,7 +62,7 @@ async def test_clock_follows_the_store_and_advances_between_syncs(ahead_ms):
 async def test_store_is_queried_only_when_the_last_sync_is_stale():
     store = FakeStore()
     for _ in range(3):
-        await store.clock.agree()
+        await store.clock.synchronize()
     assert store.queries == 1
     store.ahead_ms = MINUTE_MS
     assert await store.error_after_sync_ms() == 0
@@ -91,9 +91,9 @@ async def test_slow_response_raises_unless_it_matches_the_known_offset():
     store = FakeStore(MINUTE_MS)
     store.latencies_ms = (ANSWER_MS, 1)
     with pytest.raises(Unavailable, match="to say what time it is"):
-        await store.clock.agree()
+        await store.clock.synchronize()
     store.latencies_ms = (0, 0)
-    await store.clock.agree()
+    await store.clock.synchronize()
     assert store.clock.now_ms() == store.local_clock.ms + MINUTE_MS
     store.latencies_ms = (ANSWER_MS, 1)
     assert await store.error_after_sync_ms() == 0
@@ -105,7 +105,7 @@ async def test_slow_response_raises_unless_it_matches_the_known_offset():
 async def test_clock_pauses_instead_of_following_a_small_step_back():
     back_ms = limits.TIME_BACK_MIN_MS
     store = FakeStore(back_ms)
-    await store.clock.agree()
+    await store.clock.synchronize()
     before_ms, store.clock.set_back = store.clock.now_ms(), False
     store.ahead_ms = 0
     assert await store.error_after_sync_ms() == back_ms - FRESH_MS
@@ -118,7 +118,7 @@ async def test_clock_follows_a_large_step_back_and_flags_it():
     """The flag tells callers to revisit work that was scheduled by the wrong time."""
     store = FakeStore(24 * 60 * MINUTE_MS)
     assert store.clock.set_back, "before the start a clock may have been wrong"
-    await store.clock.agree()
+    await store.clock.synchronize()
     assert store.clock.now_ms() == store.local_clock.ms + store.ahead_ms
     store.clock.set_back = False
     store.ahead_ms = 0
@@ -128,7 +128,7 @@ async def test_clock_follows_a_large_step_back_and_flags_it():
 
 async def test_local_wall_clock_changes_are_ignored():
     store = FakeStore()
-    await store.clock.agree()
+    await store.clock.synchronize()
     store.local_clock.wrong_ms = -MINUTE_MS
     assert store.clock.now_ms() == NOW_MS
 
@@ -137,9 +137,9 @@ async def test_clock_is_unreadable_until_the_first_successful_sync():
     store = FakeStore(MINUTE_MS)
     store.is_down = True
     with pytest.raises(Unavailable):
-        await store.clock.agree()
+        await store.clock.synchronize()
     with pytest.raises(AssertionError):
         store.clock.now_ms()
     store.is_down = False
-    await store.clock.agree()
+    await store.clock.synchronize()
     assert store.clock.now_ms() == NOW_MS + MINUTE_MS

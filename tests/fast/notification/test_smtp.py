@@ -12,10 +12,10 @@ from contextlib import asynccontextmanager
 import pytest
 
 from tests.support.conformance.certificates import Authority
+from tests.support.notification.harness import SENDER, SIGNER, TEXTS
 from tests.support.notification.mail_server import MailServer, certificate, serving
 from tests.support.notification.mails import notice_data, parse_mail
 from tests.support.notification.smtp import ACCEPTED, plain_mail
-from tests.support.notification.stage import SENDER, SIGNER, TEXTS
 from veltrix.adapters.smtp import Security, SmtpChannel
 from veltrix.adapters.smtp.conversation import Conversation
 from veltrix.adapters.smtp.hello import address_literal
@@ -220,12 +220,21 @@ with_and_without_pipelining = pytest.mark.parametrize(
         (
             "RCPT",
             "450 4.7.1 ada@example.org: greylisted, come back in 5 minutes",
-            Attempt(Sent.NOT_SENT, "RCPT: 450 4.7.1", 300.0, code=450, own_fault=True, ambiguous=True),
+            Attempt(
+                Sent.NOT_SENT,
+                "RCPT: 450 4.7.1",
+                retry_after_s=300.0,
+                code=450,
+                own_fault=True,
+                ambiguous=True,
+            ),
         ),
         (
             "RCPT",
             "451 4.7.1 too many messages, try again in 60s",
-            Attempt(Sent.NOT_SENT, "RCPT: 451 4.7.1", 60.0, code=451, own_fault=True, ambiguous=True),
+            Attempt(
+                Sent.NOT_SENT, "RCPT: 451 4.7.1", retry_after_s=60.0, code=451, own_fault=True, ambiguous=True
+            ),
         ),
         ("RCPT", "452 4.3.1 no space", Attempt(Sent.NOT_SENT, "RCPT: 452 4.3.1", code=452, unreached=True)),
         ("RCPT", "421 4.3.2 going down", Attempt(Sent.NOT_SENT, "RCPT: 421 4.3.2", code=421, unreached=True)),

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from tests.support.manual_clock import ManualClock
-from tests.support.notification.stage import SIGNER
+from tests.support.notification.harness import SIGNER
 from tests.support.notification.webhooks import DOWN, OK, WebhookHarness, endpoint
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices, MemoryNotificationSettings
 from veltrix.domain import limits
@@ -294,8 +294,8 @@ async def test_suppressions_are_checked_by_category_at_send_time():
     ada, bob = (hashes.of(webhooks.organizer, f"{name}@example.org") for name in ("ada", "bob"))
     await webhooks.notification_settings.suppress(
         [
-            Suppression(webhooks.organizer, ada, "*", Reason.COMPLAINT, 1),
-            Suppression(webhooks.organizer, bob, "reminder", Reason.UNSUBSCRIBE, 1),
+            Suppression(webhooks.organizer, ada, "*", Reason.COMPLAINT, created_ms=1),
+            Suppression(webhooks.organizer, bob, "reminder", Reason.UNSUBSCRIBE, created_ms=1),
         ]
     )
     await webhooks.dispatch()
@@ -314,7 +314,9 @@ async def test_manual_suppression_under_the_old_spelling_applies_but_reports_do_
     for name, reason in (("ada", Reason.MANUAL), ("bob", Reason.BOUNCE), ("cleo", Reason.COMPLAINT)):
         await webhooks.stage.register(webhooks.event, name, email=f"{name}@straße.de")
         old = hashes.of(webhooks.organizer, f"{name}@strasse.de")
-        await webhooks.notification_settings.suppress([Suppression(webhooks.organizer, old, "*", reason, 1)])
+        await webhooks.notification_settings.suppress(
+            [Suppression(webhooks.organizer, old, "*", reason, created_ms=1)]
+        )
     await webhooks.stage.publish()
     await webhooks.parts.plan()
     await webhooks.dispatch()

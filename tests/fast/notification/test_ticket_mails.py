@@ -12,8 +12,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.notification.mails import ParsedMail, notice_data, parse_mail, rendered
-from tests.support.notification.stage import (
+from tests.support.notification.harness import (
     ORGANIZER,
     SENDER,
     SIGNER,
@@ -24,7 +23,8 @@ from tests.support.notification.stage import (
     person_of,
     text,
 )
-from tests.support.rules_versions import TICKETING, VERSION_7, VERSION_8
+from tests.support.notification.mails import ParsedMail, notice_data, parse_mail, render_notice
+from tests.support.rules_versions import VERSION_4, VERSION_7, VERSION_8
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.codes import find_code
@@ -77,28 +77,33 @@ from veltrix.ports.notification.previews import Draft
 
 DAY_MS = 24 * 3_600_000
 ACCOUNT = BankTransfer(
-    "Friends of Autumn", "DE02120300000000202051", 14, 3, "BYLADEM1001", text("Thank you.", "Danke.")
+    "Friends of Autumn",
+    "DE02120300000000202051",
+    days=14,
+    remind_days=3,
+    bic="BYLADEM1001",
+    instructions=text("Thank you.", "Danke."),
 )
 SPEC = event_spec(
-    pools=(PoolSpec("main", 10), PoolSpec("rust", 1), PoolSpec("dinner", 10)),
+    pools=(PoolSpec("main", capacity=10), PoolSpec("rust", capacity=1), PoolSpec("dinner", capacity=10)),
     categories=(
-        TicketType("std", text("Conference", "Tagung"), ("main",), 4900, tax_bp=1900),
-        TicketType("rust", text("Workshop Rust"), ("rust",), 2000, addon_to=(), tax_bp=750),
+        TicketType("std", text("Conference", "Tagung"), ("main",), price_minor=4900, tax_bp=1900),
+        TicketType("rust", text("Workshop Rust"), ("rust",), price_minor=2000, addon_to=(), tax_bp=750),
         TicketType("dinner", text("Dinner", "Abendessen"), ("dinner",), addon_to=()),
     ),
     waitlist=Waitlist(50),
     payment=PaymentTerms(at_door=True, transfer=ACCOUNT),
     codes_by_category=True,
-    access_codes=(AccessCode("c" * 32, locks=False, discount=Discount(DiscountKind.PERCENT, 2000)),),
+    access_codes=(AccessCode("c" * 32, locks=False, discount=Discount(DiscountKind.PERCENT, value=2000)),),
 )
 
 
 class MailHarness:
     """A helper that runs commands on one event and collects the resulting mails."""
 
-    def __init__(self, stage: NotificationHarness, event: str) -> None:
-        self.stage, self.event = stage, event
-        self.parts = stage.parts()
+    def __init__(self, harness: NotificationHarness, event: str) -> None:
+        self.stage, self.event = harness, event
+        self.parts = harness.new_process()
         self._read = 0
 
     async def register(
@@ -111,24 +116,33 @@ class MailHarness:
         code: str | None = None,
     ) -> Registration:
         """Register one ticket with these add-ons, and one for each guest."""
-        stage = self.stage
-        box = await stage.box(self.event, Person(name, address_of(name), locale))
+        harness = self.stage
+        box = await harness.encrypt_person(self.event, Person(name, address_of(name), locale))
         guest_entries = [
-            Guest(person_of(guest), await stage.box(self.event, Person(guest, address_of(guest))))
+            Guest(
+                person_of(guest), await harness.encrypt_person(self.event, Person(guest, address_of(guest)))
+            )
             if guest
             else None
             for guest in guests
         ]
-        body = Register(person_of(name), box, ("std",) * (1 + len(guests)), 1, code, payment=payment)
-        body.addons = tuple(ChosenAddOn(0, addon) for addon in addons)
+        body = Register(
+            person_of(name),
+            box,
+            ("std",) * (1 + len(guests)),
+            form_version=1,
+            access_code=code,
+            payment=payment,
+        )
+        body.addons = tuple(ChosenAddOn(seat=0, category=addon) for addon in addons)
         body.guests = (None, *guest_entries)
-        [fact] = await stage.ask(body, self.event, actor=Actor.REGISTRANT)
+        [fact] = await harness.submit(body, self.event, actor=Actor.REGISTRANT)
         assert fact.fact.registration is not None
         return fact.fact.registration
 
     async def submit(self, body: Any, **options: Any) -> None:
         """Submit a command for the event."""
-        await self.stage.ask(body, self.event, **options)
+        await self.stage.submit(body, self.event, **options)
 
     async def mails(self) -> dict[str, ParsedMail]:
         """Return the mails sent since the last call, by recipient name."""
@@ -144,9 +158,9 @@ class MailHarness:
 @pytest.fixture
 async def desk():
     """Return a harness for an open event under rules version 4."""
-    stage = await NotificationHarness().begin()
-    await stage.ask(AdoptRules(TICKETING))
-    return MailHarness(stage, await stage.event(SPEC))
+    harness = await NotificationHarness().begin()
+    await harness.submit(AdoptRules(VERSION_4))
+    return MailHarness(harness, await harness.event(SPEC))
 
 
 def visible_texts(mail: ParsedMail) -> list[str]:
@@ -182,7 +196,7 @@ async def test_contact_gets_all_tickets_and_a_guest_only_their_own(desk):
     assert "Grace" in mails["Ada"].text
     guest = mails["Grace"]
     assert guest.message["subject"] == "Your ticket: Autumn Conference & Fair"
-    link = f"https://tickets.example/r/{SIGNER.seat_link(order.id, order.seats[1].number, 1)}"
+    link = f"https://tickets.example/r/{SIGNER.ticket_link(order.id, order.seats[1].number, 1)}"
     assert guest.links == [link]
     for body in visible_texts(guest):
         assert "Ada has a ticket for you" in body
@@ -203,10 +217,10 @@ async def test_waitlisted_guest_is_promised_no_ticket(desk):
 
 
 async def test_guest_gets_a_new_code_when_the_contacts_address_is_corrected(desk):
-    await desk.stage.ask(AdoptRules(VERSION_8))
+    await desk.stage.submit(AdoptRules(VERSION_8))
     order = await desk.register("Eda", guests=["Grace"])
     assert "new code" not in (await desk.mails())["Grace"].text
-    box = await desk.stage.box(desk.event, Person("Ada", address_of("Ada")))
+    box = await desk.stage.encrypt_person(desk.event, Person("Ada", address_of("Ada")))
     await desk.submit(Transfer(order.id, person_of("Ada"), box, corrects=True))
     mails = await desk.mails()
     assert mails.keys() == {"Ada", "Grace"}
@@ -215,12 +229,12 @@ async def test_guest_gets_a_new_code_when_the_contacts_address_is_corrected(desk
 
 
 async def test_online_payment_request_has_no_bank_details():
-    stage = await NotificationHarness().begin()
-    await stage.ask(AdoptRules(VERSION_7))
+    harness = await NotificationHarness().begin()
+    await harness.submit(AdoptRules(VERSION_7))
     spec = replace(SPEC, payment=PaymentTerms(transfer=ACCOUNT, online=OnlinePayment()))
-    desk = MailHarness(stage, await stage.event(spec))
-    await desk.register("Ada", payment=PaymentMethod.ONLINE)
-    mail = (await desk.mails())["Ada"]
+    mailer = MailHarness(harness, await harness.event(spec))
+    await mailer.register("Ada", payment=PaymentMethod.ONLINE)
+    mail = (await mailer.mails())["Ada"]
     assert mail.message["subject"] == "Please pay: Autumn Conference & Fair"
     for body in visible_texts(mail):
         assert "Please pay online by then." in body
@@ -230,10 +244,12 @@ async def test_online_payment_request_has_no_bank_details():
 
 
 async def test_mail_about_one_booking_date_refers_to_the_total_for_all(desk):
-    await desk.stage.ask(AdoptRules(VERSION_8))
-    box = await desk.stage.box(desk.event, Person("Ada", address_of("Ada")))
-    body = Register(person_of("Ada"), box, ("std",), 1, payment=PaymentMethod.AT_DOOR, booking="bok_1")
-    [held] = await desk.stage.ask(body, desk.event)
+    await desk.stage.submit(AdoptRules(VERSION_8))
+    box = await desk.stage.encrypt_person(desk.event, Person("Ada", address_of("Ada")))
+    body = Register(
+        person_of("Ada"), box, ("std",), form_version=1, payment=PaymentMethod.AT_DOOR, booking="bok_1"
+    )
+    [held] = await desk.stage.submit(body, desk.event)
     await desk.submit(ConfirmHold(held.fact.registration.id))
     assert all("to pay for all dates" in body for body in visible_texts((await desk.mails())["Ada"]))
 
@@ -261,12 +277,12 @@ async def test_transfer_request_has_a_payment_qr_code(desk):
 async def test_mails_show_the_balance_after_part_payment_overpayment_and_cancellation(desk):
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 1900))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=1900))
     part_paid = (await desk.mails())["Ada"]
     assert part_paid.message["subject"] == "Payment received: Autumn Conference & Fair"
     assert has_lines(part_paid, "To pay: €30", "Total: €49", "Paid: €19")
     assert "Please transfer €30 " in part_paid.text
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4000))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4000))
     fully_paid = (await desk.mails())["Ada"]
     assert fully_paid.message["subject"].startswith("You are registered")
     assert has_lines(fully_paid, "To be refunded: €10", "Paid: €59")
@@ -300,7 +316,7 @@ async def test_addon_promotion_is_mailed_to_contact_and_attendee(desk):
 async def test_expired_addon_mail_says_that_the_ticket_stays_valid(desk):
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900))
     await desk.mails()
     await desk.submit(ChooseAddOn(order.id, order.seats[0].number, "rust"))
     chosen = (await desk.mails())["Ada"]
@@ -308,7 +324,7 @@ async def test_expired_addon_mail_says_that_the_ticket_stays_valid(desk):
     assert "Workshop Rust, €20 (not paid yet)" in chosen.text
     assert "Please transfer €20 " in chosen.text
     desk.stage.clock.ms += 15 * DAY_MS
-    await desk.submit(ExpireHold(order.id, 2), actor=Actor.SYSTEM)
+    await desk.submit(ExpireHold(order.id, hold_number=2), actor=Actor.SYSTEM)
     expired = (await desk.mails())["Ada"]
     assert expired.message["subject"] == "Workshop Rust not paid in time: Autumn Conference & Fair"
     assert "(not paid in time)" in expired.text
@@ -323,10 +339,10 @@ async def test_french_colons_have_a_space_before_them(desk):
 
 
 async def test_refund_mail_shows_this_refund_and_the_running_total(desk):
-    await desk.stage.ask(AdoptRules(VERSION_7))
+    await desk.stage.submit(AdoptRules(VERSION_7))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900))
     await desk.mails()
     await desk.submit(RecordPayment(order.id, person_of("Ada"), -1000))
     first = (await desk.mails())["Ada"]
@@ -347,12 +363,14 @@ async def test_old_rules_ask_the_new_holder_for_refund_bank_details(desk, source
 
     Online payments are refunded to the payer and omitted from the holder's mail.
     """
-    await desk.stage.ask(AdoptRules(VERSION_7))
+    await desk.stage.submit(AdoptRules(VERSION_7))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900, "pay_1", source))
+    await desk.submit(
+        RecordPayment(order.id, person_of("Ada"), amount_minor=4900, reference="pay_1", source=source)
+    )
     await desk.mails()
-    box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
+    box = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
     await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
     await desk.mails()
     await desk.submit(Cancel(received_id(order.id, order.seats[0].number)))
@@ -363,19 +381,19 @@ async def test_old_rules_ask_the_new_holder_for_refund_bank_details(desk, source
 
 
 async def test_a_previous_holder_is_notified_when_the_hold_expires():
-    stage = await NotificationHarness().begin()
-    await stage.ask(AdoptRules(NEWEST_RULES))
-    desk = MailHarness(stage, await stage.event(SPEC))
-    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
-    await desk.mails()
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 1000))
-    await desk.mails()
-    box = await stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.submit(Transfer(order.id, person_of("Bob"), box, None))
-    await desk.mails()
-    stage.clock.ms += 15 * DAY_MS
-    await desk.submit(ExpireHold(order.id, 1), actor=Actor.SYSTEM)
-    mails = await desk.mails()
+    harness = await NotificationHarness().begin()
+    await harness.submit(AdoptRules(NEWEST_RULES))
+    mailer = MailHarness(harness, await harness.event(SPEC))
+    order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
+    await mailer.mails()
+    await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=1000))
+    await mailer.mails()
+    box = await harness.encrypt_person(mailer.event, Person("Bob", address_of("Bob")))
+    await mailer.submit(Transfer(order.id, person_of("Bob"), box, seat=None))
+    await mailer.mails()
+    harness.clock.ms += 15 * DAY_MS
+    await mailer.submit(ExpireHold(order.id, hold_number=1), actor=Actor.SYSTEM)
+    mails = await mailer.mails()
     assert "Refund not decided yet: €10" in mails["Ada"].text
     assert "€10" not in mails["Bob"].text
 
@@ -383,40 +401,44 @@ async def test_a_previous_holder_is_notified_when_the_hold_expires():
 @pytest.mark.parametrize("whole", [True, False])
 async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
     """The payer is notified when the refund is sent or fails, but not when it is started."""
-    stage = await NotificationHarness().begin()
-    await stage.ask(AdoptRules(NEWEST_RULES))
-    desk = MailHarness(stage, await stage.event(SPEC))
-    order, payment = await desk.register("Ada"), "pay_" + "1" * 32
-    await desk.mails()
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900, payment, MoneySource.PROVIDER))
-    await desk.mails()
-    box = await stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.submit(Transfer(order.id, person_of("Bob"), box, None if whole else order.seats[0].number))
-    await desk.mails()
+    harness = await NotificationHarness().begin()
+    await harness.submit(AdoptRules(NEWEST_RULES))
+    mailer = MailHarness(harness, await harness.event(SPEC))
+    order, payment = await mailer.register("Ada"), "pay_" + "1" * 32
+    await mailer.mails()
+    await mailer.submit(
+        RecordPayment(
+            order.id, person_of("Ada"), amount_minor=4900, reference=payment, source=MoneySource.PROVIDER
+        )
+    )
+    await mailer.mails()
+    box = await harness.encrypt_person(mailer.event, Person("Bob", address_of("Bob")))
+    await mailer.submit(Transfer(order.id, person_of("Bob"), box, None if whole else order.seats[0].number))
+    await mailer.mails()
     bob_registration = order.id if whole else received_id(order.id, order.seats[0].number)
-    await desk.submit(Cancel(bob_registration))
-    assert "Refund not decided yet: €49" in (await desk.mails())["Ada"].text
-    await desk.submit(ReturnMoney(bob_registration))
+    await mailer.submit(Cancel(bob_registration))
+    assert "Refund not decided yet: €49" in (await mailer.mails())["Ada"].text
+    await mailer.submit(ReturnMoney(bob_registration))
     refund = {"registration": bob_registration, "person": person_of("Bob"), "refund": "ref_1"}
     refund |= {"amount_minor": 4900, "source": MoneySource.PROVIDER, "reference": payment}
-    await desk.submit(BeginRefund(**refund, payments=(payment,)))
-    assert await desk.mails() == {}
+    await mailer.submit(BeginRefund(**refund, payments=(payment,)))
+    assert await mailer.mails() == {}
     link = (SIGNER.order_link if whole else SIGNER.link)(order.id, 1)
     for status, line in (
         (RefundStatus.SENT, "Your refund is on its way"),
         (RefundStatus.FAILED, "To be refunded: €49"),
     ):
-        await desk.submit(EndRefund(**refund, status=status))
-        ((name, mail),) = (await desk.mails()).items()
+        await mailer.submit(EndRefund(**refund, status=status))
+        ((name, mail),) = (await mailer.mails()).items()
         assert (name, mail.links) == ("Ada", [f"https://tickets.example/r/{link}"])
         assert has_lines(mail, line) and "€49" in mail.text
         assert "Bob" not in mail.text + mail.html
 
 
 async def test_full_refund_mail_shows_no_total(desk):
-    await desk.stage.ask(AdoptRules(VERSION_7))
+    await desk.stage.submit(AdoptRules(VERSION_7))
     order = await desk.register("Ada", guests=[None], payment=PaymentMethod.TRANSFER)
-    for command in (RecordPayment(order.id, person_of("Ada"), 9800), CancelEvent()):
+    for command in (RecordPayment(order.id, person_of("Ada"), amount_minor=9800), CancelEvent()):
         await desk.mails()
         await desk.submit(command)
     await desk.mails()
@@ -427,14 +449,14 @@ async def test_full_refund_mail_shows_no_total(desk):
 
 
 async def test_cancellation_mail_shows_the_fee_and_the_refund_method():
-    stage = await NotificationHarness().begin()
-    await stage.ask(AdoptRules(VERSION_7))
-    spec = replace(SPEC, returning=True, refund_steps=(RefundStep(0, 50),))
-    desk = MailHarness(stage, await stage.event(spec))
-    order = await desk.register("Ada", guests=[None], payment=PaymentMethod.TRANSFER)
-    await desk.mails()
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 9800))
-    await desk.mails()
+    harness = await NotificationHarness().begin()
+    await harness.submit(AdoptRules(VERSION_7))
+    spec = replace(SPEC, returning=True, refund_steps=(RefundStep(hours=0, percent=50),))
+    mailer = MailHarness(harness, await harness.event(spec))
+    order = await mailer.register("Ada", guests=[None], payment=PaymentMethod.TRANSFER)
+    await mailer.mails()
+    await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=9800))
+    await mailer.mails()
     for seat, lines in (
         (
             order.seats[0].number,
@@ -442,8 +464,8 @@ async def test_cancellation_mail_shows_the_fee_and_the_refund_method():
         ),
         (None, ("To be refunded: €49", "Fee: €49", "Paid: €98")),
     ):
-        await desk.submit(Cancel(order.id, seat), actor=Actor.REGISTRANT)
-        mail = (await desk.mails())["Ada"]
+        await mailer.submit(Cancel(order.id, seat), actor=Actor.REGISTRANT)
+        mail = (await mailer.mails())["Ada"]
         assert has_lines(mail, *lines)
         for part in visible_texts(mail):
             assert "The refund comes by bank transfer." in part
@@ -451,15 +473,19 @@ async def test_cancellation_mail_shows_the_fee_and_the_refund_method():
 
 @pytest.mark.parametrize("cancels_event", [True, False])
 async def test_refund_mail_after_cancellation_links_to_the_order_instead_of_tickets(cancels_event):
-    stage = await NotificationHarness().begin()
-    await stage.ask(AdoptRules(VERSION_8))
-    desk = MailHarness(stage, await stage.event(SPEC))
-    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
-    await desk.mails()
+    harness = await NotificationHarness().begin()
+    await harness.submit(AdoptRules(VERSION_8))
+    mailer = MailHarness(harness, await harness.event(SPEC))
+    order = await mailer.register("Ada", payment=PaymentMethod.TRANSFER)
+    await mailer.mails()
     ending = CancelEvent() if cancels_event else Cancel(order.id)
-    for command in (RecordPayment(order.id, person_of("Ada"), 4900), ending, ReturnMoney(order.id)):
-        await desk.submit(command)
-        mail = (await desk.mails())["Ada"]
+    for command in (
+        RecordPayment(order.id, person_of("Ada"), amount_minor=4900),
+        ending,
+        ReturnMoney(order.id),
+    ):
+        await mailer.submit(command)
+        mail = (await mailer.mails())["Ada"]
     for part in visible_texts(mail):
         assert "You’re getting a refund" in part
         assert "Show your order" in part
@@ -467,20 +493,20 @@ async def test_refund_mail_after_cancellation_links_to_the_order_instead_of_tick
 
 
 async def test_date_listed_in_a_booking_mail_gets_no_confirmation_but_later_mails(desk):
-    stage, name = desk.stage, "Ada"
-    box = await stage.box(desk.event, Person(name, address_of(name), listed=True))
-    body = Register(person_of(name), box, ("std",), 1, payment=PaymentMethod.AT_DOOR)
-    [fact] = await stage.ask(body, desk.event, actor=Actor.REGISTRANT)
+    harness, name = desk.stage, "Ada"
+    box = await harness.encrypt_person(desk.event, Person(name, address_of(name), listed=True))
+    body = Register(person_of(name), box, ("std",), form_version=1, payment=PaymentMethod.AT_DOOR)
+    [fact] = await harness.submit(body, desk.event, actor=Actor.REGISTRANT)
     assert await desk.mails() == {}
     await desk.submit(Cancel(fact.fact.registration.id))
     assert (await desk.mails()).keys() == {name}
 
 
 async def test_ticket_paid_in_test_mode_is_marked(desk):
-    await desk.stage.ask(AdoptRules(VERSION_7))
+    await desk.stage.submit(AdoptRules(VERSION_7))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900, practice=True))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900, practice=True))
     mail = (await desk.mails())["Ada"]
     for part in (mail.text, mail.visible_text):
         assert "test ticket" in " ".join(part.split()), part
@@ -497,13 +523,15 @@ async def test_mail_shows_the_discounted_price(desk):
 async def test_custom_template_gets_full_ticket_tax_and_payment_details(desk):
     source = "{{ when }} ({{ zone }}) {{ deadline }} {{ registration }}\n{{ seats }}"
     custom = CustomText(Draft("held", "en", "{{ title }}", source))
-    await desk.stage.ask(AdoptRules(NEWEST_RULES))
+    await desk.stage.submit(AdoptRules(NEWEST_RULES))
     desk.event = await desk.stage.event(
-        replace(SPEC, slug="b", returning=True, refund_steps=(RefundStep(0, 50),))
+        replace(SPEC, slug="b", returning=True, refund_steps=(RefundStep(hours=0, percent=50),))
     )
     order = await desk.register("Ada", "dinner", guests=[None], code="c" * 32, payment=PaymentMethod.TRANSFER)
     renderer = Renderer(SENDER, SIGNER, TEXTS, SimpleNamespace(find=lambda *_: custom))
-    mail = rendered(notice_data(NoticeKind.HELD, about=order, of=await desk.stage.view(desk.event)), renderer)
+    mail = render_notice(
+        notice_data(NoticeKind.HELD, about=order, of=await desk.stage.view(desk.event)), renderer
+    )
     assert has_lines(
         mail,
         "Friday, 1 October 2027, 10:00–18:00 (Europe/Berlin, UTC+02:00) "
@@ -520,7 +548,7 @@ async def test_custom_template_gets_full_ticket_tax_and_payment_details(desk):
 async def test_confirmation_is_short_with_one_button_before_the_codes(desk):
     order = await desk.register("Ada", guests=["Grace"], payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 9800))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=9800))
     mail = (await desk.mails())["Ada"]
     assert len(f"{mail.message['subject']} {mail.visible_text}".split()) <= 57
     assert mail.html.count('<a class="fill"') == 1
@@ -531,7 +559,7 @@ async def test_confirmation_is_short_with_one_button_before_the_codes(desk):
 async def test_transfer_mails_name_the_sender_and_share_no_links_or_codes(desk):
     order = await desk.register("Ada", "dinner", guests=[None])
     await desk.mails()
-    box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
+    box = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
     await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
     mails = await desk.mails()
     assert mails.keys() == {"Ada", "Bob"}
@@ -548,7 +576,7 @@ async def test_transfer_mails_name_the_sender_and_share_no_links_or_codes(desk):
 async def test_transfer_by_a_guest_notifies_guest_contact_and_new_holder(desk):
     order = await desk.register("Ada", guests=["Grace"])
     await desk.mails()
-    box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
+    box = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
     await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
     mails = await desk.mails()
     assert {name: mail.message["subject"].partition(":")[0] for name, mail in mails.items()} == {
@@ -562,7 +590,7 @@ async def test_transfer_by_a_guest_notifies_guest_contact_and_new_holder(desk):
 async def test_transfer_of_a_guests_ticket_by_the_contact_names_the_contact(desk):
     order = await desk.register("Ada", guests=["Grace"])
     await desk.mails()
-    box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob"), of_contact=True))
+    box = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob"), of_contact=True))
     await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
     assert "Ada has passed a ticket on to you" in (await desk.mails())["Bob"].text
 
@@ -570,7 +598,7 @@ async def test_transfer_of_a_guests_ticket_by_the_contact_names_the_contact(desk
 async def test_transfer_mail_does_not_name_an_erased_sender(desk):
     order = await desk.register("Ada", guests=[None])
     await desk.mails()
-    box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
+    box = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
     await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
     await desk.stage.vault.destroy([order.box.key_id])
     assert "Someone has passed a ticket on to you" in (await desk.mails())["Bob"].text
@@ -580,7 +608,7 @@ async def test_unpaid_order_gets_one_reminder_with_the_remaining_amount(desk):
     order = await desk.register("Ada", "rust", "dinner", payment=PaymentMethod.TRANSFER)
     await desk.register("Bob", payment=PaymentMethod.AT_DOOR)
     await desk.mails()
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 1900))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=1900))
     await desk.mails()
     desk.stage.clock.ms += 11 * DAY_MS - 1
     assert await desk.mails() == {}
@@ -598,7 +626,7 @@ async def test_reminder_is_dropped_by_payment_or_cancellation_and_delayed_by_ext
     cancelled = await desk.register("Bob", payment=PaymentMethod.TRANSFER)
     extended = await desk.register("Eve", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.submit(RecordPayment(paid.id, person_of("Ada"), 4900))
+    await desk.submit(RecordPayment(paid.id, person_of("Ada"), amount_minor=4900))
     await desk.submit(Cancel(cancelled.id))
     await desk.submit(ExtendHold(extended.id, 20 * 24 * 3600))
     await desk.mails()
@@ -656,17 +684,17 @@ async def test_second_confirmation_links_to_an_earlier_active_order(desk):
     assert link not in (await desk.mails())["Ada"].text
 
 
-async def erase_person(desk: MailHarness, order: Registration, name: str) -> set[str]:
+async def erase_person(mailer: MailHarness, order: Registration, name: str) -> set[str]:
     """Erase a person as the registration service does, and return the recipients of the remaining mails."""
     for ticket in order.seats:
         if ticket.box is not None and ticket.person == person_of(name):
-            await desk.submit(
-                AttributeKey(person_of(name), ticket.box.key_id, order.id, True), actor=Actor.SYSTEM
+            await mailer.submit(
+                AttributeKey(person_of(name), ticket.box.key_id, order.id, whole=True), actor=Actor.SYSTEM
             )
-    await desk.submit(ErasePerson(person_of(name)))
-    await desk.stage.publish()
-    await desk.parts.plan()
-    return {mail.recipient.partition("@")[0] for mail in desk.stage.mails()}
+    await mailer.submit(ErasePerson(person_of(name)))
+    await mailer.stage.publish()
+    await mailer.parts.plan()
+    return {mail.recipient.partition("@")[0] for mail in mailer.stage.mails()}
 
 
 @pytest.mark.parametrize(("name", "remaining"), [("Grace", {"hugo"}), ("Ada", set())])
@@ -680,7 +708,7 @@ async def test_mails_that_name_an_erased_person_are_deleted(desk, name, remainin
 async def test_erasing_the_sender_deletes_the_transfer_mails_that_name_them(desk):
     order = await desk.register("Ada", guests=[None])
     await desk.mails()
-    box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
+    box = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
     await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
     assert "Ada" in (await desk.mails())["Bob"].text
     await desk.register("Bob")
@@ -708,10 +736,10 @@ async def test_cancelled_event_sends_no_payment_request_or_reminder(desk):
 
 
 async def test_event_cancellation_mail_shows_the_reduced_price_and_asks_for_bank_details(desk):
-    await desk.stage.ask(AdoptRules(VERSION_7))
+    await desk.stage.submit(AdoptRules(VERSION_7))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900))
     await desk.mails()
     await desk.submit(ReturnMoney(order.id, percent=20))
     await desk.mails()
@@ -723,10 +751,10 @@ async def test_event_cancellation_mail_shows_the_reduced_price_and_asks_for_bank
 
 
 async def test_mail_in_test_mode_says_that_codes_are_invalid_at_the_door(desk):
-    await desk.stage.ask(AdoptRules(VERSION_7))
+    await desk.stage.submit(AdoptRules(VERSION_7))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.submit(RecordPayment(order.id, person_of("Ada"), 4900, practice=True))
+    await desk.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=4900, practice=True))
     text = " ".join((await desk.mails())["Ada"].text.split())
     assert "This is a test order" in text
     assert "aren’t valid at the door" in text
@@ -734,23 +762,27 @@ async def test_mail_in_test_mode_says_that_codes_are_invalid_at_the_door(desk):
 
 async def test_calendar_sequence_keeps_rising_after_a_restore():
     """Facts lost in the restore had higher sequence numbers than the next ones."""
-    stage = await NotificationHarness().begin()
-    await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
-    event = await stage.event()
-    await stage.ask(MarkRestored(stage.clock.ms, 10_000), event, actor=Actor.SYSTEM)
-    await stage.register(event)
-    await stage.publish()
-    await stage.parts().run()
-    (mail,) = stage.mails()
+    harness = await NotificationHarness().begin()
+    await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+    event = await harness.event()
+    await harness.submit(MarkRestored(harness.clock.ms, skip_seats=10_000), event, actor=Actor.SYSTEM)
+    await harness.register(event)
+    await harness.publish()
+    await harness.new_process().run()
+    (mail,) = harness.mails()
     assert parse_mail(mail.content).calendar.sequence > 10_000
 
 
 async def test_an_unpaid_booking_gets_one_reminder(desk):
-    await desk.stage.ask(AdoptRules(NEWEST_RULES))
+    await desk.stage.submit(AdoptRules(NEWEST_RULES))
     for is_later in False, True, True:
-        box = await desk.stage.box(desk.event, Person("Ada", address_of("Ada"), quiet=is_later, listed=True))
-        body = Register(person_of("Ada"), box, ("std",), 1, payment=PaymentMethod.TRANSFER, booking="bok_1")
-        await desk.stage.ask(body, desk.event, actor=Actor.REGISTRANT)
+        box = await desk.stage.encrypt_person(
+            desk.event, Person("Ada", address_of("Ada"), quiet=is_later, listed=True)
+        )
+        body = Register(
+            person_of("Ada"), box, ("std",), form_version=1, payment=PaymentMethod.TRANSFER, booking="bok_1"
+        )
+        await desk.stage.submit(body, desk.event, actor=Actor.REGISTRANT)
     assert await desk.mails() == {}
     desk.stage.clock.ms += 12 * DAY_MS
     assert "left to pay for all dates" in (await desk.mails())["Ada"].text

@@ -22,13 +22,13 @@ from typing import Any
 import pytest
 
 from tests.support.manual_clock import ManualClock
-from tests.support.platform import quick, running_platform
-from tests.support.preflight.fitting import configured
+from tests.support.platform import fast_settings, running_platform
 from tests.support.preflight.kafka import cluster_of
 from tests.support.preflight.kafka import kafka_findings as kafka_judged
 from tests.support.preflight.postgres import FLAWLESS, STANDBY
 from tests.support.preflight.postgres import postgres_findings as postgres_judged
-from tests.support.processing.bench import ProcessingHarness
+from tests.support.preflight.valid_config import load_valid_config
+from tests.support.processing.harness import ProcessingHarness
 from veltrix.adapters.etcd.inspection import Inspection, Server
 from veltrix.adapters.kafka import KafkaLog, KafkaSettings
 from veltrix.adapters.kafka.inspection import Cluster
@@ -38,21 +38,21 @@ from veltrix.app.connections import ConnectionLimits, Connections
 from veltrix.app.disk_check import DiskCheck
 from veltrix.app.engines import EngineChecks, StartupWait
 from veltrix.app.operations_server import OperationsApp, Status
-from veltrix.cli.top.scraping import Page, parsed
+from veltrix.cli.top.scraping import Page, parse_metrics
 from veltrix.cli.top.view import View
 from veltrix.domain import limits
 from veltrix.jobs.stalls import Stall, WorkKind
 from veltrix.observability import catalogue
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.metrics import Metrics
-from veltrix.ops.canary import told
+from veltrix.ops.canary import check_notice
 from veltrix.ops.doctor import judge_expiry, judge_owners, judge_service, judge_terms
 from veltrix.ops.findings import CheckResult, Finding, of_findings
 from veltrix.ops.open_work import judge_refunds, judge_stalls, judge_webhooks
 from veltrix.ops.payment_accounts import judge_unreachable
 from veltrix.ops.preflight.etcd import judge_etcd
 from veltrix.ops.preflight.postgres import judge_postgres
-from veltrix.ops.progress import Standing, judge_progress
+from veltrix.ops.progress import StalledPartition, judge_progress
 from veltrix.ports.client_statistics import BrokerFigures, ClientFigures
 from veltrix.ports.documents import Document
 from veltrix.ports.errors import TermsBehind, Unavailable
@@ -111,7 +111,7 @@ def full_disk(monkeypatch: pytest.MonkeyPatch) -> DiskCheck:
 
 def too_many_connections() -> Connections:
     """Return a connection tracker that has refused one connection."""
-    connections = Connections(ConnectionLimits(1, 1), Metrics())
+    connections = Connections(ConnectionLimits(most=1, per_address=1), Metrics())
     connections._count("full")
     return connections
 
@@ -131,14 +131,14 @@ async def broker_shortage_message() -> str:
             return 1
 
     log: Any = KafkaLog.__new__(KafkaLog)
-    log._admin, log._brokers = Admin(), [Broker(number, "kafka", 9092) for number in range(3)]
+    log._admin, log._brokers = Admin(), [Broker(number, "kafka", port=9092) for number in range(3)]
     log._settings = KafkaSettings(("kafka:9092",), min_insync=2)
     return str(await log.shortage())
 
 
 async def failed_startup_wait() -> StartupWait:
     """Return the startup state of a process that could not reach Kafka."""
-    wait = StartupWait(ManualClock(), 0.0)
+    wait = StartupWait(ManualClock(), wait_s=0.0)
 
     async def attempt() -> None:
         raise Unavailable("no broker answers (refused); check that Kafka runs")
@@ -150,13 +150,27 @@ async def failed_startup_wait() -> StartupWait:
 
 def one_broker_gone(metrics: Metrics) -> None:
     """Record metrics in which two of three brokers are connected."""
-    brokers = {name: BrokerFigures(name != "3", 0, 0, 0, 0, 0) for name in ("1", "2", "3")}
-    metrics.kafka_client("log-append", ClientFigures(0, 0, 0, 0, 0, 0, brokers))
+    brokers = {
+        name: BrokerFigures(name != "3", rtt_s=0, rtt_max_s=0, errors=0, timeouts=0, retries=0)
+        for name in ("1", "2", "3")
+    }
+    metrics.kafka_client(
+        "log-append",
+        ClientFigures(
+            queue_messages=0,
+            queue_bytes=0,
+            sent_messages=0,
+            sent_bytes=0,
+            received_messages=0,
+            received_bytes=0,
+            brokers=brokers,
+        ),
+    )
 
 
 def lagging_replica_findings() -> list[Finding]:
     """Return the findings for a command topic with one replica out of sync."""
-    cluster = cluster_of(configured().config)
+    cluster = cluster_of(load_valid_config().config)
     assert cluster.topics is not None
     commands = replace(cluster.topics.commands, in_sync=2)
     return kafka_judged(replace(cluster, topics=replace(cluster.topics, commands=commands)))
@@ -164,7 +178,7 @@ def lagging_replica_findings() -> list[Finding]:
 
 def missing_topic_findings() -> list[Finding]:
     """Return the findings for a Kafka cluster without the command topic."""
-    cluster = cluster_of(configured().config)
+    cluster = cluster_of(load_valid_config().config)
     assert cluster.topics is not None
     commands = replace(cluster.topics.commands, exists=False)
     return kafka_judged(replace(cluster, topics=replace(cluster.topics, commands=commands)))
@@ -175,7 +189,9 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
     silent = (("kafka-2:9092", "accepts connections, but does not answer"),)
     primary_lost = list(judge_postgres([STANDBY], "ledger"))
     no_etcd = Inspection((Server("etcd-1:2379", "timed out"),), "no endpoint answers")
-    mail = await told("reg_1", lambda _: asyncio.sleep(0, [("email", "pending", "421")]), within_s=0.01)
+    mail = await check_notice(
+        "reg_1", lambda _: asyncio.sleep(0, [("email", "pending", "421")]), within_s=0.01
+    )
     all_owned = {f"partition/{number}" for number in range(12)} | {"ticker", "checker"}
     return {
         "a Kafka broker": Failure(findings=lagging_replica_findings(), metrics=one_broker_gone),
@@ -200,7 +216,7 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
         "the vault's database": Failure(no_keys=True, findings=primary_lost),
         "all of etcd": Failure(
             engines={"etcd": Unavailable("timed out")},
-            findings=list(judge_etcd(configured().config, no_etcd)),
+            findings=list(judge_etcd(load_valid_config().config, no_etcd)),
         ),
         "etcd restored or replaced": Failure(
             stopped={0: STALE_TERMS_ERROR}, results=[judge_terms(TermsBehind(STALE_TERMS_ERROR))]
@@ -220,7 +236,7 @@ async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
         "a record that stops a partition": Failure(
             stuck=True,
             stopped={0: "record 4 cannot be decided: refused. Repair what this names"},
-            results=judge_progress([Standing(0, 4, 9)]),
+            results=judge_progress([StalledPartition(partition=0, offset=4, waiting=9)]),
         ),
         "more connections than open files": Failure(connections=too_many_connections()),
         "a wrong clock": Failure(clock=skewed_clock(60)),
@@ -243,11 +259,13 @@ def money_failures() -> dict[str, Failure]:
             metrics=provider_down,
         ),
         "a payment, refund, booking or job is stalled": Failure(
-            results=judge_stalls([Stall(WorkKind.JOB, "acme", "job_1", "", 0, "unavailable")], 600_000),
+            results=judge_stalls(
+                [Stall(WorkKind.JOB, "acme", "job_1", "", since_ms=0, problem="unavailable")], 600_000
+            ),
             metrics=lambda metrics: metrics.oldest_due("job", 600),
         ),
         "online refunds": Failure(
-            results=judge_refunds([Document("acme", "", "pay_1-1", b"", 0, "evt_1")]),
+            results=judge_refunds([Document("acme", "", "pay_1-1", b"", created_ms=0, event="evt_1")]),
             metrics=lambda metrics: metrics.refunds_unresolved({"hour": 1}),
         ),
         "a provider's webhooks are refused": Failure(
@@ -260,18 +278,18 @@ async def get_readyz(failure: Failure) -> tuple[int, dict[str, Any]]:
     """Return the status and body of the registration service's `/readyz` once the failure has persisted."""
     if failure.startup_wait is not None:
         status = Status(diagnose=failure.startup_wait.diagnose)
-        code, body, _ = OperationsApp(status, Metrics("1"))._answer({"path": "/readyz", "method": "GET"})
+        code, body, _ = OperationsApp(status, Metrics("1"))._respond({"path": "/readyz", "method": "GET"})
         return code, json.loads(body)
     checks = EngineChecks({name: failing_probe(error) for name, error in failure.engines.items()})
     for _ in range(2):
-        await asyncio.gather(*(checks._ask(name) for name in failure.engines))
+        await asyncio.gather(*(checks._probe(name) for name in failure.engines))
 
     def diagnose() -> list[Diagnosis]:
         sources = (checks, failure.disk, failure.connections, failure.clock)
         return [diagnosis for source in sources if source is not None for diagnosis in source.diagnose()]
 
     problem = failure.shortage or (failure.disk.problem if failure.disk else "")
-    settings = quick(
+    settings = fast_settings(
         halted=failure.halted,
         diagnose=diagnose,
         log_problem=lambda: problem,
@@ -302,7 +320,7 @@ def page_of(service: str, problems: list[Diagnosis], metrics: Callable[[Metrics]
     """Return the metrics page that `veltrix top` would fetch from a process."""
     registry = Metrics("1", service, catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS)
     metrics(registry)
-    return Page(f"http://{service}", 0.0, parsed(registry.page()[0].decode()), problems=problems)
+    return Page(f"http://{service}", 0.0, parse_metrics(registry.page()[0].decode()), problems=problems)
 
 
 async def tool_outputs(failure: Failure) -> tuple[int, dict[str, str]]:
@@ -319,7 +337,9 @@ async def tool_outputs(failure: Failure) -> tuple[int, dict[str, str]]:
         page_of("processing", list(processing.diagnose()), lambda _: None),
         page_of("notification", [], failure.metrics),
     ]
-    pages += [Page("http://gone", 0.0, error="Connection refused")] if failure.process_unreachable else []
+    pages += (
+        [Page("http://gone", at_s=0.0, error="Connection refused")] if failure.process_unreachable else []
+    )
     frame = View().frame(pages, "now")
     assert all(row["remedy"] for row in frame.problems), frame.problems
     return code, {

@@ -51,6 +51,6 @@ def test_many_rare_events_do_not_evict_the_busiest():
     hot = count_accepted(HotEvents(FakeClock(), most=100), hot=500)
     for number in range(10_000):
         hot.count(f"once-{number}", "accepted")
-    assert len(hot._now) <= 100
+    assert len(hot._current) <= 100
     assert hot.top(1)[0]["event"] == "hot"
     assert hot.top(1)[0]["commands"] == 500

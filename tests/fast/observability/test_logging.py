@@ -57,13 +57,13 @@ def test_levels_below_the_configured_one_are_not_written(stream):
 
 def test_repeated_failure_warns_once_and_backs_off_until_recovery(stream):
     trouble = logs.get_logger("notification").trouble("planning_interrupted", 0.05, 2.0)
-    trouble.over()
-    waits_s = [trouble.again(OSError("no ledger"), partition=3) for _ in range(40)]
+    trouble.record_success()
+    waits_s = [trouble.record_failure(OSError("no ledger"), partition=3) for _ in range(40)]
     assert waits_s[:7] == [0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 2.0]
     assert waits_s[-1] == 2.0
-    trouble.over()
-    trouble.over()
-    assert trouble.again(OSError("again")) == 0.05
+    trouble.record_success()
+    trouble.record_success()
+    assert trouble.record_failure(OSError("again")) == 0.05
     logged = lines(stream)
     assert [line["level"] for line in logged] == ["warning", *["debug"] * 39, "info", "warning"]
     assert {**logged[0], "time": ""} == {

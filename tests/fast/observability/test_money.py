@@ -17,9 +17,9 @@ from tests.support.payments.shop import (
     start_online_payment,
     wait_for_status,
 )
-from tests.support.platform import Platform, running_platform, strong_key
+from tests.support.platform import Platform, new_idempotency_key, running_platform
 from veltrix.adapters.payment_providers.stripe import Stripe
-from veltrix.cli.top.scraping import Page, parsed
+from veltrix.cli.top.scraping import Page, parse_metrics
 from veltrix.cli.top.view import View
 from veltrix.domain import limits
 from veltrix.jobs.runner import JobKind, NoProgress
@@ -67,7 +67,7 @@ class Shop:
             )
             return response.is_success and response.json()["refunds"][0]["state"] != "requested"
 
-        key = strong_key()
+        key = new_idempotency_key()
         await eventually(is_refunded)
         return checkout["id"]
 
@@ -86,7 +86,9 @@ class Shop:
 
     async def top(self):
         await self.platform.service.monitor.measure()
-        page = Page("http://house", 0.0, parsed(self.metrics.page()[0].decode()), problems=[])
+        page = Page(
+            "http://house", at_s=0.0, samples=parse_metrics(self.metrics.page()[0].decode()), problems=[]
+        )
         return [row["problem"] for row in View().frame([page], "now").problems]
 
     async def doctor(self):
@@ -102,7 +104,7 @@ async def running_shop():
     provider = Stripe(stripe.url, metrics)
     with closing(stripe):
         async with running_platform(payment_providers={"stripe": provider}, meters=metrics) as platform:
-            await platform.adopted()
+            await platform.wait_for_rules_adoption()
             account = {"provider": "stripe", "secret": KEY, "notice_secret": stripe.signing_secret}
             assert (await platform.organizer.put("/v1/payment-account", json=account)).is_success
             yield Shop(platform, stripe, metrics, await platform.open_event(**TERMS))
@@ -262,7 +264,7 @@ async def test_a_refused_job_counts_as_failed_and_a_retried_one_as_stalled():
         raise Unavailable("the disk")
 
     async with running_shop() as shop:
-        runner, key = shop.platform.service.jobs, ApiKey("key_1", "acme", frozenset(), "", 0)
+        runner, key = shop.platform.service.jobs, ApiKey("key_1", "acme", frozenset(), "", created_ms=0)
         kinds = [JobKind(step.__name__, NoProgress, NoProgress, step) for step in (refuse, fail)]
         runner.register(*kinds)
         _, retried = [await runner.start(key, kind, NoProgress()) for kind in kinds]
@@ -310,7 +312,9 @@ def test_store_gauges_are_not_summed_across_processes_but_counters_are():
     values = {name: values_of(metrics.read()) for name, metrics in processes.items()}
     serve = [MergedPage(Metrics(), tuple).render("", values)[0]]
     for bodies in (serve, [metrics.page()[0] for metrics in processes.values()]):
-        pages = [Page(f"http://{index}", 0.0, parsed(body.decode())) for index, body in enumerate(bodies)]
+        pages = [
+            Page(f"http://{index}", 0.0, parse_metrics(body.decode())) for index, body in enumerate(bodies)
+        ]
         assert View().frame(pages, "now").money == {
             "oldest_due_s": {"job": 100},
             "failing_providers": [],

@@ -11,7 +11,7 @@ from contextlib import suppress
 import pytest
 
 from tests.support.domain.partition import event_spec
-from tests.support.processing.bench import ProcessingHarness
+from tests.support.processing.harness import ProcessingHarness
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.ops import audit as audits
 from veltrix.ops.audit import audit
@@ -43,13 +43,13 @@ class SnapshotTrackingLedger:
 @pytest.mark.parametrize(("added", "lost"), [(0, 0), (1, 0), (0, 1)])
 async def test_snapshot_is_closed_whether_the_audit_passes_or_fails(added: int, lost: int) -> None:
     """An open snapshot holds up the server and causes a traceback when the event loop closes."""
-    bench = ProcessingHarness()
-    bench.partition.create(event_spec())
-    await bench.run_until_decided(await bench.processor(), await bench.append_asked())
-    del bench.log._records[0][len(bench.log._records[0]) - lost :]
-    ledger = SnapshotTrackingLedger(bench.ledger, added)
+    harness = ProcessingHarness()
+    harness.partition.create(event_spec())
+    await harness.run_until_decided(await harness.processor(), await harness.append_partition_commands())
+    del harness.log._records[0][len(harness.log._records[0]) - lost :]
+    ledger = SnapshotTrackingLedger(harness.ledger, added)
     with suppress(Mismatch):
-        report = await audit(bench.log, ledger, lambda part, done, total: None)
+        report = await audit(harness.log, ledger, lambda part, done, total: None)
         assert report.passed is not (added or lost)
     assert (ledger.read, ledger.open) == (True, False)
 
@@ -59,15 +59,17 @@ async def test_audit_reports_progress_and_restores_garbage_collection(
 ) -> None:
     monkeypatch.setattr(audits, "_REPORTED_EVERY", 1)
     monkeypatch.setattr(audits, "_COLLECTED_EVERY", 1)
-    bench = ProcessingHarness()
-    bench.partition.create(event_spec())
-    await bench.run_until_decided(await bench.processor(), await bench.append_asked())
+    harness = ProcessingHarness()
+    harness.partition.create(event_spec())
+    await harness.run_until_decided(await harness.processor(), await harness.append_partition_commands())
     progress: dict[str, list[tuple[int, int]]] = {}
     report = await audit(
-        bench.log, bench.ledger, lambda part, done, total: progress.setdefault(part, []).append((done, total))
+        harness.log,
+        harness.ledger,
+        lambda part, done, total: progress.setdefault(part, []).append((done, total)),
     )
     rows = sum(report.rows.values())
     assert progress["Replaying"][-1] == (report.commands, report.commands)
     assert progress["Comparing"] == [(done, rows) for done in range(report.partitions + 1, rows + 1)]
     assert gc.isenabled()
-    assert any(tracked is bench for tracked in gc.get_objects()), "frozen objects are never collected"
+    assert any(tracked is harness for tracked in gc.get_objects()), "frozen objects are never collected"

@@ -16,7 +16,7 @@ from veltrix.ports.ledger import Term
 from veltrix.ports.log import LogRecord
 from veltrix.processing.batch import decide_batch, read_entries
 
-TERM = Term(1, 1)
+TERM = Term(epoch=1, revision=1)
 
 
 async def replay_across_logs(recorded, lengths):

@@ -33,11 +33,13 @@ def half_rebooked():
     new = sale.partition.registration(sale.register("std"))
     sale.ask(LeaveOccurrence(old, sale.partition.registration(old).person, new.id, (1,)), actor=Actor.SYSTEM)
     handover = sale.partition.registration(old).account.rebooked
-    return sale, JoinOccurrence(new.id, new.person, (2,), handover, True)
+    return sale, JoinOccurrence(new.id, new.person, (2,), handover, confirm=True)
 
 
 async def problems_with(sale, documents):
-    audit = JournalAudit(sale.ledger, 1, MemoryJournal(), documents, no_rebookings())
+    audit = JournalAudit(
+        sale.ledger, partitions=1, store=MemoryJournal(), documents=documents, rebookings=no_rebookings()
+    )
     return (await audit.run(1_000, lambda done, total: None)).problems
 
 
@@ -79,7 +81,7 @@ async def test_store_that_lags_or_awaits_a_rebuild_passes():
 async def test_money_in_transit_is_stuck_unless_a_job_is_at_work():
     """A job that is finished, far in the future or for another event does not count."""
     (sale, _), documents = half_rebooked(), MemoryDocuments()
-    job = Document(ORGANIZER, "job", "job_1", b"", 0, sale.event, due_ms=21_000)
+    job = Document(ORGANIZER, "job", "job_1", b"", created_ms=0, event=sale.event, due_ms=21_000)
     await documents.add(
         [
             replace(job, id="job_2", due_ms=0),

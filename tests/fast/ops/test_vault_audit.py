@@ -69,8 +69,8 @@ async def test_wrong_key_is_reported_as_lost():
 
 
 async def register_with_records_under_an_old_key(platform):
-    office = RefundFileClient(platform, await platform.open_event(**TERMS, answers_kept_days=1))
-    ada = await platform.ledger.registration((await office.paid("Ada", IBAN))["id"])
+    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, answers_kept_days=1))
+    ada = await platform.ledger.registration((await refund_client.paid("Ada", IBAN))["id"])
     for path, body in (("/note", {"text": "Front row"}), ("", {"contact": {"name": "Ada L."}})):
         assert (await platform.organizer.patch(f"/v1/registrations/{ada.id}{path}", json=body)).is_success
     return ada

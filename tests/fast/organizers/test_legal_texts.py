@@ -14,8 +14,8 @@ PATH = "/v1/legal-texts"
 
 async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
     """The text is Markdown without HTML. It must survive a client that reads and saves the branding."""
-    async with mail_account_harness(tmp_path) as office:
-        platform, event = office.platform, await office.platform.open_event()
+    async with mail_account_harness(tmp_path) as harness:
+        platform, event = harness.platform, await harness.platform.open_event()
         typed = {
             "imprint": {"text": "# Us\n\n**Pottery** <script>x</script>"},
             "terms": {"url": "https://a.example/t"},
@@ -32,8 +32,8 @@ async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
         assert ("<b>Pottery</b>" in page, "<script>x" in page) == (True, False)
         assert 'href="/legal/acme/imprint"' in (await platform.public.get(f"/e/{event}")).text
         await platform.register(event, person())
-        await until(office.files)
-        assert "http://house/legal/acme/imprint" in office.files()[0].get_body(("plain",)).get_content()
+        await until(harness.files)
+        assert "http://house/legal/acme/imprint" in harness.files()[0].get_body(("plain",)).get_content()
         await platform.organizer.patch(PATH, json={"imprint": {"url": "https://a.example/i"}})
         for path in ("acme/imprint", "acme/terms", "acme/logo", "other/imprint"):
             assert (await platform.public.get(f"/legal/{path}")).status_code == 404

@@ -81,9 +81,9 @@ async def test_short_addresses_per_event_are_limited():
 
 
 async def test_share_page_offers_addresses_qr_code_and_poster():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(slug="summer")
-        member = await browser()
+        member = await sign_in()
         page = await member.open(f"/console/events/{event}/share")
         assert "/e/acme/summer" in page and "/embed.js" in page
         assert "is not a short address" in await member.send({"word": "no way"})

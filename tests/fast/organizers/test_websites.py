@@ -5,7 +5,7 @@ from __future__ import annotations
 import icalendar
 import pytest
 
-from tests.support.platform import person, quick, running_platform
+from tests.support.platform import fast_settings, person, running_platform
 from veltrix.organizers.websites import origin_of
 
 
@@ -88,7 +88,7 @@ def test_website_is_reduced_to_its_origin_or_rejected(given, origin):
 
 async def test_a_form_without_script_leads_to_the_page_in_a_new_tab():
     """The framed response contains a link, because the private order page cannot be framed."""
-    async with running_platform(quick()) as platform:
+    async with running_platform(fast_settings()) as platform:
         event = await platform.open_event()
         assert f'action="/embed/{event}"' in (await platform.public.get(f"/embed/{event}?lang=en")).text
         page = (await platform.public.get(f"/embed/{event}?lang=en&step=details")).text

@@ -10,9 +10,9 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from veltrix.outbound import addresses
-from veltrix.outbound.addresses import Allowed, literal, special_use
+from veltrix.outbound.addresses import AddressPolicy, parse_ip_literal, special_use
 
-PUBLIC = Allowed()
+PUBLIC = AddressPolicy()
 NETWORKS = [
     ipaddress.ip_network(text)
     for text, _ in (*addresses._IPV4, *addresses._IPV6, ("2000::/3", ""), ("::ffff:0:0/96", ""))
@@ -85,21 +85,21 @@ def test_public_addresses_pass(host):
 
 
 def test_allow_list_admits_only_the_listed_networks():
-    allowed = Allowed(["10.1.0.0/16", "fd00:1::/32"])
+    allowed = AddressPolicy(["10.1.0.0/16", "fd00:1::/32"])
     assert allowed.refusal("10.1.255.255") is None
     assert allowed.refusal("::ffff:10.1.0.1") is None
     assert allowed.refusal("fd00:1::5") is None
-    assert allowed.listed("10.1.0.1")
-    assert not allowed.listed("8.8.8.8")
+    assert allowed.is_listed("10.1.0.1")
+    assert not allowed.is_listed("8.8.8.8")
     for host in ("10.2.0.0", "10.0.255.255", "fd00:2::", "::1", "127.0.0.1"):
         assert allowed.refusal(host) is not None
 
 
 def test_allowing_nat64_does_not_admit_private_addresses_behind_it():
-    allowed = Allowed(["64:ff9b::/96"])
+    allowed = AddressPolicy(["64:ff9b::/96"])
     assert allowed.refusal("64:ff9b::808:808") is None
     assert "private" in (allowed.refusal("64:ff9b::a00:1") or "")
-    assert Allowed(["64:ff9b::/96", "10.0.0.0/8"]).refusal("64:ff9b::a00:1") is None
+    assert AddressPolicy(["64:ff9b::/96", "10.0.0.0/8"]).refusal("64:ff9b::a00:1") is None
 
 
 @pytest.mark.parametrize(
@@ -107,19 +107,19 @@ def test_allowing_nat64_does_not_admit_private_addresses_behind_it():
     ["127.0.0.1", "0x7f.1", "2130706433", "0177.1", "127.1", "0x7f000001", "017700000001", "127.0.0.1."],
 )
 def test_every_loopback_notation_is_normalized(host):
-    assert literal(host) == "127.0.0.1"
+    assert parse_ip_literal(host) == "127.0.0.1"
 
 
 @pytest.mark.parametrize(("host", "expected"), [("[::ffff:127.0.0.1]", "::ffff:7f00:1"), ("::1", "::1")])
 def test_ipv6_literals_are_parsed_with_or_without_brackets(host, expected):
-    assert ipaddress.ip_address(literal(host) or "") == ipaddress.ip_address(expected)
+    assert ipaddress.ip_address(parse_ip_literal(host) or "") == ipaddress.ip_address(expected)
 
 
 @pytest.mark.parametrize(
     "host", ["example.org", "1.example.org", "0x7f.example", "a1", "dead.beef", "x.1", ""]
 )
 def test_host_names_are_not_address_literals(host):
-    assert literal(host) is None
+    assert parse_ip_literal(host) is None
 
 
 @given(st.integers(0, 2**32 - 1), st.sampled_from(["{0}", "{0:#x}", "{1}.{2}", "0{1:o}.{2:#x}"]))
@@ -129,7 +129,7 @@ def test_unusual_literals_are_parsed_like_the_system_resolver(value, form):
         resolved = socket.getaddrinfo(host, 0, family=socket.AF_INET, flags=socket.AI_NUMERICHOST)[0][4][0]
     except OSError:
         return
-    assert literal(host) == resolved
+    assert parse_ip_literal(host) == resolved
 
 
 def test_mapped_address_is_classified_as_ipv4():

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from tests.support.platform import until
 from veltrix.domain import limits
-from veltrix.outbound.exchange import Answered, Exchange, Unanswered
+from veltrix.outbound.exchange import ClientResponse, Exchange, NoResponse
 
 REQUEST = b"POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{}"
 Talk = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
@@ -60,13 +60,15 @@ async def connected(*responses: bytes, then_close: bool = False):
 )  # fmt: skip
 async def test_valid_responses_are_parsed(response, status, beginning, reusable):
     async with connected(response) as exchange:
-        assert await exchange.send(REQUEST, 15.0) == Answered(status, None, beginning)
+        assert await exchange.send(REQUEST, 15.0) == ClientResponse(status, retry_after=None, body=beginning)
         assert exchange.reusable is reusable
 
 
 async def test_a_body_without_a_length_ends_with_its_connection():
     async with connected(b"HTTP/1.1 500 Oops\r\n\r\nbecause", then_close=True) as exchange:
-        assert await exchange.send(REQUEST, 15.0) == Answered(500, None, b"because")
+        assert await exchange.send(REQUEST, 15.0) == ClientResponse(
+            status=500, retry_after=None, body=b"because"
+        )
         assert not exchange.reusable
 
 
@@ -75,7 +77,7 @@ async def test_one_connection_serves_consecutive_requests():
     async with connected(*responses) as exchange:
         for number in range(4):
             response = await exchange.send(REQUEST, 15.0)
-            assert (response.status, response.beginning) == (200 + number, b"%d" % number)
+            assert (response.status, response.body) == (200 + number, b"%d" % number)
 
 
 async def test_extra_response_makes_the_connection_unusable():
@@ -122,7 +124,7 @@ async def test_cancelled_request_makes_the_connection_unusable():
 )  # fmt: skip
 async def test_malformed_response_raises_unanswered(response):
     async with connected(response) as exchange:
-        with pytest.raises(Unanswered):
+        with pytest.raises(NoResponse):
             await exchange.send(REQUEST, 15.0)
         assert not exchange.reusable
 
@@ -168,11 +170,11 @@ def test_arbitrary_bytes_give_a_valid_response_or_raise_unanswered(parts, breaks
         exchange.connection_lost(OSError() if breaks else None)
         try:
             response = await sending
-        except Unanswered:
+        except NoResponse:
             assert transport.closed
         else:
             assert 200 <= response.status <= 999
-            assert len(response.beginning) <= limits.WEBHOOK_EXCERPT_BYTES
+            assert len(response.body) <= limits.WEBHOOK_EXCERPT_BYTES
         assert not exchange.reusable
 
     asyncio.run(play())

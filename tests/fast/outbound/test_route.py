@@ -18,11 +18,11 @@ from veltrix.app.notification_ports import poster_of
 from veltrix.app.problems.destinations import send_heartbeat
 from veltrix.app.service_settings import identity_provider_of, payment_providers_of
 from veltrix.config import load
-from veltrix.config.kinds import Wrong
+from veltrix.config.kinds import InvalidSetting
 from veltrix.config.outbound import ProxyUrl
-from veltrix.outbound.addresses import Allowed
+from veltrix.outbound.addresses import AddressPolicy
 from veltrix.outbound.client import HttpClient, NotSent
-from veltrix.outbound.guard import Names
+from veltrix.outbound.guard import HostResolver
 from veltrix.outbound.route import Route
 from veltrix.ports.payment_provider import ProviderAccount
 
@@ -93,7 +93,7 @@ async def post_through_proxy(network, allowed, *addresses, host="hooks.example")
         resolved = addresses if name == host else ["127.0.0.1"]
         return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (address, port)) for address in resolved]
 
-    client = HttpClient(Allowed(allowed), Route(network.proxy), names=Names(resolve))
+    client = HttpClient(AddressPolicy(allowed), Route(network.proxy), names=HostResolver(resolve))
     try:
         return await client.request("POST", f"https://{host}:{network.port}/", {}, b"")
     finally:
@@ -134,7 +134,7 @@ async def test_a_refusing_proxy_is_not_bypassed(network):
 )
 def test_an_unusable_proxy_is_refused_without_its_password(url, tmp_path):
     """Configuration errors are logged."""
-    with pytest.raises(Wrong) as refusal:
+    with pytest.raises(InvalidSetting) as refusal:
         ProxyUrl().parse(url, tmp_path)
     assert "hidden" not in str(refusal.value)
 

@@ -10,7 +10,7 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.refunds import cancel_as_attendee
 from tests.support.payments.restores import restorable_shop
 from tests.support.platform import person
-from tests.support.tasks.stage import advance_to_task_review, member, tasks_of_kind
+from tests.support.tasks.organization import advance_to_task_review, member, tasks_of_kind
 
 DAY_MINUTES = 24 * 60
 COURSE = {
@@ -24,7 +24,9 @@ COURSE = {
 async def _ask_to_cancel(shop):
     owner, path = await member(shop), f"/console/events/{shop.event}"
     await owner.open(path)
-    owner.page = await owner.client.post(path, data={"csrf": owner.hidden()["csrf"], "action": "cancel"})
+    owner.page = await owner.client.post(
+        path, data={"csrf": owner.hidden_fields()["csrf"], "action": "cancel"}
+    )
     return owner
 
 

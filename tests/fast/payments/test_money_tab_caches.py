@@ -21,7 +21,7 @@ SEEDS = (*BOOKS_SEEDS[:2], 1, 2, 6, PARTIAL_REFUNDS_EVERY, DAYS_EVERY)
 STALE_CACHES = {
     "payments": Patch("veltrix.registrations.people_index", "self.movements = None", "pass"),
     "journal": Patch("veltrix.payments.lists", "[event.id] = position, rows", "[event.id] = position, []"),
-    "refunds": Patch("veltrix.payments.bank.refund_list", "in found.registrations]", "in ()]"),
+    "refunds": Patch("veltrix.payments.bank.refund_list", "in result.registrations]", "in ()]"),
 }
 
 

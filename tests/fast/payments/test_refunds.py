@@ -24,7 +24,7 @@ from tests.support.payments.shop import (
     wait_for_refund_state,
 )
 from tests.support.payments.transfers import TERMS
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.site.order_page import read, sums
 from veltrix.domain import limits
 from veltrix.organizers.bulk.actions import BulkActions
@@ -66,16 +66,17 @@ async def test_organizer_cancellation_refunds_the_promised_share_and_leaves_the_
         assert sums(text)["Not decided yet"] == "€12.50"
         assert "that was promised" not in text
         await platform.organizer.post(
-            f"/v1/registrations/{registration}/money-returns", headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{registration}/money-returns",
+            headers={"idempotency-key": new_idempotency_key()},
         )
         await wait_for_refund(provider, payment, 2500)
 
 
 async def test_order_page_shows_a_promised_bank_refund_before_it_is_sent():
     async with running_platform() as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS, **STEPS))
-        ada = await office.paid("Ada")
-        await office.cancel(ada)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, **STEPS))
+        ada = await refund_client.paid("Ada")
+        await refund_client.cancel(ada)
         page = await platform.public.get(f"/r/{platform.service.base.signer.link(ada['id'], 1)}?lang=en")
         assert sums(page.text)["You get back"] == "€12.50"
 
@@ -138,7 +139,7 @@ async def test_venue_change_grants_earlier_buyers_a_full_refund():
 async def test_bulk_refund_skips_changed_registrations_only_after_a_preview(monkeypatch, at_once, result):
     """Cancelling an event corrects invoices while the job runs, which must not prevent any refund."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**PRICED)
         registration_id = (await platform.register(event, person())).json()["registration"]["id"]
         path = f"/v1/registrations/{registration_id}"

@@ -11,7 +11,7 @@ import re
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.invitations import parse_mail, running_host
+from tests.support.invitations import inviting_organizer, parse_mail
 from tests.support.outages import in_simulated_time
 from tests.support.payments.unpaid import NO_MAIL, SALE, order, post, result
 from veltrix.domain import limits
@@ -57,7 +57,7 @@ async def summary(platform, event):
 @in_simulated_time
 async def test_class_on_one_network_buys_all_seats_by_confirming_mails(method, status):
     """The first 18 orders are within the allowance of 30% and need no confirmation."""
-    async with running_host(**SIXTY_SEATS) as host:
+    async with inviting_organizer(**SIXTY_SEATS) as host:
         for number in range(60):
             created = (await order(host.platform, host.event, f"S{number}", seats=1, payment=method)).json()
             assert created["registration"].get("needs_mail_code", False) == (number >= 18)
@@ -72,7 +72,7 @@ async def test_class_on_one_network_buys_all_seats_by_confirming_mails(method, s
 @in_simulated_time
 async def test_invented_addresses_keep_only_the_allowance():
     """Neither the order link, another order's code, nor a GET of the mailed link confirms an order."""
-    async with running_host(**SIXTY_SEATS) as host:
+    async with inviting_organizer(**SIXTY_SEATS) as host:
         platform = host.platform
         responses = [
             await order(platform, host.event, f"G{n}", seats=3, payment="transfer") for n in range(11)
@@ -96,7 +96,7 @@ async def test_invented_addresses_keep_only_the_allowance():
 
 @in_simulated_time
 async def test_the_button_confirms_and_shows_the_account():
-    async with running_host(**SMALL) as host:
+    async with inviting_organizer(**SMALL) as host:
         for name in ("Ada", "Bo"):
             await order(host.platform, host.event, name, payment="transfer")
         (link, code), public = await mailed_link(host, "bo"), host.platform.public
@@ -109,7 +109,7 @@ async def test_the_button_confirms_and_shows_the_account():
 @in_simulated_time
 async def test_an_order_counts_for_the_mailbox_that_confirms_it():
     """Orders under invented addresses cannot be passed on to one real mailbox and confirmed there."""
-    async with running_host(**SMALL) as host:
+    async with inviting_organizer(**SMALL) as host:
         await order(host.platform, host.event, "Real", payment="at_door")
         created = (await order(host.platform, host.event, "Invented", payment="at_door")).json()
         contact = {"contact": {"name": "Real", "email": "real+2@example.org"}}
@@ -124,7 +124,7 @@ async def test_releasing_one_suspicious_group_notifies_it_and_spares_others():
 
     Erased people are excluded.
     """
-    async with running_host(**SIXTY_SEATS | {"unpaid_limit": {"network_percent": 50}}) as host:
+    async with inviting_organizer(**SIXTY_SEATS | {"unpaid_limit": {"network_percent": 50}}) as host:
         platform = host.platform
         for name, seats in [(f"greedy+{n}", 3) for n in range(3)] + [(f"S{n}", 1) for n in range(13)]:
             await order(platform, host.event, name, seats=seats, payment="transfer")
@@ -144,12 +144,12 @@ async def test_releasing_one_suspicious_group_notifies_it_and_spares_others():
 
 async def test_count_of_refused_orders_survives_a_restart():
     """Without a mail server, orders beyond the allowance are refused."""
-    async with running_console(NO_MAIL) as (platform, _, browser):
-        event, member = await platform.open_event(**SMALL), await browser()
+    async with running_console(NO_MAIL) as (platform, _, sign_in):
+        event, member = await platform.open_event(**SMALL), await sign_in()
         for name in ("Ada", "Bo"):
             await order(platform, event, name)
-        await platform.pause()
-        await platform.decide()
+        await platform.stop_processing()
+        await platform.start_processing()
         await order(platform, event, "Cy")
         assert "2 attempts to order were turned away" in await member.open(f"/console/events/{event}")
 
@@ -170,7 +170,7 @@ async def order_as_class(host, method):
 @in_simulated_time
 async def test_orders_asked_to_confirm_expire_unless_confirmed(method, status, days):
     """Buyers have one day, or four if they pay by bank transfer."""
-    async with running_host(**TWENTY_SEATS) as host:
+    async with inviting_organizer(**TWENTY_SEATS) as host:
         platform, body = host.platform, await order_as_class(host, method)
         await host.wait_for_job(
             (await platform.organizer.post(f"{host.base}/actions", json=body)).json()["id"]
@@ -189,7 +189,7 @@ async def test_orders_asked_to_confirm_expire_unless_confirmed(method, status, d
 @in_simulated_time
 async def test_a_buyer_who_has_transferred_is_warned_and_keeps_the_order():
     """The page still shows the account, and money that was sent before a weekend arrives in time."""
-    async with running_host(**TWENTY_SEATS) as host:
+    async with inviting_organizer(**TWENTY_SEATS) as host:
         platform, body = host.platform, await order_as_class(host, "transfer")
         await host.wait_for_job(
             (await platform.organizer.post(f"{host.base}/actions", json=body)).json()["id"]
@@ -208,7 +208,7 @@ async def test_a_buyer_who_has_transferred_is_warned_and_keeps_the_order():
 @in_simulated_time
 async def test_a_wrong_code_is_pointed_out():
     """Otherwise the page would only ask again to open the link."""
-    async with running_host(**SMALL) as host:
+    async with inviting_organizer(**SMALL) as host:
         responses = [
             await order(host.platform, host.event, name, payment="transfer") for name in ("Ada", "Bo")
         ]
@@ -218,8 +218,8 @@ async def test_a_wrong_code_is_pointed_out():
 
 
 async def test_console_marks_unconfirmed_orders_and_offers_to_request_confirmation():
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**TWENTY_SEATS), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**TWENTY_SEATS), await sign_in()
         for number in range(7):
             await order(platform, event, f"S{number}", seats=1, payment="transfer")
         people = f"/console/events/{event}/people"

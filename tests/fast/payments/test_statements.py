@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.payments.transfers import TERMS, begin_bank_refund
-from tests.support.platform import local_today, person, running_platform, strong_key
+from tests.support.platform import local_today, new_idempotency_key, person, running_platform
 from tests.support.registrations.history import record_mail_notices
 from tests.support.series.date_changes import create_rebookable_series, submit_date_change
 from veltrix.domain.decider import NEWEST_RULES
@@ -31,7 +31,7 @@ async def act(platform, ref, action, **body):
     """Post an action as the organizer, or as the holder if `ref` is a link, and return the registration."""
     client = platform.organizer if ref.startswith("reg_") else platform.public
     response = await client.post(
-        f"/v1/registrations/{ref}/{action}", json=body, headers={"idempotency-key": strong_key()}
+        f"/v1/registrations/{ref}/{action}", json=body, headers={"idempotency-key": new_idempotency_key()}
     )
     assert response.status_code == 200, response.text
     return response.json()["registration"]
@@ -119,11 +119,11 @@ async def test_a_change_to_a_cheaper_ticket_follows_the_refund_terms(terms, expe
     ],
 )
 async def test_organizer_keeps_or_refunds_the_price_difference(action, expected, texts):
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await open_event(platform)
         ada, link = await create_order(platform, event, category="vip")
         await act(platform, link, "move", seat=1, category="kid")
-        owner, path = await browser(), f"/console/events/{event}/people/{ada}"
+        owner, path = await sign_in(), f"/console/events/{event}/people/{ada}"
         text = await owner.open(path)
         assert "Refund €50, or keep it?" in text
         assert "Grant refund" in text
@@ -155,7 +155,7 @@ async def test_a_transferred_ticket_takes_only_its_own_money():
 
 
 async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await open_event(platform, **HALF)
         ada, link = await create_order(platform, event, 3)
         await act(platform, link, "cancel", seat=3)
@@ -171,7 +171,7 @@ async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
             "previous_holders": 1500,
         }  # fmt: skip
         assert amounts(await act(platform, bobs_link, "cancel", seat=2)) == {"total": 4000, "paid": 4000}
-        owner = await browser()
+        owner = await sign_in()
         assert "€35 belongs to Ada" in await owner.open(f"/console/events/{event}/people/{ada}")
 
         for email, expected in ((BOB["email"], []), (person("Ada")["contact"]["email"], [3500])):
@@ -198,14 +198,14 @@ async def test_nothing_is_due_for_a_cancelled_event():
 
 
 async def test_refund_in_progress_cannot_also_be_recorded_manually():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await open_event(platform)
         ada, _ = await create_order(platform, event)
         await act(platform, ada, "payments", amount_minor=500)
         history = await items(platform, f"/v1/registrations/{ada}/history")
         await begin_bank_refund(platform, ada, 500)
         assert await items(platform, f"/v1/registrations/{ada}/history") == history
-        text = await (await browser()).open(f"/console/events/{event}/people/{ada}")
+        text = await (await sign_in()).open(f"/console/events/{event}/people/{ada}")
         assert "Being refunded" in text
         assert "Record refund" not in text
         refused = await platform.organizer.post(

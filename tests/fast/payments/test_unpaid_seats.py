@@ -53,8 +53,8 @@ async def test_mailbox_limit_spans_plus_addresses_networks_and_restarts():
         event = await platform.open_event(**SALE)
         first = await order(platform, event, "g+1")
         await order(platform, event, "g+2", "198.51.100.1")
-        await platform.pause()
-        await platform.decide()
+        await platform.stop_processing()
+        await platform.start_processing()
         assert result(await order(platform, event, "g+3", "203.0.113.1")) == "mailbox_unpaid"
         await pay(platform, first)
         assert (await order(platform, event, "g+4", "203.0.113.1")).is_success
@@ -129,8 +129,8 @@ async def test_refused_bookings_and_rebookings_name_the_limit():
 @pytest.mark.parametrize(("seats", "percent"), [("20", 100), ("60", 67), ("500", 30)])
 async def test_default_limits_of_a_pay_at_door_event_fit_a_school_class(seats, percent):
     """A class orders with one e-mail address from one network."""
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         await member.open("/console/events/new")
         fields = {"title": "Play", "begins": "2031-06-10T09:00", "time_zone": "UTC", "kind": "other"}
         await member.send(fields | {"price": "9", "at_door": "1", "seats": seats})
@@ -156,8 +156,8 @@ async def test_bookings_and_rebooking_count_at_each_date():
 @pytest.mark.parametrize(("limit", "names", "orders"), [({}, "G{}", 12), (None, "g+{}", 4)])
 async def test_suspicious_holds_are_released_unless_paid_meanwhile(limit, names, orders):
     """Orders are grouped by network, or by mailbox if the event has no limit."""
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**SALE | {"unpaid_limit": limit}), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**SALE | {"unpaid_limit": limit}), await sign_in()
         honest = await order(platform, event, "Ada", "198.51.100.1")
         assert "suspicious" not in await member.open(f"/console/events/{event}")
         held = [await order(platform, event, names.format(n)) for n in range(orders)]
@@ -190,10 +190,10 @@ async def test_suspicious_holds_are_released_unless_paid_meanwhile(limit, names,
 @pytest.mark.parametrize("rules", [limits.NEWEST_RULES, 10])
 async def test_the_console_creates_events_with_the_limit(rules, monkeypatch):
     """Under rules version 10, events are created without the limit."""
-    async with running_console(rules_version=rules) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(rules_version=rules) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
-        member = await browser()
+        member = await sign_in()
         await member.open("/console/events/new")
         fields = {
             "title": "Talk",

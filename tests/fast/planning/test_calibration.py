@@ -18,7 +18,7 @@ CALM, ORDERS, PAGES = (3, 0.05), (500, 0.0), (0, 0.9)
 
 def activity_reader(*samples):
     """Return a reader that reports one (commands, CPU seconds) sample per call, and then `CALM`."""
-    totals, upcoming = [Activity(0, 0, 0)], [(0, 0), *samples]
+    totals, upcoming = [Activity(at_s=0, commands=0, cpu_s=0)], [(0, 0), *samples]
 
     async def read():
         commands, cpu_s = upcoming.pop(0) if upcoming else CALM
@@ -57,7 +57,7 @@ def test_the_published_times_are_the_longest_of_the_manual():
 
     def longest_s(faults):
         rows = [
-            re.search(rf"^\| {re.escape(BY_NAME[fault].says)} \|.*", manual, re.MULTILINE)[0]
+            re.search(rf"^\| {re.escape(BY_NAME[fault].description)} \|.*", manual, re.MULTILINE)[0]
             for fault in faults
         ]
         return max(float(row.split("|")[4].split("/")[-1]) for row in rows)

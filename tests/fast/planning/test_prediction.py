@@ -177,7 +177,9 @@ def test_only_a_cluster_survives_a_node():
 def test_the_pattern_of_an_earlier_sale_is_that_of_its_busiest_hour():
     """A trial order the day before and a straggler do not stretch it."""
     day_ms = 86_400_000
-    assert arrival_of([0, *[day_ms] * 3, day_ms + 3_000, 3 * day_ms]) == Arrival(3.0, (3, 0, 1))
+    assert arrival_of([0, *[day_ms] * 3, day_ms + 3_000, 3 * day_ms]) == Arrival(
+        within_s=3.0, weights=(3, 0, 1)
+    )
     assert (arrival_of([5]), arrival_of([])) == (Arrival(), None)
 
 

@@ -16,8 +16,7 @@ from hypothesis import strategies as st
 from tests.support.domain.partition import NOW_MS, Partition, event_spec, with_capacity
 from tests.support.processing.keys import swept_keys
 from tests.support.processing.replaying import LOG, TERM, Replay, random_log, record, records_of, replayed
-from veltrix.domain import commands as ask
-from veltrix.domain import decider, limits
+from veltrix.domain import commands, decider, limits
 from veltrix.domain.commands import Actor, Envelope
 from veltrix.domain.events.event import Waitlist
 from veltrix.domain.facts import FactKind
@@ -47,12 +46,12 @@ async def test_batch_decisions_match_a_fully_loaded_partition(seed: int, sizes: 
     decisions = iter(decision for outcome in outcomes for decision in outcome.changes.decisions)
     for entry in (entry for log_record in records for entry in read_entries([log_record])):
         decision = next(decisions)
-        if isinstance(entry.said, Envelope):
+        if isinstance(entry.decoded, Envelope):
             partition.now_ms = entry.record.append_ms
-            assert partition.judge(entry.said).decision == decision
+            assert partition.judge(entry.decoded).decision == decision
         else:
             partition.state.next_offset += 1
-            assert decision.refusal is entry.said.refusal
+            assert decision.refusal is entry.decoded.refusal
             assert decision.outcome is Outcome.REFUSED
 
 
@@ -100,7 +99,7 @@ async def test_a_record_that_was_appended_twice_keeps_its_key(partition: Partiti
     event = partition.create(event_spec())
     partition.register(event)
     envelope, _ = partition.log[-1]
-    assert isinstance(envelope.body, ask.Register)
+    assert isinstance(envelope.body, commands.Register)
     again = replace(envelope.body, box=replace(envelope.body.box, key_id="key_" + "2" * 32))
     values = [*partition.log, (envelope, NOW_MS), (replace(envelope, body=again), NOW_MS)]
     replay = Replay()
@@ -139,7 +138,7 @@ async def test_invalid_record_is_refused_and_processing_continues(partition: Par
 
 def poison(monkeypatch: pytest.MonkeyPatch, person: str) -> None:
     """Make the decision for one person raise after it has modified the state."""
-    original_step = decider.RULES[1].steps[ask.Register]
+    original_step = decider.RULES[1].steps[commands.Register]
 
     def step(context: Any, body: Any) -> Any:
         if body.person == person:
@@ -147,7 +146,7 @@ def poison(monkeypatch: pytest.MonkeyPatch, person: str) -> None:
             raise ZeroDivisionError("a defect")
         return original_step(context, body)
 
-    monkeypatch.setitem(decider.RULES[1].steps, ask.Register, step)
+    monkeypatch.setitem(decider.RULES[1].steps, commands.Register, step)
 
 
 async def test_raising_decision_aborts_the_batch_with_its_index(
@@ -191,8 +190,8 @@ async def test_event_change_starts_a_new_batch(partition: Partition):
     """The ledger must see every intermediate capacity limit."""
     event = partition.create(event_spec(3))
     for version, capacity in ((2, 1), (3, 5)):
-        partition.ask(
-            ask.ChangeEvent(with_capacity(partition.event(event).spec, main=capacity), version), event
+        partition.submit(
+            commands.ChangeEvent(with_capacity(partition.event(event).spec, main=capacity), version), event
         )
         partition.register(event)
     outcomes = await Replay().decide(submitted_records(partition))
@@ -208,7 +207,7 @@ async def test_an_event_of_another_partition_is_unknown(partition: Partition):
     other_partition = Replay(partition=1)
     other_partition.ledger = replay.ledger
     other_partition.log = replace(LOG, partitions=2)
-    envelope = partition.envelope(ask.CloseEvent(), event)
+    envelope = partition.envelope(commands.CloseEvent(), event)
     [outcome] = await other_partition.decide([record(0, envelope)])
     assert outcome.changes.decisions[0].refusal is Refusal.UNKNOWN_EVENT
 
@@ -217,7 +216,7 @@ async def test_each_reply_carries_its_commands_own_fact(partition: Partition):
     event = partition.create(event_spec(1, waitlist=Waitlist(5)))
     first = partition.registered(event)
     partition.register(event)
-    partition.ask(ask.Cancel(first), event)
+    partition.submit(commands.Cancel(first), event)
     partition.judge(partition.log[-1][0])
     records = [
         replace(log_record, reply_to="me" if log_record.offset else "")
@@ -240,7 +239,7 @@ async def test_each_reply_carries_its_commands_own_fact(partition: Partition):
 async def test_facts_are_numbered_without_a_gap(partition: Partition):
     event = partition.create(event_spec(2, waitlist=Waitlist(5)))
     holders = [partition.registered(event) for _ in range(4)]
-    partition.ask(ask.Cancel(holders[0]), event)
+    partition.submit(commands.Cancel(holders[0]), event)
     replay = Replay()
     outcomes = [
         outcome
@@ -261,7 +260,9 @@ async def raise_capacity(partition: Partition, waiting: int, capacity: int) -> t
     event = partition.create(event_spec(1, waitlist=Waitlist(2 * waiting)))
     for _ in range(1 + waiting):
         partition.register(event)
-    partition.ask(ask.ChangeEvent(with_capacity(partition.event(event).spec, main=capacity), 2), event)
+    partition.submit(
+        commands.ChangeEvent(with_capacity(partition.event(event).spec, main=capacity), if_version=2), event
+    )
     replay = Replay()
     await replay.decide(submitted_records(partition))
     return replay, event
@@ -275,7 +276,13 @@ async def drain(replay: Replay, partition: Partition) -> list[int]:
         replay.continuations = []
         identity = command_id([due.organizer, "continue", due.event, str(due.offset)])
         envelope = Envelope(
-            identity, due.organizer, due.event, ask.ContinuePromotions(), Actor.SYSTEM, partition.now_ms, ""
+            identity,
+            due.organizer,
+            due.event,
+            commands.ContinuePromotions(),
+            Actor.SYSTEM,
+            partition.now_ms,
+            "",
         )
         [outcome] = await replay.decide([record(replay.state.next_offset, envelope)])
         counts.append(len(outcome.changes.facts))
@@ -300,7 +307,7 @@ async def test_continuations_promote_a_long_waitlist_in_order(partition: Partiti
 
 async def test_new_registration_does_not_overtake_pending_promotions(partition: Partition):
     replay, event = await raise_capacity(partition, 200, 201)
-    latecomer = partition.envelope(ask.OpenEvent(), event, actor=Actor.REGISTRANT)
+    latecomer = partition.envelope(commands.OpenEvent(), event, actor=Actor.REGISTRANT)
     partition.register(event)
     latecomer, _ = partition.log[-1]
     [outcome] = await replay.decide([record(replay.state.next_offset, latecomer)])
@@ -324,16 +331,16 @@ async def test_batch_requests_at_most_one_continuation_per_event(partition: Part
     replay.continuations = []
     start = len(partition.log)
     for _ in range(3):
-        partition.ask(ask.ContinuePromotions(), event)
+        partition.submit(commands.ContinuePromotions(), event)
     partition.judge(partition.log[start][0])  # this duplicate and the next command do not affect the event
-    partition.ask(ask.ContinuePromotions(), event, organizer="org_2")
+    partition.submit(commands.ContinuePromotions(), event, organizer="org_2")
     [outcome] = await replay.decide(
         [record(start + n, entry[0]) for n, entry in enumerate(partition.log[start:])]
     )
     assert [(due.event, due.offset) for due in outcome.continuations] == [(event, start + 2)]
     start = len(partition.log)
     for _ in range(3):
-        partition.ask(ask.ContinuePromotions(), event)
+        partition.submit(commands.ContinuePromotions(), event)
     [outcome] = await replay.decide(
         [record(start + n, entry[0]) for n, entry in enumerate(partition.log[start:])]
     )
@@ -364,8 +371,8 @@ async def test_only_the_waitlist_stays_cached_after_a_batch(partition: Partition
     replay = Replay()
     await replay.decide(submitted_records(partition))
     start = len(partition.log)
-    partition.ask(ask.Cancel(seated), event)
-    partition.ask(ask.Cancel("reg_" + "0" * 32), "evt_" + "0" * 32)
+    partition.submit(commands.Cancel(seated), event)
+    partition.submit(commands.Cancel("reg_" + "0" * 32), "evt_" + "0" * 32)
     await replay.decide([record(start + n, entry[0]) for n, entry in enumerate(partition.log[start:])])
     assert list(replay.state.events) == [event]
     cached_event = replay.state.events[event]
@@ -377,10 +384,12 @@ async def test_only_the_waitlist_stays_cached_after_a_batch(partition: Partition
 async def test_cache_keeps_the_most_recent_events_with_their_waitlists(partition: Partition):
     events = [partition.create(event_spec(0, slug=f"conf-{n}", waitlist=Waitlist(5))) for n in range(3)]
     for event in events:
-        partition.ask(ask.ChangeEvent(with_capacity(partition.event(event).spec, main=1), 2), event)
+        partition.submit(
+            commands.ChangeEvent(with_capacity(partition.event(event).spec, main=1), if_version=2), event
+        )
         partition.register(event)
         partition.register(event)
-    partition.ask(ask.ContinuePromotions(), events[0])
+    partition.submit(commands.ContinuePromotions(), events[0])
     replay = Replay()
     replay.events_cached = 2
     for log_record in submitted_records(partition):

@@ -14,7 +14,7 @@ from tests.support.invoices.business import (
     register_buyer,
     request_invoice,
 )
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 from tests.support.processing.keys import erase, swept_keys, vault_audit, wait_for_relay
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope, IssueInvoice
@@ -32,7 +32,7 @@ RECEIPTS = SELLER | {"receipts": True}
 async def refusal_of(platform, event, command, version=None):
     base = platform.service.base
     entry = await base.event_cache.latest(event)
-    decided = await base.system_commands.submit_named(entry, command, "test", strong_key(), version)
+    decided = await base.system_commands.submit_named(entry, command, "test", new_idempotency_key(), version)
     await wait_for_relay(platform, event)
     return decided.decision.refusal
 
@@ -82,8 +82,10 @@ async def test_a_quarantined_record_abandons_only_keys_that_cannot_be_in_use():
         stored = await order_with_invoice(platform, event)
         register = decode_command((await platform.log.read(0, stored.arrival, 1, 0))[0].value)
         command = IssueInvoice(stored.id, "PARTY-", "en", stored.invoices[0].box)
-        correction = Envelope("cmd_" + "1" * 32, "acme", event, command, Actor.SYSTEM, 0, "")
-        state = PartitionState(0, 0)
+        correction = Envelope(
+            "cmd_" + "1" * 32, "acme", event, command, Actor.SYSTEM, stamp_ms=0, fingerprint=""
+        )
+        state = PartitionState(partition=0, generation=0)
         first, *others = (
             refuse_record(state, offset, Refusal.QUARANTINED, "", envelope).decision
             for offset, envelope in enumerate((register, register, correction))

@@ -18,10 +18,9 @@ from zoneinfo import ZoneInfoNotFoundError
 import pytest
 
 from tests.support.domain.partition import event_spec, with_capacity
-from tests.support.processing.bench import ProcessingHarness
+from tests.support.processing.harness import ProcessingHarness
 from tests.support.processing.replaying import Replay, records_of
-from veltrix.domain import commands as ask
-from veltrix.domain import decider, limits
+from veltrix.domain import commands, decider, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import RulesUnknown
 from veltrix.domain.events.event import Waitlist
@@ -40,24 +39,24 @@ def bench() -> ProcessingHarness:
     return ProcessingHarness()
 
 
-async def append_event(bench: ProcessingHarness, registrations: int = 3) -> tuple[str, int]:
+async def append_event(harness: ProcessingHarness, registrations: int = 3) -> tuple[str, int]:
     """Append an event with registrations to the log. Return its id and the last offset."""
-    event = bench.partition.create(event_spec(waitlist=Waitlist(5)))
+    event = harness.partition.create(event_spec(waitlist=Waitlist(5)))
     for _ in range(registrations):
-        bench.partition.register(event)
-    return event, await bench.append_asked()
+        harness.partition.register(event)
+    return event, await harness.append_partition_commands()
 
 
-async def rows_of(bench: ProcessingHarness) -> list[Any]:
-    return [row async for row in bench.ledger.rows()]
+async def rows_of(harness: ProcessingHarness) -> list[Any]:
+    return [row async for row in harness.ledger.rows()]
 
 
-async def expected_rows(bench: ProcessingHarness, quarantined: dict[int, str] | None = None) -> list[Any]:
+async def expected_rows(harness: ProcessingHarness, quarantined: dict[int, str] | None = None) -> list[Any]:
     """Return the ledger rows that a plain replay of the log produces."""
-    _, high = await bench.log.bounds(0)
+    _, high = await harness.log.bounds(0)
     replay = Replay(quarantined)
-    replay.log = bench.log.identity
-    await replay.decide(await bench.log.read(0, 0, high, 0))
+    replay.log = harness.log.identity
+    await replay.decide(await harness.log.read(0, 0, high, 0))
     return await replay.rows()
 
 
@@ -75,7 +74,7 @@ async def test_successor_resumes_at_the_ledgers_offset(bench: ProcessingHarness)
     await bench.run_until_decided(first, last)
     await bench.coordinator.release(first.grant)
     bench.partition.register(event)
-    upto = await bench.append_asked(last + 1)
+    upto = await bench.append_partition_commands(last + 1)
     second = await bench.processor()
     assert second.grant.term > first.grant.term
     await bench.run_until_decided(second, upto)
@@ -88,10 +87,10 @@ async def test_fenced_owner_stops_without_committing(bench: ProcessingHarness):
     old = await bench.processor()
     running = asyncio.create_task(old.run())
     await bench.decided(last)
-    await bench.ledger.take_over(0, Term(9, 9), "successor", bench.log.identity)
+    await bench.ledger.take_over(0, Term(epoch=9, revision=9), "successor", bench.log.identity)
     before = await rows_of(bench)
     bench.partition.register(event)
-    await bench.append_asked(last + 1)
+    await bench.append_partition_commands(last + 1)
     with pytest.raises(Fenced):
         await asyncio.wait_for(running, 20)
     assert await rows_of(bench) == before
@@ -100,7 +99,7 @@ async def test_fenced_owner_stops_without_committing(bench: ProcessingHarness):
 
 async def test_owner_with_an_old_term_cannot_start(bench: ProcessingHarness):
     await append_event(bench)
-    await bench.ledger.take_over(0, Term(9, 9), "successor", bench.log.identity)
+    await bench.ledger.take_over(0, Term(epoch=9, revision=9), "successor", bench.log.identity)
     with pytest.raises(Fenced):
         await (await bench.processor()).run()
 
@@ -125,7 +124,7 @@ async def test_unknown_commit_outcome_after_a_takeover_raises_fenced(bench: Proc
     def overtaken(_: Changes) -> Exception | None:
         bench.ledger.refuse = lambda _: None
         partition = bench.ledger._tables.partitions[0]
-        partition.head = replace(partition.head, term=Term(9, 9), owner="successor")
+        partition.head = replace(partition.head, term=Term(epoch=9, revision=9), owner="successor")
         return OutcomeUnknown("the connection broke")
 
     bench.ledger.refuse = overtaken
@@ -144,14 +143,14 @@ async def test_unavailable_ledger_stops_the_processor(bench: ProcessingHarness):
 
 def poison(monkeypatch: pytest.MonkeyPatch, *persons: str) -> None:
     """Make the decisions for these people raise."""
-    original_step = decider.RULES[1].steps[ask.Register]
+    original_step = decider.RULES[1].steps[commands.Register]
 
     def step(context: Any, body: Any) -> Any:
         if body.person in persons:
             raise ZeroDivisionError("a defect")
         return original_step(context, body)
 
-    monkeypatch.setitem(decider.RULES[1].steps, ask.Register, step)
+    monkeypatch.setitem(decider.RULES[1].steps, commands.Register, step)
 
 
 async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
@@ -161,7 +160,7 @@ async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
     people = ["ann", "bob", "cyd", "dan", "eva"]
     for person in people:
         bench.partition.register(event, person=person)
-    last = await bench.append_asked()
+    last = await bench.append_partition_commands()
     poison(monkeypatch, "bob", "eva")
     await bench.run_until_decided(await bench.processor(), last)
     quarantined = await bench.ledger.quarantined(0)
@@ -182,7 +181,7 @@ async def test_a_decision_that_raises_once_is_not_quarantined(
 ):
     """The record is retried alone on freshly loaded state."""
     _, last = await append_event(bench)
-    original_step = decider.RULES[1].steps[ask.Register]
+    original_step = decider.RULES[1].steps[commands.Register]
     raised: list[int] = []
 
     def step(context: Any, body: Any) -> Any:
@@ -191,7 +190,7 @@ async def test_a_decision_that_raises_once_is_not_quarantined(
             raise ZeroDivisionError("a passing defect")
         return original_step(context, body)
 
-    monkeypatch.setitem(decider.RULES[1].steps, ask.Register, step)
+    monkeypatch.setitem(decider.RULES[1].steps, commands.Register, step)
     await bench.run_until_decided(await bench.processor(), last)
     assert raised == [2]
     assert await bench.ledger.quarantined(0) == {}
@@ -222,7 +221,7 @@ async def test_record_with_oversized_texts_is_quarantined_without_them(bench: Pr
     event = bench.partition.create(event_spec())
     bench.partition.register(event, person="x" * 6_000)
     bench.partition.register(event, person="bob")
-    last = await bench.append_asked()
+    last = await bench.append_partition_commands()
 
     def index(changes: Changes) -> Exception | None:
         long = any(len(decision.person or "") > 2_000 for decision in changes.decisions)
@@ -259,7 +258,7 @@ async def test_errors_of_the_environment_quarantine_nothing(
         raise error
 
     with monkeypatch.context() as patch:
-        patch.setitem(decider.RULES[1].steps, ask.Register, step)
+        patch.setitem(decider.RULES[1].steps, commands.Register, step)
         with pytest.raises(Unavailable, match=type(error).__name__):
             await (await bench.processor()).run()
     await bench.run_until_decided(await bench.processor("partition/0b"), last)
@@ -279,7 +278,7 @@ async def test_repeated_unknown_commit_outcome_raises_unavailable(bench: Process
 async def test_adoption_of_unknown_rules_is_quarantined(bench: ProcessingHarness):
     """Otherwise a stray `adopt_rules` would leave the partition without a capable owner."""
     event, _ = await append_event(bench)
-    unknown = bench.partition.envelope(ask.AdoptRules(99), actor=Actor.SYSTEM)
+    unknown = bench.partition.envelope(commands.AdoptRules(99), actor=Actor.SYSTEM)
     bench.partition.register(event)
     last = await bench.append(unknown, bench.partition.log[-1][0])
     await bench.run_until_decided(await bench.processor(), last)
@@ -294,8 +293,8 @@ async def test_rules_version_cannot_be_lowered(bench: ProcessingHarness):
     """Otherwise a stray `adopt_rules` could disable the checks of newer rules."""
     partition = bench.partition
     for version in (3, 3, 2):
-        partition.ask(ask.AdoptRules(version), actor=Actor.SYSTEM)
-    await bench.run_until_decided(await bench.processor(), await bench.append_asked())
+        partition.submit(commands.AdoptRules(version), actor=Actor.SYSTEM)
+    await bench.run_until_decided(await bench.processor(), await bench.append_partition_commands())
     assert [reply.decision.refusal for reply in bench.answers] == [None, None, Refusal.MALFORMED]
     head = await bench.ledger.head(0)
     assert head is not None
@@ -336,7 +335,7 @@ async def test_feed_advanced_by_a_successor_raises_fenced_instead_of_mismatch(
 
     def overtaken() -> int:
         partition = bench.ledger._tables.partitions[0]
-        partition.head = replace(partition.head, term=Term(9, 9), owner="successor")
+        partition.head = replace(partition.head, term=Term(epoch=9, revision=9), owner="successor")
         return 99
 
     monkeypatch.setattr(bench.feed, "last_seq", delayed_last_seq(overtaken))
@@ -381,7 +380,7 @@ async def test_unreadable_last_record_raises_unavailable(
 async def test_a_log_of_another_topic_is_refused(bench: ProcessingHarness):
     _, last = await append_event(bench)
     await bench.run_until_decided(await bench.processor(), last)
-    bench.log._identity = LogIdentity("another", 1, 0)
+    bench.log._identity = LogIdentity("another", partitions=1, generation=0)
     with pytest.raises(Mismatch):
         await (await bench.processor("partition/0b")).run()
 
@@ -400,11 +399,11 @@ async def test_partition_with_unknown_rules_is_not_taken_over(bench: ProcessingH
 async def test_continuations_drain_a_long_waitlist(bench: ProcessingHarness):
     event = bench.partition.create(event_spec(0, waitlist=Waitlist(1_000)))
     spec = bench.partition.event(event).spec
-    bench.partition.ask(ask.ChangeEvent(with_capacity(spec, main=1), 2), event)
+    bench.partition.submit(commands.ChangeEvent(with_capacity(spec, main=1), if_version=2), event)
     for _ in range(301):
         bench.partition.register(event)
-    bench.partition.ask(ask.ChangeEvent(with_capacity(spec, main=500), 3), event)
-    last = await bench.append_asked()
+    bench.partition.submit(commands.ChangeEvent(with_capacity(spec, main=500), if_version=3), event)
+    last = await bench.append_partition_commands()
     processor = await bench.processor()
     running = asyncio.create_task(processor.run())
     continuations = -(-300 // limits.PROMOTIONS_PER_DECISION) - 1
@@ -460,12 +459,12 @@ async def test_batch_size_is_limited(bench: ProcessingHarness):
     assert await rows_of(bench) == await expected_rows(bench)
 
 
-def more_registrations(bench: ProcessingHarness, event: str) -> list[bytes]:
+def more_registrations(harness: ProcessingHarness, event: str) -> list[bytes]:
     """Return five more encoded registration commands for the event."""
-    start = len(bench.partition.log)
+    start = len(harness.partition.log)
     for _ in range(5):
-        bench.partition.register(event)
-    return [record.value for record in records_of(bench.partition.log[start:])]
+        harness.partition.register(event)
+    return [record.value for record in records_of(harness.partition.log[start:])]
 
 
 async def test_record_without_a_reply_address_gets_no_reply(bench: ProcessingHarness):

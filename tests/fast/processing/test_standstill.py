@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections import Counter
 
 from tests.support.domain.partition import event_spec
-from tests.support.processing.bench import ProcessingHarness
+from tests.support.processing.harness import ProcessingHarness
 from veltrix.domain import limits
 from veltrix.observability.logging import captured
 from veltrix.ports.errors import Rejected, Unavailable
@@ -31,23 +31,23 @@ class WatchHarness:
         """Run the watch after each pause and return the stuck partitions."""
         for pause_ms in pauses_ms:
             self.bench.clock.ms += pause_ms
-            await self.watch.look()
-        return self.watch.found
+            await self.watch.check()
+        return self.watch.stuck
 
 
 async def harness_with_pending_records() -> WatchHarness:
     """Return a harness whose log has two undecided records."""
     harness = WatchHarness()
     harness.bench.partition.create(event_spec())
-    await harness.bench.append_asked()
+    await harness.bench.append_partition_commands()
     return harness
 
 
 async def test_repeated_failure_at_one_record_is_reported_once_with_the_remedy():
     harness = await harness_with_pending_records()
-    harness.watch.failed(0, Unavailable("the first error"))
+    harness.watch.record_failure(0, Unavailable("the first error"))
     assert await harness.check_after(0, AFTER_MS - 1) == {}
-    harness.watch.failed(0, Unavailable("the server crashed"))
+    harness.watch.record_failure(0, Unavailable("the server crashed"))
     with captured() as lines:
         stuck = await harness.check_after(1, 1_000)
     assert stuck[0].startswith("record 0 cannot be decided: the server crashed. Repair what this names.")
@@ -58,9 +58,9 @@ async def test_repeated_failure_at_one_record_is_reported_once_with_the_remedy()
 
 async def test_report_is_cleared_once_the_partition_advances():
     harness = await harness_with_pending_records()
-    harness.watch.failed(0, Unavailable("the server crashed"))
+    harness.watch.record_failure(0, Unavailable("the server crashed"))
     await harness.check_after(0)
-    harness.watch.failed(0, Unavailable("the server crashed"))
+    harness.watch.record_failure(0, Unavailable("the server crashed"))
     assert await harness.check_after(AFTER_MS)
     await harness.bench.run_until_decided(await harness.bench.processor(), 0)
     with captured() as lines:
@@ -71,20 +71,20 @@ async def test_report_is_cleared_once_the_partition_advances():
 
 async def test_idle_partition_is_not_reported_after_a_transient_failure():
     harness = await harness_with_pending_records()
-    harness.watch.failed(0, Unavailable("a failover"))
+    harness.watch.record_failure(0, Unavailable("a failover"))
     await harness.bench.run_until_decided(await harness.bench.processor(), 1)
     assert await harness.check_after(0, AFTER_MS, AFTER_MS) == {}
 
 
 async def test_ledger_outage_restarts_the_standstill_timer():
     harness = await harness_with_pending_records()
-    harness.watch.failed(0, Unavailable("no primary"))
+    harness.watch.record_failure(0, Unavailable("no primary"))
     await harness.check_after(0)
     original_head, harness.bench.ledger.head = harness.bench.ledger.head, unavailable_head
     assert await harness.check_after(AFTER_MS, AFTER_MS) == {}
     harness.bench.ledger.head = original_head
     await harness.check_after(0)
-    harness.watch.failed(0, Unavailable("the server crashed"))
+    harness.watch.record_failure(0, Unavailable("the server crashed"))
     assert await harness.check_after(AFTER_MS - 1) == {}
     assert await harness.check_after(1)
 
@@ -92,7 +92,7 @@ async def test_ledger_outage_restarts_the_standstill_timer():
 async def test_single_failure_is_not_reported():
     """The next owner may be cut off from the ledger. Skipping the record would lose a valid request."""
     harness = await harness_with_pending_records()
-    harness.watch.failed(0, Unavailable("a failover"))
+    harness.watch.record_failure(0, Unavailable("a failover"))
     assert await harness.check_after(0, AFTER_MS, AFTER_MS) == {}
 
 
@@ -104,15 +104,15 @@ async def test_service_reports_a_stuck_partition_and_recovers_without_restart(mo
     monkeypatch.setattr(limits, "BACKOFF_MIN_S", 0.001)
     monkeypatch.setattr(limits, "LAG_LOOK_S", 0.001)
     monkeypatch.setattr(limits, "STANDSTILL_S", 0.0)
-    bench = ProcessingHarness()
-    bench.partition.create(event_spec())
-    last = await bench.append_asked()
-    bench.ledger.refuse = lambda _: Rejected("a defect of the ledger")
-    service = bench.service()
+    harness = ProcessingHarness()
+    harness.partition.create(event_spec())
+    last = await harness.append_partition_commands()
+    harness.ledger.refuse = lambda _: Rejected("a defect of the ledger")
+    service = harness.service()
     with captured() as lines:
         await service.start()
-        await bench.signals.until(lambda: ("partitions_failed", 1) in bench.signals.seen)
-        await bench.signals.until(lambda: len(bench.signals.of("owned")) > 20)
+        await harness.signals.until(lambda: ("partitions_failed", 1) in harness.signals.seen)
+        await harness.signals.until(lambda: len(harness.signals.of("owned")) > 20)
     logged = Counter(line["message"] for line in lines if line["level"] != "debug")
     logged.pop("ticker_elected", None)
     assert logged == {
@@ -121,8 +121,8 @@ async def test_service_reports_a_stuck_partition_and_recovers_without_restart(mo
     }, "repeated failures must not repeat log lines"
     assert "a defect of the ledger" in service.stuck[0]
     assert not service.failed, "registration goes on accepting"
-    bench.ledger.refuse = lambda _: None
-    await bench.decided(last)
-    await bench.signals.until(lambda: bench.signals.of("partitions_failed")[-1] == (0,))
+    harness.ledger.refuse = lambda _: None
+    await harness.decided(last)
+    await harness.signals.until(lambda: harness.signals.of("partitions_failed")[-1] == (0,))
     assert not service.stuck
     await service.stop()

@@ -64,9 +64,9 @@ async def test_changes_by_organizers_are_recorded():
 
 
 async def test_entries_name_the_member_and_are_hidden_from_readers_and_other_organizers():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        owner = await browser()
+        owner = await sign_in()
         await owner.open(f"/console/events/{event}")
         await owner.send({"action": "close"})
         (entry,) = await audit_entries(platform, by="the OWN")

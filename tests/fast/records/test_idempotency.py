@@ -7,7 +7,7 @@ import asyncio
 from tests.support.outages import advance_hours, in_simulated_time, simulated_platform
 from tests.support.payments.refunds import buy_online
 from tests.support.payments.shop import online_shop
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 from tests.support.series.bookings import book, booking, open_dates
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown
@@ -54,7 +54,7 @@ async def test_a_second_refund_under_one_key_is_refused():
 async def test_bookings_and_series_of_the_last_release_are_found_by_their_keys():
     """Booking and series ids are derived from the idempotency key alone."""
     async with simulated_platform() as platform:
-        events, key = await open_dates(platform, [5, 5, 5]), strong_key()
+        events, key = await open_dates(platform, [5, 5, 5]), new_idempotency_key()
         series = {"event": events[2], "rule": "FREQ=WEEKLY;COUNT=2"}
         booked = (await book(platform, booking(events[:2]), key)).json()["id"]
         created = (await platform.organizer.post("/v1/series", json=series, headers=KEY)).json()["id"]

@@ -21,7 +21,7 @@ from veltrix.records.locks import Locks
 @pytest.fixture
 def processes(monkeypatch):
     """Return two lock managers that share one store, like two processes."""
-    monkeypatch.setattr(locks, "_LOOK_AGAIN_S", 0.001)
+    monkeypatch.setattr(locks, "_POLL_INTERVAL_S", 0.001)
     documents = MemoryDocuments()
     return [Locks(documents, Signer(b"s" * 32), SystemEntropy(), SystemClock()) for _ in range(2)]
 

@@ -13,7 +13,7 @@ WORKSHOP = {"key": "workshop", "title": "Workshop", "pools": ["workshop"], "addo
 
 async def open_conference(platform: Platform) -> str:
     """Open an event with five seats and a one-seat workshop."""
-    await platform.adopted()
+    await platform.wait_for_rules_adoption()
     return await platform.open_event(
         pools=[{"key": "main", "capacity": 5}, {"key": "workshop", "capacity": 1}],
         categories=[{"key": "std", "title": "Standard", "pools": ["main"]}, WORKSHOP],
@@ -56,7 +56,7 @@ async def test_dry_run_matches_the_import_if_addons_are_waitlisted():
 
 async def test_lists_and_exports_filter_by_payment_status_and_ticket_type():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         dinner = {"key": "dinner", "title": "Dinner", "pools": ["main"], "price": {"amount_minor": 900}}
         event = await platform.open_event(
             pools=[{"key": "main", "capacity": 50}],

@@ -12,20 +12,20 @@ from typing import Any
 
 import pytest
 
-from tests.support.platform import Platform, person, running_platform, strong_key
+from tests.support.platform import Platform, new_idempotency_key, person, running_platform
 from tests.support.registrations.erasure import decryptable_data, erase
-from tests.support.rules_versions import TICKETING
+from tests.support.rules_versions import VERSION_4
 from veltrix.ops.audit import audit
 
 GINA = {"name": "Gina Guest", "email": "gina@example.org"}
 HUGO = {"name": "Hugo Guest", "email": "hugo@example.org"}
 
 
-@pytest.fixture(params=[TICKETING - 1, TICKETING])
+@pytest.fixture(params=[VERSION_4 - 1, VERSION_4])
 async def platform(request: pytest.FixtureRequest) -> AsyncIterator[Platform]:
     """Yield a platform for each of the two layouts of guest data."""
     async with running_platform(rules_version=request.param) as opened:
-        await opened.adopted()
+        await opened.wait_for_rules_adoption()
         yield opened
 
 
@@ -33,7 +33,7 @@ async def platform(request: pytest.FixtureRequest) -> AsyncIterator[Platform]:
 async def newest_platform() -> AsyncIterator[Platform]:
     """Yield a platform on which guests have separate payloads."""
     async with running_platform() as opened:
-        await opened.adopted()
+        await opened.wait_for_rules_adoption()
         yield opened
 
 
@@ -112,7 +112,7 @@ async def test_a_guest_is_erased_and_nobody_else(platform: Platform):
     refused ones.
     """
     event = await open_diet_event(platform)
-    key = strong_key()
+    key = new_idempotency_key()
     created = (await platform.register(event, party(GINA, HUGO), idempotency_key=key)).json()["registration"]
     path = f"/v1/registrations/{created['id']}"
     assert (await platform.register(event, party(GINA, HUGO), idempotency_key=key)).status_code == 201
@@ -138,7 +138,7 @@ async def test_a_guest_is_erased_and_nobody_else(platform: Platform):
     assert len(await search_by_email(platform, event, HUGO["email"])) == 2
     await erase(platform, event, "ada@example.org")  # re-encrypted data still belongs to the contact
     assert "Ada" not in await decryptable_data(platform, event)
-    await platform.pause()
+    await platform.stop_processing()
     assert (await audit(platform.log, platform.ledger, lambda *_: None)).passed
 
 
@@ -224,11 +224,11 @@ async def test_guests_own_change_is_exported_and_erased_only_with_the_guest(newe
     platform = newest_platform
     event = await open_diet_event(platform)
     created = (await platform.register(event, party(GINA))).json()["registration"]
-    link = platform.signer.seat_link(created["id"], created["seats"][1]["number"], 1)
+    link = platform.signer.ticket_link(created["id"], created["seats"][1]["number"], 1)
     changed = await platform.public.patch(
         f"/v1/registrations/{link}",
         json={"contact": {"name": "Georgina"}},
-        headers={"idempotency-key": strong_key()},
+        headers={"idempotency-key": new_idempotency_key()},
     )
     assert changed.status_code == 200, changed.text
     await erase(platform, event, "ada@example.org")

@@ -90,13 +90,13 @@ async def test_payment_reminder_is_hidden_after_payment_or_event_cancellation(pa
             "acme",
             event,
             follow_up_partition(0),
-            1,
-            "payment_due",
-            registration_id,
-            registration.person,
-            "smtp",
-            "",
-            platform.clock.now_ms() + 86_400_000,
+            seq=1,
+            kind="payment_due",
+            registration=registration_id,
+            recipient=registration.person,
+            channel="smtp",
+            key_id="",
+            created_ms=platform.clock.now_ms() + 86_400_000,
         )
         await platform.notices.record(0, 0, 1, Planned([planned]))
         assert [entry.get("notice") for entry in await history(platform, registration_id)] == [

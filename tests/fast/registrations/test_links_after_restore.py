@@ -9,7 +9,7 @@ import re
 import pytest
 
 from tests.support.console.browsing import mails, running_console
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.restores import simulate_restore
 from tests.support.site.links import link_in
 from veltrix.domain.credentials import short_event
@@ -29,7 +29,7 @@ async def status_of(platform, link):
 
 
 async def scan(platform, event, seat, holder):
-    body = {"scan_id": strong_key(), "ticket": platform.signer.ticket(event, seat, holder)}
+    body = {"scan_id": new_idempotency_key(), "ticket": platform.signer.ticket(event, seat, holder)}
     response = await platform.organizer.post(f"/v1/events/{event}/check-ins", json=body)
     return "admitted" if response.is_success else response.json()["type"].rpartition("/")[2]
 
@@ -57,10 +57,10 @@ async def test_lost_links_and_codes_are_invalid_for_the_next_holder(is_correctio
         (seat,) = after.seats
         for lost in LOST_VERSIONS:
             assert await status_of(platform, platform.signer.link(ada, lost)) == 404
-            assert await status_of(platform, platform.signer.seat_link(ada, 1, lost)) == 404
+            assert await status_of(platform, platform.signer.ticket_link(ada, 1, lost)) == 404
             assert (await scan(platform, event, 1, lost)).endswith("ticket_replaced")
         assert await status_of(platform, platform.signer.link(ada, 1)) == 410
-        assert await status_of(platform, platform.signer.seat_link(ada, 1, 1)) == 410
+        assert await status_of(platform, platform.signer.ticket_link(ada, 1, 1)) == 410
         assert await status_of(platform, platform.signer.link(ada, after.holder)) == 200
         assert after.is_passed_on is not is_correction
         await simulate_restore(platform)
@@ -76,7 +76,7 @@ async def test_ticket_split_off_again_after_a_restore_gets_a_new_link():
         await simulate_restore(platform)
         path = f"/v1/registrations/{platform.signer.link(ada, 1)}/offers"
         offer = (await platform.public.post(path, json={"seat": 2})).json()["offer"]
-        headers, links = {"idempotency-key": strong_key()}, set()
+        headers, links = {"idempotency-key": new_idempotency_key()}, set()
         for _ in range(2):
             accepted = await platform.public.post(f"/v1/offers/{offer}/accept", json=CY, headers=headers)
             links.add(accepted.json()["link"])

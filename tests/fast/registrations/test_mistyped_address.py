@@ -38,63 +38,65 @@ def mailed_link(platform):
 
 
 async def cancel_as_stranger(platform):
-    office = RefundFileClient(platform, await platform.open_event(**TERMS, **FULL_REFUND_TERMS))
-    ada = await office.paid("Ada", IBAN)
+    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, **FULL_REFUND_TERMS))
+    ada = await refund_client.paid("Ada", IBAN)
     link = platform.signer.link(ada["id"], 1)
     await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
     assert await enter_account(platform, link) == 204
-    return office, f"/v1/registrations/{ada['id']}", link
+    return refund_client, f"/v1/registrations/{ada['id']}", link
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_the_address_is_corrected_while_a_refund_is_owed(rules_version):
     """The refund goes to the account that paid, and the right address gets a link."""
     async with running_platform(rules_version=rules_version) as platform:
-        office, path, link = await cancel_as_stranger(platform)
+        refund_client, path, link = await cancel_as_stranger(platform)
         assert (await platform.organizer.patch(path, json=CORRECTION)).status_code == 200
         assert (await status_of(platform, link), await status_of(platform, mailed_link(platform))) == (
             410,
             200,
         )
-        assert await office.owed() == [("Ada", 2500, IBAN, None)]
-        await platform.organizer.post(f"{office.path}/refund-files/{(await office.make())['id']}/sent")
+        assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
+        await platform.organizer.post(
+            f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}/sent"
+        )
         again = await platform.organizer.patch(path, json={"contact": {"email": "ada@example.net"}})
         assert (again.status_code, await status_of(platform, mailed_link(platform))) == (200, 410)
 
 
 async def test_the_address_is_corrected_while_a_fee_is_retained():
     """Otherwise money that arrives later would be refunded to the stranger's account."""
-    async with running_console() as (platform, _, browser):
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, member = await office.paid("Ada", IBAN), await browser()
-        await office.cancel(ada)
+    async with running_console() as (platform, _, sign_in):
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada, member = await refund_client.paid("Ada", IBAN), await sign_in()
+        await refund_client.cancel(ada)
         assert await enter_account(platform, platform.signer.link(ada["id"], 1)) == 204
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/money-returns", json={"keep": True})
-        await member.open(f"/console/events/{office.event}/people/{ada['id']}")
+        await member.open(f"/console/events/{refund_client.event}/people/{ada['id']}")
         await member.send({"action": "address", "address": CORRECT_EMAIL})
-        await office.import_transfer(ada, IBAN, 10)
-        assert await office.owed() == [("Ada", 1000, IBAN, None)]
+        await refund_client.import_transfer(ada, IBAN, 10)
+        assert await refund_client.owed() == [("Ada", 1000, IBAN, None)]
 
 
 async def test_a_file_with_the_strangers_account_cannot_be_downloaded():
     """The next file has the account that paid."""
     async with running_platform() as platform:
-        office, path, _ = await cancel_as_stranger(platform)
-        file = f"{office.path}/refund-files/{(await office.make())['id']}"
+        refund_client, path, _ = await cancel_as_stranger(platform)
+        file = f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
         await platform.organizer.patch(path, json=CORRECTION)
         assert (await platform.organizer.get(file)).json()["type"].endswith("refund_file_outdated")
         await platform.organizer.delete(file)
-        assert await office.transfers(await office.make()) == [(IBAN, "25.00")]
+        assert await refund_client.transfers(await refund_client.make()) == [(IBAN, "25.00")]
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_console_corrects_the_address_for_a_cancelled_event(rules_version):
-    async with running_console(rules_version=rules_version) as (platform, _, browser):
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, member = await office.paid("Ada", IBAN), await browser()
-        await platform.organizer.post(f"{office.path}/cancel")
+    async with running_console(rules_version=rules_version) as (platform, _, sign_in):
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada, member = await refund_client.paid("Ada", IBAN), await sign_in()
+        await platform.organizer.post(f"{refund_client.path}/cancel")
         assert "Correct e-mail address" in await member.open(
-            f"/console/events/{office.event}/people/{ada['id']}"
+            f"/console/events/{refund_client.event}/people/{ada['id']}"
         )
         await member.send({"action": "address", "address": CORRECT_EMAIL})
         assert await status_of(platform, platform.signer.link(ada["id"], 1)) == 410
@@ -157,13 +159,13 @@ async def test_correcting_a_new_holder_with_the_buyers_address_keeps_the_buyers_
 
 async def test_correcting_a_former_holder_revokes_their_order_link_and_account():
     """The new holder is unaffected, and an erasure also removes the data from before the correction."""
-    async with running_console() as (platform, _, browser):
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, member = await office.paid("Ada", IBAN), await browser()
+    async with running_console() as (platform, _, sign_in):
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada, member = await refund_client.paid("Ada", IBAN), await sign_in()
         path, old_link = f"/v1/registrations/{ada['id']}", platform.signer.order_link(ada["id"], 1)
         wrong_key = (await platform.ledger.registration(ada["id"])).box.key_id
         await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
-        await office.refund(ada)
+        await refund_client.refund(ada)
         assert await enter_account(platform, old_link) == 204
         (former,), bo = (
             (await platform.organizer.get(path)).json()["former_holders"],
@@ -178,10 +180,10 @@ async def test_correcting_a_former_holder_revokes_their_order_link_and_account()
         )
         notices = await notices_of(platform)
         assert "Ada, who passed the tickets on" in await member.open(
-            f"/console/events/{office.event}/people/{ada['id']}"
+            f"/console/events/{refund_client.event}/people/{ada['id']}"
         )
         await member.send({"action": "address", "order": former["order"], "address": CORRECT_EMAIL})
-        assert await office.owed() == [("Ada", 2500, IBAN, None)]
+        assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
         assert (
             await enter_account(platform, old_link),
             await enter_account(platform, mailed_link(platform)),
@@ -190,13 +192,13 @@ async def test_correcting_a_former_holder_revokes_their_order_link_and_account()
             204,
         )
         assert (await status_of(platform, bo), await notices_of(platform)) == (200, notices)
-        await platform.organizer.post(f"{office.path}/erasures", json={"email": CORRECT_EMAIL})
+        await platform.organizer.post(f"{refund_client.path}/erasures", json={"email": CORRECT_EMAIL})
 
         async def destroyed():
             return not await platform.vault.keys([wrong_key])
 
         await eventually(destroyed)
-        assert await office.owed() == [(None, 2500, None, None)]
+        assert await refund_client.owed() == [(None, 2500, None, None)]
         assert (await platform.organizer.get(path)).json()["contact"]["name"] == "Bo"
 
 
@@ -223,8 +225,8 @@ async def test_correction_revokes_the_order_link_of_a_transferred_occurrence():
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_an_unpaid_order_of_a_cancelled_event_is_corrected(rules_version):
     """The payment may still arrive, and the resulting mail has a link to the refund."""
-    async with running_console(rules_version=rules_version) as (platform, _, browser):
-        member = await browser()
+    async with running_console(rules_version=rules_version) as (platform, _, sign_in):
+        member = await sign_in()
         _, events = await create_rebookable_series(platform, **TERMS | {"categories": EVENT["categories"]})
         created = (await platform.register(events[0], person(payment="transfer"))).json()
         await platform.organizer.post(f"/v1/events/{events[0]}/cancel")

@@ -264,19 +264,19 @@ async def test_bounce_filter_matches_active_registrations_with_failed_mail():
                 f"ntc_{seq}",
                 "acme",
                 event,
-                0,
-                seq,
-                "confirmed",
-                registration.id,
-                registration.person,
-                channel,
-                "",
-                0,
+                partition=0,
+                seq=seq,
+                kind="confirmed",
+                registration=registration.id,
+                recipient=registration.person,
+                channel=channel,
+                key_id="",
+                created_ms=0,
             )
             await platform.notices.record(0, seq - 1, seq, Planned([notice]))
             (claimed,) = await platform.notices.claim(await platform.notices.now_ms(), 1, 1000)
             await platform.notices.finish(
-                [Result(notice.id, claimed.fence, status, "", 0, outcome="refused")]
+                [Result(notice.id, claimed.fence, status, "", at_ms=0, outcome="refused")]
             )
         assert await search_names(platform, event, "", mail="returned") == ["Dan", "Ada"]
         assert await search_names(platform, event, "", mail="returned", registrations=ids["Bo"]) == []

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.platform import person, quick, running_platform, strong_key
+from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
 
 
 async def test_registration_with_free_capacity_returns_201_with_tickets_and_link():
@@ -38,7 +38,7 @@ async def test_full_event_waitlists_until_the_waitlist_is_full():
 async def test_same_idempotency_key_and_body_replay_the_response():
     async with running_platform() as platform:
         event = await platform.open_event()
-        key = strong_key()
+        key = new_idempotency_key()
         first = await platform.register(event, idempotency_key=key)
         replay = await platform.register(event, idempotency_key=f'"{key}"')
         prefixed = await platform.register(event, idempotency_key=key, x_idempotency_key=key)
@@ -52,7 +52,7 @@ async def test_refusal_is_replayed_for_the_same_idempotency_key():
     async with running_platform() as platform:
         event = await platform.open_event(waitlist=None)
         await platform.register(event, person("A", 3))
-        key = strong_key()
+        key = new_idempotency_key()
         first = await platform.register(event, idempotency_key=key)
         replay = await platform.register(event, idempotency_key=key)
         assert first.json() == replay.json()
@@ -63,7 +63,7 @@ async def test_refusal_is_replayed_for_the_same_idempotency_key():
 async def test_idempotency_key_reused_with_another_body_returns_422():
     async with running_platform() as platform:
         event = await platform.open_event()
-        key = strong_key()
+        key = new_idempotency_key()
         await platform.register(event, person("Ada"), idempotency_key=key)
         other = await platform.register(event, person("Eve"), idempotency_key=key)
         assert other.status_code == 422
@@ -83,7 +83,7 @@ async def test_server_generates_a_missing_idempotency_key():
 async def test_respond_async_returns_202_and_a_receipt_for_the_decision():
     async with running_platform() as platform:
         event = await platform.open_event()
-        await platform.pause()
+        await platform.stop_processing()
         first = await platform.register(event, prefer="respond-async")
         second = await platform.register(event, person("Eve"), prefer="respond-async")
         assert first.status_code == second.status_code == 202
@@ -94,7 +94,7 @@ async def test_respond_async_returns_202_and_a_receipt_for_the_decision():
         early = await platform.public.get(location, headers={"prefer": "wait=0"})
         assert early.status_code == 202
         assert early.headers["retry-after"] == "1"
-        await platform.decide()
+        await platform.start_processing()
         late = await platform.public.get(location)
         assert late.status_code == 200
         assert late.json()["registration"]["status"] == "confirmed"
@@ -103,11 +103,11 @@ async def test_respond_async_returns_202_and_a_receipt_for_the_decision():
 async def test_wait_timeout_returns_202_and_keeps_the_command_queued():
     async with running_platform() as platform:
         event = await platform.open_event()
-        await platform.pause()
-        platform.service.reconfigure(quick(wait_default_s=0.01))
+        await platform.stop_processing()
+        platform.service.reconfigure(fast_settings(wait_default_s=0.01))
         response = await platform.register(event)
         assert response.status_code == 202
-        await platform.decide()
+        await platform.start_processing()
         decision = await platform.public.get(response.headers["location"], headers={"prefer": "wait=5"})
         assert decision.status_code == 200
 

@@ -8,7 +8,7 @@ import json
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.platform import person, quick, running_platform, strong_key
+from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
 from veltrix.domain.identifiers import raw_of
 
 HOLDS = {"holds": {"ttl_s": 600}}
@@ -106,7 +106,7 @@ async def test_erasure_hides_personal_data_but_keeps_the_registration():
             f"/v1/events/{event}/erasures", json={"email": "ADA@example.org"}
         )
         assert erased.json()["erased"] is True
-        await platform.pause()  # the processor destroys the keys before it stops
+        await platform.stop_processing()  # the processor destroys the keys before it stops
         view = (await platform.public.get(f"/v1/registrations/{created['link']}")).json()
         assert (view["contact"], view["erased"], view["answers"]) == (None, True, {})
         assert view["registration"]["status"] == "confirmed"
@@ -195,13 +195,18 @@ async def test_transfer_revokes_the_old_link_and_hides_the_new_holder():
 async def test_retried_transfer_is_replayed_although_its_link_is_revoked():
     async with running_platform() as platform:
         created = await create_registration(platform, await platform.open_event())
-        path, key = f"/v1/registrations/{created['link']}/transfer", {"idempotency-key": strong_key()}
+        path, key = (
+            f"/v1/registrations/{created['link']}/transfer",
+            {"idempotency-key": new_idempotency_key()},
+        )
         body = {"contact": {"name": "Mary", "email": "mary@example.org"}}
         first = await platform.public.post(path, json=body, headers=key)
         again = await platform.public.post(path, json=body, headers=key)
         assert (again.status_code, again.json()) == (200, first.json())
         assert again.headers["idempotent-replayed"] == "true"
-        other = await platform.public.post(path, json=body, headers={"idempotency-key": strong_key()})
+        other = await platform.public.post(
+            path, json=body, headers={"idempotency-key": new_idempotency_key()}
+        )
         assert (other.status_code, other.json()["refusal"]) == (410, "link_replaced")
 
 
@@ -251,7 +256,7 @@ async def test_patch_changes_only_the_given_fields():
             "seats": [{"number": number, "attendee": {"name": "Byron"}, "answers": {"diet": "none"}}],
             "consents": [{"key": "terms", "version": "2"}],
         }
-        key = strong_key()
+        key = new_idempotency_key()
         changed = await platform.public.patch(path, json=change, headers={"idempotency-key": key})
         assert changed.status_code == 200, changed.text
         view = (await platform.public.get(path)).json()
@@ -321,7 +326,7 @@ async def test_stale_if_match_returns_412_unless_the_request_is_a_replay():
     async with running_platform() as platform:
         created = await create_registration(platform, await platform.open_event())
         path = f"/v1/registrations/{created['link']}"
-        headers = {"if-match": '"1"', "idempotency-key": strong_key()}
+        headers = {"if-match": '"1"', "idempotency-key": new_idempotency_key()}
         first = await platform.public.patch(path, json={"contact": {"name": "Eva"}}, headers=headers)
         assert (first.status_code, first.headers["etag"]) == (200, '"2"')
         again = await platform.public.patch(path, json={"contact": {"name": "Eva"}}, headers=headers)
@@ -336,7 +341,7 @@ async def test_idempotency_key_reused_for_another_registration_is_refused():
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         first, second = await create_registration(platform, event), await create_registration(platform, event)
-        key = {"idempotency-key": strong_key()}
+        key = {"idempotency-key": new_idempotency_key()}
         path = "/v1/registrations/{}/cancel"
         assert (
             await platform.organizer.post(path.format(first["registration"]["id"]), headers=key)
@@ -396,7 +401,7 @@ async def test_patch_racing_with_a_transfer_gets_a_version_conflict():
             f"/v1/registrations/{created['registration']['id']}",
             {"prefer": "respond-async"},
         )
-        await platform.pause()
+        await platform.stop_processing()
         contact = {"name": "Mary", "email": "mary@example.org"}
         pending = [
             await platform.public.post(
@@ -406,7 +411,7 @@ async def test_patch_racing_with_a_transfer_gets_a_version_conflict():
             ),
             await platform.organizer.patch(path, json={"metadata": {"table": "7"}}, headers=async_headers),
         ]
-        await platform.decide()
+        await platform.start_processing()
         decided = [await platform.organizer.get(response.headers["location"]) for response in pending]
         assert [response.status_code for response in decided] == [200, 409]
         assert decided[1].json()["refusal"] == "version_conflict"
@@ -418,11 +423,11 @@ async def test_only_the_first_concurrent_request_with_the_same_if_match_succeeds
         created = (await platform.register(await platform.open_event(), person("Ada", 3))).json()
         path, seats = f"/v1/registrations/{created['link']}/cancel", created["registration"]["seats"]
         headers = {"prefer": "respond-async", "if-match": '"1"'}
-        await platform.pause()
+        await platform.stop_processing()
         pending = [
             await platform.public.post(path, json={"seat": seat["number"]}, headers=headers) for seat in seats
         ]
-        await platform.decide()
+        await platform.start_processing()
         decided = [
             (await platform.public.get(response.headers["location"])).status_code for response in pending
         ]
@@ -439,14 +444,14 @@ async def test_patch_racing_with_an_erasure_does_not_restore_personal_data():
         )
         other = (await platform.register(event, person("Eve"))).json()["registration"]["id"]
         await platform.organizer.patch(f"/v1/registrations/{other}", json={"metadata": {"table": "1"}})
-        await platform.pause()
+        await platform.stop_processing()
         await platform.organizer.post(
             f"/v1/events/{event}/erasures", json={"email": "ada@example.org"}, headers=async_headers
         )
         change = await platform.organizer.patch(
             path, json={"metadata": {"table": "7"}}, headers=async_headers
         )
-        await platform.decide()
+        await platform.start_processing()
         assert (await platform.organizer.get(change.headers["location"])).status_code == 200
         async with asyncio.timeout(30):
             while not (await platform.organizer.get(path)).json()["erased"]:  # noqa: ASYNC110 - a moment later
@@ -512,7 +517,7 @@ async def test_former_holder_learns_nothing_from_old_receipts_or_if_match():
 
 async def test_private_email_domain_is_accepted_only_if_configured():
     for domains, status in (((), 422), (("office.local",), 201)):
-        async with running_platform(quick(private_domains=domains)) as platform:
+        async with running_platform(fast_settings(private_domains=domains)) as platform:
             event = await platform.open_event()
             body = person() | {"contact": {"name": "Ada", "email": "ada@office.local"}}
             response = await platform.register(event, body)

@@ -17,7 +17,7 @@ from tests.support.released.rules_replay import decide
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.state import PartitionState
 from veltrix.encoding.wire import decode_fact
-from veltrix.lab.simulator.environment import bounded
+from veltrix.lab.simulator.environment import override_limits
 from veltrix.lab.simulator.explore import seeds_with
 from veltrix.processing.batch import Poisoned
 
@@ -45,7 +45,7 @@ def test_commands_after_an_upgrade_are_decided_alike(version: int):
 def test_simulated_commands_are_decided_alike(seed: int):
     """The logs of a simulator run get the same results under both versions, with the run's lowered limits."""
     logs, bounds = sources.bounded_logs(seed)
-    with bounded(bounds):
+    with override_limits(bounds):
         assert sum(compare(log, LAST_LEGACY_RULES) for log in logs) > 20
 
 

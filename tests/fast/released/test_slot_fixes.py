@@ -4,7 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.domain.partition import category, event_spec, sealed, text, under_rules, with_capacity
+from tests.support.domain.partition import (
+    category,
+    dummy_payload,
+    event_spec,
+    text,
+    under_rules,
+    with_capacity,
+)
 from veltrix.domain.commands import CancelDay, ChangeEvent, CreateEvent, Move
 from veltrix.domain.events.event import CheckInList, Day, PaymentTerms, PoolSpec
 from veltrix.domain.orders.registration import InvoiceWish
@@ -21,9 +28,9 @@ def test_an_even_swap_within_a_group_keeps_the_invoice(version):
         event_spec(categories=(category("std"), *workshops), payment=PaymentTerms(at_door=True))
     )
     order = partition.registered(
-        event, addons=((0, "knots"),), invoice=InvoiceWish("A-", "en", sealed("cmd_1"))
+        event, addons=((0, "knots"),), invoice=InvoiceWish("A-", "en", dummy_payload("cmd_1"))
     )
-    assert len(partition.ask(Move(order, 2, "radar"), event).facts) == 1
+    assert len(partition.submit(Move(order, seat=2, category="radar"), event).facts) == 1
     assert len(partition.registration(order).invoices) == {11: 3, 12: 1}[version]
 
 
@@ -36,7 +43,7 @@ def test_a_ticket_for_only_a_cancelled_day_is_off_sale(version):
     event = partition.create(
         event_spec(categories=(category("std"), category("sun")), check_in_lists=lists).with_days(days)
     )
-    partition.ask(CancelDay("day-2", False), event)
+    partition.submit(CancelDay("day-2", refund=False), event)
     assert (
         partition.register(event, "sun").decision.refusal == {11: None, 12: "category_not_on_sale"}[version]
     )
@@ -46,10 +53,10 @@ def test_a_ticket_for_only_a_cancelled_day_is_off_sale(version):
 def test_a_week_ticket_has_a_pool_for_each_day(version):
     """Rules version 11 allowed at most five pools per ticket type."""
     spec = event_spec(
-        pools=tuple(PoolSpec(key, 1) for key in "abcdefg"), categories=(category("std", *"abcdefg"),)
+        pools=tuple(PoolSpec(key, capacity=1) for key in "abcdefg"), categories=(category("std", *"abcdefg"),)
     )
     assert (
-        under_rules(version).ask(CreateEvent(spec, "key")).decision.refusal
+        under_rules(version).submit(CreateEvent(spec, "key")).decision.refusal
         == {11: "invalid_change", 12: None}[version]
     )
 
@@ -58,11 +65,11 @@ def test_a_week_ticket_has_a_pool_for_each_day(version):
 def test_capacity_of_a_cancelled_day_does_not_limit_sales(version):
     partition = under_rules(version)
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
-    pools = PoolSpec("day-1", 1), PoolSpec("day-2", 2)
+    pools = PoolSpec("day-1", capacity=1), PoolSpec("day-2", capacity=2)
     spec = event_spec(pools=pools, categories=(category("std", "day-1", "day-2"),), waitlist=None)
     event = partition.create(spec.with_days(days))
-    partition.ask(CancelDay("day-1", False), event)
+    partition.submit(CancelDay("day-1", refund=False), event)
     assert sum(not partition.register(event).decision.refusal for _ in range(4)) == {11: 1, 12: 2}[version]
     current = partition.event(event)
-    partition.ask(ChangeEvent(with_capacity(current.spec, **{"day-2": 3}), current.version), event)
+    partition.submit(ChangeEvent(with_capacity(current.spec, **{"day-2": 3}), current.version), event)
     assert partition.register(event).decision.refusal == {11: "full", 12: None}[version]

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from veltrix.spreadsheets.csv_writer import csv_line
 
 FORM = {"questions": [{"key": "note", "label": "Any\u200bthing?\n"}]}
@@ -38,7 +38,7 @@ async def test_invisible_characters_are_stripped_from_a_registration():
 async def test_request_with_invisible_characters_is_idempotent():
     async with running_platform() as platform:
         event = await platform.open_event()
-        headers = {"idempotency_key": strong_key()}
+        headers = {"idempotency_key": new_idempotency_key()}
         first, again = [
             await platform.register(event, person("A\u200bda\u00ad"), **headers) for _ in range(2)
         ]
@@ -56,7 +56,7 @@ async def test_nul_characters_and_lone_surrogates_are_rejected():
         sent = await platform.public.post(
             f"/v1/events/{event}/registrations",
             content=lone_surrogate,
-            headers={"idempotency-key": strong_key(), "content-type": "application/json"},
+            headers={"idempotency-key": new_idempotency_key(), "content-type": "application/json"},
         )
         assert 400 <= sent.status_code < 500
 

@@ -6,7 +6,7 @@ import icalendar
 import pytest
 
 from tests.support.console.browsing import mails
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.series.bookings import book, booking
 from tests.support.series.date_changes import submit_date_change
 from tests.support.series.series import create_weekly_series, dates, wait_for_series
@@ -98,7 +98,7 @@ async def test_a_booking_adds_its_entries_and_its_cancellation_removes_them():
             (await download_entry(platform, link))["uid"] for link in links
         ]
         await platform.public.post(
-            f"/v1/registrations/{links[0]}/dates/cancel", headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{links[0]}/dates/cancel", headers={"idempotency-key": new_idempotency_key()}
         )
         assert_replaces(invitations(platform, "ada", "CANCEL"), added)
 

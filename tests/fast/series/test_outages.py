@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from tests.support.console.browsing import mails
 from tests.support.payments.shop import start_online_payment
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 from tests.support.series import passes
 from tests.support.series.bookings import book, booking, open_dates, paid_dates
 from tests.support.series.processes import simulate
@@ -34,7 +34,7 @@ class Outage:
     async def __aenter__(self):
         platform = self._platform.platform
         if self._part == "processing":
-            await platform.pause()
+            await platform.stop_processing()
             return
 
         async def append(*_):
@@ -47,7 +47,7 @@ class Outage:
             platform = self._platform.platform
             await self._platform.wait_hours(3)
             if self._part == "processing":
-                await platform.decide()
+                await platform.start_processing()
             else:
                 del platform.log.append
             await asyncio.sleep(RECOVERY_S)
@@ -77,7 +77,11 @@ def test_booking_stays_atomic_after_a_kill_at_any_step():
         platform = simulation.platform
         events = await open_dates(platform, [50] * 3)
         for writes in range(1, 40):
-            process, key, body = await simulation.start_process(), strong_key(), booking(events, f"P{writes}")
+            process, key, body = (
+                await simulation.start_process(),
+                new_idempotency_key(),
+                booking(events, f"P{writes}"),
+            )
             process.writes_left = writes
             if await book(process, body, key) is not None:
                 return writes
@@ -96,7 +100,7 @@ def test_a_booking_that_began_in_an_outage_leaves_no_hold(part):
     """The request has ended by the time the first hold is decided. A retry starts a new booking."""
 
     async def scenario(simulation):
-        platform, key = simulation.platform, strong_key()
+        platform, key = simulation.platform, new_idempotency_key()
         events = await open_dates(platform, [1] * 3)
         async with Outage(simulation, part):
             assert (await book(platform, booking(events), key)).json()["state"] == "taking"
@@ -200,7 +204,7 @@ def test_a_visit_is_booked_after_a_kill_at_any_step():
         platform = simulation.platform
         link, events = await buy_pass(platform)
         for writes in range(2, 40):  # the first claims the key
-            process, key = await simulation.start_process(), strong_key()
+            process, key = await simulation.start_process(), new_idempotency_key()
             process.writes_left = writes
             if await passes.book(process, link, events[0], key) is not None:
                 return writes
@@ -220,7 +224,7 @@ def test_a_visit_that_was_requested_in_an_outage_is_booked(part):
     """The request need not be repeated."""
 
     async def scenario(simulation):
-        platform, key = simulation.platform, strong_key()
+        platform, key = simulation.platform, new_idempotency_key()
         link, events = await buy_pass(platform)
         async with Outage(simulation, part):
             await passes.book(platform, link, events[0], key)
@@ -237,7 +241,7 @@ def test_retry_restarts_an_abandoned_visit(monkeypatch):
         return None
 
     async def scenario(simulation):
-        platform, key = simulation.platform, strong_key()
+        platform, key = simulation.platform, new_idempotency_key()
         link, events = await buy_pass(platform)
         monkeypatch.setattr(PassVisits, "_envelope_if_wanted", unwanted)
         assert (await passes.book(platform, link, events[0], key)).status_code == 503

@@ -204,7 +204,7 @@ async def test_a_job_that_is_older_than_the_log_moves_no_money_twice():
         backup = dict(platform.documents._documents)
         new = (await rebook(platform, link, events[1])).json()["link"]
         platform.documents._documents = backup
-        jobs, params = platform.service.jobs, RebookingParams(path.rpartition("/")[2], 1, events[1])
+        jobs, params = platform.service.jobs, RebookingParams(path.rpartition("/")[2], holder=1, to=events[1])
         job = await jobs.start(
             series_api_key("acme", "srs_1"), jobs.kinds["series-rebooking"], params, event=events[0]
         )

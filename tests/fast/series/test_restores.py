@@ -50,7 +50,7 @@ async def test_holds_that_may_be_incomplete_are_released():
 async def test_holds_for_a_bank_transfer_are_kept():
     """The money may be on its way."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         events = await paid_dates(platform, [5, 5], payment={"transfer": ACCOUNT})
         _, record = await book_and_restore(platform, events)
         assert record.value.stage == "held"

@@ -12,7 +12,7 @@ from tests.support.clock import wall_clock
 from tests.support.payments.shop import online_shop, send_payment_webhook
 from tests.support.payments.shop import start_online_payment as begun_payment
 from tests.support.payments.transfers import TERMS
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.series.changes import series_mails
 from tests.support.series.date_changes import registration, submit_date_change
 from tests.support.series.series import dates, wait_for_series
@@ -187,7 +187,12 @@ async def test_course_payments_add_up_across_all_dates():
         course = [occurrence["event"] for occurrence in await dates(platform, series)]
         links = {}
         for name, method in (("Ada", "at_door"), ("Bo", "online"), ("Cy", "at_door")):
-            form = {"ticket": "std", "key": strong_key(), "name": name, "email": f"{name}@example.org"}
+            form = {
+                "ticket": "std",
+                "key": new_idempotency_key(),
+                "name": name,
+                "email": f"{name}@example.org",
+            }
             form |= {f"d.{event_id}": "1" for event_id in course}
             booked = await platform.public.post(f"/e/acme/{series}/dates", data=form | {"payment": method})
             assert booked.status_code == 303, booked.text
@@ -197,7 +202,9 @@ async def test_course_payments_add_up_across_all_dates():
         assert paid["amount_minor"] == 8 * 3333
         assert provider.pay(paid["id"])
         await send_payment_webhook(platform, paid["id"])
-        cancelled = await platform.public.post(f"/r/{links['Cy']}/dates/cancel", data={"key": strong_key()})
+        cancelled = await platform.public.post(
+            f"/r/{links['Cy']}/dates/cancel", data={"key": new_idempotency_key()}
+        )
         assert cancelled.status_code == 303, cancelled.text
         assert "Book the course" in (await platform.public.get(f"/e/acme/{series}")).text
         await calendar.advance_to("2031-03-04T18:50")
@@ -216,7 +223,9 @@ async def test_course_payments_add_up_across_all_dates():
                 received[source] = received.get(source, 0) + amount
         assert received == {"at_door": 26664, "provider": 26664}
         await calendar.advance_to("2031-03-04T19:30")
-        late = await platform.public.post(f"/r/{links['Ada']}/dates/cancel", data={"key": strong_key()})
+        late = await platform.public.post(
+            f"/r/{links['Ada']}/dates/cancel", data={"key": new_idempotency_key()}
+        )
         assert late.status_code in (403, 409), "the course has begun"
         await calendar.advance_to("2031-04-30T12:00")
         assert (await platform.organizer.get(f"/v1/series/{series}")).json()["coming"] == 0

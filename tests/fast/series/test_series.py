@@ -224,7 +224,12 @@ async def test_excluded_date_is_deleted_unless_it_has_registrations():
 @pytest.mark.parametrize("second", [0, 1, 30, 59, 60, 3600])
 def test_a_date_that_has_begun_is_still_in_the_calendar(second):
     at, rule = "2031-03-18T19:00", "FREQ=WEEKLY;COUNT=2"
-    series = Series({"time_zone": "UTC"}, at, Recurrence(at, rule), [Occurrence(0, at, "evt_1", "made")])
+    series = Series(
+        {"time_zone": "UTC"},
+        at,
+        Recurrence(at, rule),
+        [Occurrence(number=0, at=at, event="evt_1", made="made")],
+    )
     now = datetime.fromisoformat(f"{at}Z") + timedelta(seconds=second)
     assert unscheduled_occurrences(series, round(now.timestamp() * 1000)) == []
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.payments.shop import eventually, online_shop, send_payment_webhook
 from tests.support.payments.shop import start_online_payment as begun_payment
-from tests.support.platform import notices_of, person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, notices_of, person, running_platform
 from tests.support.series.bookings import book, booking
 from tests.support.series.changes import change_later_dates, series_mails
 from tests.support.series.date_changes import registration
@@ -80,7 +80,7 @@ async def test_patching_a_date_and_later_ones_sends_one_mail_and_copies_only_the
             f"/v1/series/{series}/changes", json=body | {"patch": {"starts_at": "soon"}}
         )
         assert wrong.status_code == 422, wrong.text
-        key, results = {"idempotency-key": strong_key()}, []
+        key, results = {"idempotency-key": new_idempotency_key()}, []
         for _ in range(2):
             response = await platform.organizer.post(f"/v1/series/{series}/changes", json=body, headers=key)
             results.append((response.status_code, response.json()["id"]))
@@ -226,7 +226,7 @@ async def test_rescheduled_date_records_its_previous_start():
 
 async def test_new_join_link_is_not_mailed_to_the_waitlist():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**TIMES, pools=[{"key": "main", "capacity": 1}])
         series = await create_weekly_series(platform, event=event)
         second = (await dates(platform, series))[1]["event"]

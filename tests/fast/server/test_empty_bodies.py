@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 
 
 async def test_content_type_is_ignored_when_an_optional_body_is_absent():
@@ -22,7 +22,10 @@ async def test_content_type_is_ignored_when_an_optional_body_is_absent():
                 link = (await platform.register(event, person())).json()["link"]
                 known = {"event": event, "link": link, "ref": link, "registration": link}
                 url = re.sub(r"\{(\w+)\}", lambda name, known=known: known.get(name[1], "x"), path)
-                headers = {"content-type": "application/octet-stream", "idempotency-key": strong_key()}
+                headers = {
+                    "content-type": "application/octet-stream",
+                    "idempotency-key": new_idempotency_key(),
+                }
                 response = await platform.organizer.request(method, url, headers=headers)
                 results.append(f"{method} {path}: {response.status_code}")
     assert [result for result in results if result.endswith(" 415")] == []

@@ -7,7 +7,7 @@ import json
 import httpx
 import pytest
 
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 
 ACCEPT_PATCH = "application/merge-patch+json, application/json"
 JSON = {"content-type": "application/json"}
@@ -38,7 +38,7 @@ async def test_a_whole_number_is_an_integer_however_it_is_written(number):
     async with running_platform() as platform:
         event = await platform.open_event()
         sent = json.dumps(person(form_version="N")).replace('"N"', number)
-        headers = JSON | {"idempotency-key": strong_key()}
+        headers = JSON | {"idempotency-key": new_idempotency_key()}
         created = await platform.public.post(
             f"/v1/events/{event}/registrations", content=sent, headers=headers
         )
@@ -143,7 +143,7 @@ async def test_if_match_accepts_weak_gzip_suffixed_listed_and_wildcard_etags(tag
 async def test_an_idempotency_key_is_the_same_quoted_or_not():
     """A repeated request is recognized, whether the key is in quotes (RFC 8941) or has spaces around it."""
     async with running_platform() as platform:
-        event, key = await platform.open_event(), strong_key()
+        event, key = await platform.open_event(), new_idempotency_key()
         first = await platform.register(event, idempotency_key=key)
         for variant in (f'"{key}"', f" {key} "):
             again: httpx.Response = await platform.register(event, idempotency_key=variant)

@@ -39,7 +39,7 @@ class FuzzTarget:
 
     async def _open(self) -> list[tuple[str, str]]:
         platform = self.platform
-        await platform.decide()
+        await platform.start_processing()
         await platform.service.start()
         platform.organizer = platform.client(await platform.new_key("read", "write", "check-in"))
         event = await platform.open_event(pools=[{"key": "main", "capacity": 10_000}])
@@ -63,7 +63,7 @@ class FuzzTarget:
 
     def close(self) -> None:
         self.runner.run(self.platform.service.stop())
-        self.runner.run(self.platform.pause())
+        self.runner.run(self.platform.stop_processing())
         self.runner.close()
 
 

@@ -4,39 +4,39 @@ from __future__ import annotations
 
 import asyncio
 
-from tests.support.platform import quick, running_platform, until
+from tests.support.platform import fast_settings, running_platform, until
 
 
 async def test_lowered_rate_limit_applies_to_the_next_request():
     async with running_platform() as platform:
         assert (await platform.organizer.get("/v1/events")).status_code == 200
-        platform.service.reconfigure(quick(rate_per_address_per_s=0.001, rate_burst_per_address=1))
+        platform.service.reconfigure(fast_settings(rate_per_address_per_s=0.001, rate_burst_per_address=1))
         statuses = [(await platform.organizer.get("/v1/events")).status_code for _ in range(3)]
         assert statuses == [200, 429, 429]
-        platform.service.reconfigure(quick())
+        platform.service.reconfigure(fast_settings())
         await until(lambda: platform.service.settings.rate_burst_per_address > 1)
 
 
 async def test_changed_wait_limits_apply_only_to_new_requests():
     async with running_platform() as platform:
         event = await platform.open_event()
-        await platform.pause()
+        await platform.stop_processing()
         waiting = asyncio.create_task(platform.register(event))
         await until(lambda: platform.service.base.submitter.gateway.held == 1)
-        platform.service.reconfigure(quick(held_requests_max=1, wait_default_s=5.0))
+        platform.service.reconfigure(fast_settings(held_requests_max=1, wait_default_s=5.0))
         assert (await platform.register(event)).status_code == 202
-        platform.service.reconfigure(quick(wait_default_s=0.0))
+        platform.service.reconfigure(fast_settings(wait_default_s=0.0))
         assert (await platform.register(event)).status_code == 202
         assert not waiting.done()
-        await platform.decide()
+        await platform.start_processing()
         assert (await waiting).status_code == 201
 
 
 async def test_lowered_limit_on_undecided_commands_rejects_new_requests():
     async with running_platform() as platform:
         event = await platform.open_event()
-        await platform.pause()
-        platform.service.reconfigure(quick(wait_default_s=0.0))
+        await platform.stop_processing()
+        platform.service.reconfigure(fast_settings(wait_default_s=0.0))
         assert (await platform.register(event)).status_code == 202
-        platform.service.reconfigure(quick(wait_default_s=0.0, undecided_max=1))
+        platform.service.reconfigure(fast_settings(wait_default_s=0.0, undecided_max=1))
         assert (await platform.register(event)).status_code in (429, 503)

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.support.platform import EVENT, Platform, person, running_platform, strong_key
+from tests.support.platform import EVENT, Platform, new_idempotency_key, person, running_platform
 from tests.support.site.outline import Outline
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.texts import texts
@@ -34,7 +34,7 @@ async def every_page(platform: Platform) -> dict[str, str]:
     event = await platform.open_event(form=FORM, pools=[{"key": "main", "capacity": 9}], holds={"ttl_s": 60})
     created = (await platform.register(event, person("Ada", 2, answers={"how": "a"}))).json()
     await platform.public.post(f"/v1/registrations/{created['link']}/confirm")
-    await platform.pause()
+    await platform.stop_processing()
     waiting = await platform.register(event, person("Eve", answers={"how": "a"}), prefer="respond-async")
     token = waiting.headers["location"].rpartition("/")[2]
     paths = ["/", "/docs", f"/e/{event}?seats=3", f"/r/{created['link']}", f"/d/{token}", "/e/evt_none"]
@@ -119,7 +119,7 @@ async def test_form_registers_once_without_javascript_even_if_submitted_twice():
 async def test_invalid_form_is_redisplayed_with_errors_input_and_key():
     async with running_platform() as platform:
         event = await platform.open_event(form=FORM)
-        key = strong_key()
+        key = new_idempotency_key()
         form_data = FORM_DATA | {"key": key, "email": "nobody", "q.how": "", "s1.attendee": "Byron"}
         response = await platform.public.post(f"/e/{event}", data=form_data)
         assert response.status_code == 422
@@ -136,7 +136,7 @@ async def test_outdated_form_is_redisplayed_in_the_current_version():
         photos = {"key": "photos", "label": "Photos?", "kind": "boolean"}
         later = {"version": 2, "min_version": 1, "questions": [*FORM["questions"], photos]}
         await platform.organizer.patch(f"/v1/events/{event}", json={"form": later})
-        form_data = FORM_DATA | {"key": strong_key()}
+        form_data = FORM_DATA | {"key": new_idempotency_key()}
         page = await platform.public.post(f"/e/{event}", data=form_data)
         assert page.status_code == 422
         assert "The form has changed" in page.text
@@ -150,7 +150,7 @@ async def test_a_refused_form_gets_a_new_key():
     """A refusal is bound to its key, so the next attempt from the same page is another request."""
     async with running_platform() as platform:
         event = await platform.open_event(form=FORM, pools=[{"key": "main", "capacity": 1}], waitlist=None)
-        key = strong_key()
+        key = new_idempotency_key()
         response = await platform.public.post(f"/e/{event}", data=FORM_DATA | {"key": key})
         assert response.status_code == 409
         assert "Sold out" in response.text
@@ -160,7 +160,7 @@ async def test_a_refused_form_gets_a_new_key():
 async def test_waiting_page_refreshes_until_it_can_show_the_decision():
     async with running_platform() as platform:
         event = await platform.open_event(form=FORM)
-        await platform.pause()
+        await platform.stop_processing()
         waiting = await platform.register(event, person("Eve", answers={"how": "a"}), prefer="respond-async")
         refused = await platform.register(
             event, person("Eve", 11, answers={"how": "a"}), prefer="respond-async"
@@ -170,7 +170,7 @@ async def test_waiting_page_refreshes_until_it_can_show_the_decision():
         assert page.status_code == 200
         assert 'http-equiv="refresh"' in page.text
         assert ">1</span>" in page.text and "person ahead of you" in page.text
-        await platform.decide()
+        await platform.start_processing()
         await platform.public.get(refused.headers["location"])
         decided = await platform.public.get(pages[0])
         assert decided.status_code == 303
@@ -198,16 +198,18 @@ async def test_a_registration_is_confirmed_and_cancelled_by_its_buttons():
         assert page.text.count('class="qr"') == 2
         seat = created["registration"]["seats"][0]["number"]
         submitted = await platform.public.post(
-            f"{path}/cancel", data={"key": strong_key(), "seat": str(seat)}
+            f"{path}/cancel", data={"key": new_idempotency_key(), "seat": str(seat)}
         )
         page = await platform.public.get(submitted.headers["location"])
         assert "Ticket 1 was cancelled." in page.text
         assert page.text.count('class="qr"') == 1
-        await platform.public.post(f"{path}/cancel", data={"key": strong_key()})
+        await platform.public.post(f"{path}/cancel", data={"key": new_idempotency_key()})
         page = await platform.public.get(path)
         assert "Order cancelled" in page.text
         assert "<form" not in page.text
-        again = await platform.public.post(f"{path}/cancel", data={"key": strong_key(), "seat": "99"})
+        again = await platform.public.post(
+            f"{path}/cancel", data={"key": new_idempotency_key(), "seat": "99"}
+        )
         assert again.status_code == 409
         assert "The registration is no longer active" in again.text
 
@@ -239,10 +241,10 @@ async def test_names_and_answers_are_corrected_on_a_page():
         assert [(seat["attendee"], seat["answers"]) for seat in seats] == [
             (None, {"diet": "nuts"}), (ATTENDEE, {}),
         ]  # fmt: skip
-        await platform.public.post(f"{path}/cancel", data={"key": strong_key()})
+        await platform.public.post(f"{path}/cancel", data={"key": new_idempotency_key()})
         assert "/change" not in (await platform.public.get(path)).text
         late = await platform.public.post(
-            f"{path}/change", data=form_data | {"name": "Eve", "key": strong_key()}
+            f"{path}/change", data=form_data | {"name": "Eve", "key": new_idempotency_key()}
         )
         assert late.status_code == 409
 
@@ -265,7 +267,7 @@ async def test_stale_change_form_does_not_overwrite_concurrent_changes():
         ).is_success
         corrected = {"seats": [{"number": third, "answers": {"diet": "no milk"}}]}
         assert (await platform.organizer.patch(f"/v1/registrations/{ref}", json=corrected)).is_success
-        revocation = {"key": strong_key(), "question": "photos", "seat": str(third), "allow": ""}
+        revocation = {"key": new_idempotency_key(), "question": "photos", "seat": str(third), "allow": ""}
         assert (await platform.public.post(f"{path}/permissions", data=revocation)).status_code == 303
         answer_fields = {"s0.q.diet": "fish", "s1.q.diet": "no nuts", "s2.q.diet": "milk", "q.how": "a"}
         allowed = {f"s{seat}.q.photos": "true" for seat in range(3)}
@@ -399,14 +401,14 @@ async def test_transfer_or_check_in_receipt_does_not_reveal_the_registration_lin
         created = (await platform.register(event)).json()
         guest = (await platform.register(event, person("Eve"))).json()["registration"]["seats"][0]
         scan, async_headers = {"ticket": guest["ticket"], "scan_id": "1"}, {"prefer": "respond-async"}
-        await platform.pause()
+        await platform.stop_processing()
         transferred = await platform.public.post(
             f"/v1/registrations/{created['link']}/transfer", json={"contact": ATTENDEE}, headers=async_headers
         )
         scanned = await platform.organizer.post(
             f"/v1/events/{event}/check-ins", json=scan, headers=async_headers
         )
-        await platform.decide()
+        await platform.start_processing()
         for response in (transferred, scanned):
             assert response.status_code == 202
             decided = await platform.public.get(response.headers["location"], headers={"prefer": "wait=5"})

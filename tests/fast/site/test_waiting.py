@@ -14,7 +14,7 @@ from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.failing_database import FAULTS, FailingDatabase
 from tests.support.payments.shop import create_held_order, online_shop, start_online_payment, status
-from tests.support.platform import running_platform, strong_key
+from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import blank_form, registrations
 from veltrix.domain import limits
@@ -55,7 +55,7 @@ def preserved_fields(page):
 async def webhook_form(sign_in):
     owner = await sign_in()
     await owner.open("/console/webhooks/new")
-    return owner.client, owner.hidden() | WEBHOOK
+    return owner.client, owner.hidden_fields() | WEBHOOK
 
 
 async def webhook_count(platform):
@@ -67,7 +67,7 @@ async def webhook_count(platform):
 async def test_a_new_visitor_orders_during_a_failover(database, fault, starts_later):
     """The process has never served the event. The ticket appears within 5 s after the recovery."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         assert (await platform.organizer.put("/v1/branding", json={"name": "Acme Hall"})).is_success
         await asyncio.sleep(2)
         event = await platform.open_event(slug="gala")
@@ -146,7 +146,7 @@ async def test_a_hold_that_runs_out_during_a_failover_can_still_be_paid(database
         wall_clock.advance(290_000)
         database.fail(fault, FAILOVER_S)
         async with asyncio.timeout(FAILOVER_S + 5):
-            page = await platform.public.post(f"/r/{link}/pay", data={"key": strong_key()})
+            page = await platform.public.post(f"/r/{link}/pay", data={"key": new_idempotency_key()})
         assert 'id="provider"' in page.text
         assert await status(platform, abandoned) == "held"
         wall_clock.advance(limits.OUTAGE_HOLD_S * 1000)
@@ -162,19 +162,19 @@ async def test_forms_take_effect_once_while_the_log_elects_a_leader(error):
         link = (await platform.register(other)).json()["link"]
         await owner.open(f"/console/events/{other}/add")
         order = await blank_form(platform, event) | ADA
-        await platform.pause()
+        await platform.stop_processing()
         platform.log.fault, platform.log.keeps = error, isinstance(error, OutcomeUnknown)
         forms = asyncio.gather(
             platform.public.post(f"/e/{event}", data=order),
-            platform.public.post(f"/r/{link}/cancel", data={"key": strong_key(), "sure": "yes"}),
+            platform.public.post(f"/r/{link}/cancel", data={"key": new_idempotency_key(), "sure": "yes"}),
             owner.client.post(
                 owner.page.url,
-                data=owner.hidden() | ADA | {"key": "", "category": "std", "email": "b@example.org"},
+                data=owner.hidden_fields() | ADA | {"key": "", "category": "std", "email": "b@example.org"},
             ),
         )
         await asyncio.sleep(12)
         platform.log.fault = None
-        await platform.decide()
+        await platform.start_processing()
         assert [page.status_code for page in await asyncio.wait_for(forms, 5)] == [303] * 3
         await asyncio.sleep(2)
         assert [row["contact"]["name"] for row in await registrations(platform, event)] == ["Ada"]
@@ -219,7 +219,7 @@ async def test_a_console_form_that_fails_midway_is_not_submitted_again_automatic
             database.fail("refuses", 60)
             return result
 
-        await platform.pause()
+        await platform.stop_processing()
         monkeypatch.setattr(platform.ledger, "head", fail_afterwards)
         page = await client.post("/console/webhooks", data=fields)
         assert preserved_fields(page) == fields
@@ -291,7 +291,9 @@ async def test_a_waiting_payer_does_not_wait_for_the_lease_of_a_dead_worker(monk
 
 def test_a_page_that_reloads_itself_stays_below_the_public_path():
     """The page that waits for the provider names its own address."""
-    page = HttpResponse(200, b'<meta content="12;url=/r/x/pay"> 1;url=/', content_type=b"text/html")
+    page = HttpResponse(
+        status=200, body=b'<meta content="12;url=/r/x/pay"> 1;url=/', content_type=b"text/html"
+    )
     prefixed = PublicPath("https://example.org/tickets").add_prefix(page)
     assert prefixed.body == b'<meta content="12;url=/tickets/r/x/pay"> 1;url=/'
 
@@ -325,7 +327,7 @@ async def test_a_queued_order_that_is_refused_leads_back_to_the_event(database, 
 async def test_a_buyer_who_leaves_the_queue_and_starts_again_is_asked_first(database):
     """A second click on the same form, or an order for another address, joins the queue as before."""
     async with running_platform() as platform:
-        event, visitor, key = await platform.open_event(), platform.client(), strong_key()
+        event, visitor, key = await platform.open_event(), platform.client(), new_idempotency_key()
         await asyncio.sleep(2)
         database.fail("refuses", FAILOVER_S)
         for fields in ({"key": key}, {"key": key}, {"email": "bob@example.org"}):
@@ -347,8 +349,8 @@ async def test_a_new_venue_that_is_confirmed_twice_is_saved_once(database):
         await platform.register(event)
         before = (await platform.organizer.get(f"/v1/events/{event}")).json()
         await owner.open(path := f"/console/events/{event}/settings/venue")
-        owner.page = await owner.client.post(path, data=owner.hidden() | {"venue": "Barn"})
-        fields = owner.hidden() | preserved_fields(owner.page) | {"change_note": "The roof leaks."}
+        owner.page = await owner.client.post(path, data=owner.hidden_fields() | {"venue": "Barn"})
+        fields = owner.hidden_fields() | preserved_fields(owner.page) | {"change_note": "The roof leaks."}
         database.fail("refuses", FAILOVER_S)
         assert [(await owner.client.post(path, data=fields)).status_code for _ in range(2)] == [303, 303]
         after = (await platform.organizer.get(f"/v1/events/{event}")).json()

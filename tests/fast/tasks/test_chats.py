@@ -15,7 +15,18 @@ URL = "https://tickets.example.org"
 
 
 def task(subject):
-    return PublicTask("a", "applications", "evt", 1, "1 application", subject, URL, "manager", False, None)
+    return PublicTask(
+        "a",
+        "applications",
+        "evt",
+        count=1,
+        text="1 application",
+        subject=subject,
+        url=URL,
+        role="manager",
+        urgent=False,
+        deadline=None,
+    )
 
 
 @pytest.mark.parametrize("format_", [WebhookFormat.SLACK, WebhookFormat.NTFY])
@@ -42,8 +53,8 @@ def test_many_tasks_fit_one_push_message():
 
 
 async def test_chat_webhook_created_in_the_console_receives_only_tasks():
-    async with running_console() as (platform, _, browser):
-        owner = await browser()
+    async with running_console() as (platform, _, sign_in):
+        owner = await sign_in()
         await owner.open("/console/webhooks/new")
         page = await owner.send(
             {"url": "https://chat.example.org/a", "receives": "slack"}, "/console/webhooks"

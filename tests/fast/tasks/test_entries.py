@@ -5,10 +5,10 @@ from __future__ import annotations
 import asyncio
 
 from tests.support.draws import open_draw
-from tests.support.invitations import Host
+from tests.support.invitations import InvitingOrganizer
 from tests.support.notification.mails import parse_mail
 from tests.support.outages import in_simulated_time
-from tests.support.tasks.stage import advance_to_task_review, running_organization, tasks_of_kind
+from tests.support.tasks.organization import advance_to_task_review, running_organization, tasks_of_kind
 from veltrix.ports.notification.channel import Attempt, Sent
 
 
@@ -21,7 +21,7 @@ async def test_a_bounced_entry_is_a_task_until_it_is_corrected_or_too_late():
 
     async with running_organization() as shop:
         draw = await open_draw(shop.platform, beacon=False)
-        host = Host(shop.platform, draw.event)
+        host = InvitingOrganizer(shop.platform, draw.event)
         send, host.mailbox.send = host.mailbox.send, refuse
         await host.notification.start()
         try:

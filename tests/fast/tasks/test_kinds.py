@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.outages import in_simulated_time
 from tests.support.tasks import causes
-from tests.support.tasks.stage import (
+from tests.support.tasks.organization import (
     advance_to_task_review,
     crash_once,
     mails,

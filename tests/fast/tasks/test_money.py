@@ -9,7 +9,12 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.questions import EventPaymentsClient, StatementImporter, statement
 from tests.support.payments.transfers import TERMS
 from tests.support.tasks import causes
-from tests.support.tasks.stage import advance_to_task_review, mails, running_organization, tasks_of_kind
+from tests.support.tasks.organization import (
+    advance_to_task_review,
+    mails,
+    running_organization,
+    tasks_of_kind,
+)
 from veltrix.payments.online.purchases import Purchases
 
 DAY_MINUTES = 24 * 60
@@ -52,10 +57,10 @@ async def test_a_decided_dispute_needs_no_response(ending, deadlines):
 async def test_unmatched_transfer_gets_a_reminder_before_the_event(row):
     """Otherwise somebody who has paid comes to the door without a ticket."""
     async with running_organization() as shop:
-        desk = EventPaymentsClient(
+        payments = EventPaymentsClient(
             shop.platform, await shop.platform.open_event(**TERMS, **causes.starting_in(shop, days=20))
         )
-        await desk.send(row.format(**(await desk.registered("Ada Berg"))["payment"]))
+        await payments.send(row.format(**(await payments.registered("Ada Berg"))["payment"]))
         for minutes, count in ((6, 1), (17 * DAY_MINUTES, 1), (DAY_MINUTES, 2), (DAY_MINUTES, 2)):
             await advance_to_task_review(minutes)
             assert sum("/payments" in text for _, text in await mails(shop)) == count
@@ -65,13 +70,13 @@ async def test_unmatched_transfer_gets_a_reminder_before_the_event(row):
 async def test_a_statement_is_requested_before_reservations_expire():
     """Orders on three successive days each have ten days to pay. An import covers two, a dry run none."""
     async with running_organization() as shop:
-        desk, treasurer = (
+        payments, treasurer = (
             EventPaymentsClient(shop.platform, await shop.platform.open_event(**TERMS)),
             StatementImporter(shop.platform),
         )
-        await desk.send("Rent;1,00")
+        await payments.send("Rent;1,00")
         for name in ("Ada", "Bo", "Cleo"):
-            await desk.registered(name)
+            await payments.registered(name)
             await advance_to_task_review(DAY_MINUTES)
         days, file = [], statement("2031-03-05,1.00,Bank,,Interest")
         for day in range(4, 15):
@@ -87,13 +92,13 @@ async def test_a_statement_is_requested_before_reservations_expire():
 @in_simulated_time
 async def test_a_refused_checkout_is_a_task_although_closing_it_is_delayed(monkeypatch):
     """The first wait for the decision ends too early."""
-    close, results = Purchases.closed, [False]
+    close, results = Purchases.record_closed, [False]
 
     async def delayed(self, record):
         is_closed = await close(self, record)
         return results.pop() if results else is_closed
 
-    monkeypatch.setattr(Purchases, "closed", delayed)
+    monkeypatch.setattr(Purchases, "record_closed", delayed)
     async with running_organization() as shop:
         await anext(causes.not_opened(shop))
         for _ in range(2):

@@ -14,7 +14,7 @@ from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import restorable_shop
 from tests.support.payments.shop import buy_in_test_mode
 from tests.support.tasks.causes import exhaust_sending_limit, register, starting_in
-from tests.support.tasks.stage import (
+from tests.support.tasks.organization import (
     advance_to_task_review,
     crash_once,
     mails,

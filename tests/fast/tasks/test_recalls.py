@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 from veltrix.domain.limits import DAY_MS
 from veltrix.tasks.kinds import Task, TaskKind
-from veltrix.tasks.news import Heard
+from veltrix.tasks.news import NotificationState
 
 
 def test_open_task_gets_a_reminder_after_a_week_and_then_monthly():
-    history = Heard()
+    history = NotificationState()
     listing = SimpleNamespace(tasks=[Task.of(TaskKind.REFUNDS, "evt_1", ["reg_1"])], outdated=())
     assert [day for day in range(1, 70) if history.take_tasks(listing, day * DAY_MS)] == [1, 8, 38, 68]

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from tests.support.console.browsing import running_console
-from tests.support.invitations import ADA, FREE, GRACE, Host
+from tests.support.invitations import ADA, FREE, GRACE, InvitingOrganizer
 from tests.support.outages import in_simulated_time
 from tests.support.payments.transfers import TERMS, order_by_transfer
 from tests.support.platform import person
-from tests.support.tasks.stage import advance_to_task_review, running_organization
+from tests.support.tasks.organization import advance_to_task_review, running_organization
 from veltrix.domain import limits
 
 
 async def test_console_search_finds_own_orders_by_name_or_payment_reference():
-    async with running_console() as (platform, _, browser):
-        event, owner = await platform.open_event(**TERMS), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await platform.open_event(**TERMS), await sign_in()
         ada = await order_by_transfer(platform, event, "Ada")
         await platform.register(await platform.open_event(), person("Bo"))
         for text in ("ada", ada["payment"]["reference"]):
@@ -27,7 +27,7 @@ async def test_console_search_finds_own_orders_by_name_or_payment_reference():
 
 async def test_timed_out_search_resumes_from_its_cursor(monkeypatch):
     monkeypatch.setattr(limits, "SEARCH_ALL_S", -1)
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         events, matched_events, query = [await platform.open_event() for _ in range(3)], [], {"q": "ada"}
         for event in events:
             await platform.register(event)
@@ -36,14 +36,14 @@ async def test_timed_out_search_resumes_from_its_cursor(monkeypatch):
             matched_events += [match["event"] for match in page["events"]]
             query["cursor"] = page["next_cursor"]
         assert sorted(matched_events) == sorted(events)
-        assert "Search the remaining events" in await (await browser()).open("/console?q=ada")
+        assert "Search the remaining events" in await (await sign_in()).open("/console?q=ada")
 
 
 @in_simulated_time
 async def test_an_invited_person_is_found_before_answering():
     """Once the person has registered, only the order is found."""
     async with running_organization() as shop:
-        host = Host(shop.platform, await shop.platform.open_event(categories=[FREE]))
+        host = InvitingOrganizer(shop.platform, await shop.platform.open_event(categories=[FREE]))
         await host.begin(f"{GRACE}, {ADA}")
         await advance_to_task_review()
         page = await shop.owner.open("/console?q=lovelace")

@@ -8,8 +8,8 @@ import pytest
 from jinja2 import Environment, nodes
 from markupsafe import escape
 
-from tests.support.notification.mails import HOLDS, event, notice_data, rendered
-from tests.support.notification.stage import NOW_MS, SENDER, SIGNER, event_spec, text
+from tests.support.notification.harness import NOW_MS, SENDER, SIGNER, event_spec, text
+from tests.support.notification.mails import HOLDS, event, notice_data, render_notice
 from veltrix.console.access.low_booking_alerts import LowBookingsMail
 from veltrix.console.access.sign_in_mails import InvitationMail, SignInMail
 from veltrix.domain.events.event import BankTransfer
@@ -66,20 +66,76 @@ EXAMPLES = [
     ),
     InvitationCancelledMail("en", CARD, unsubscribe=URL),
     *(
-        TasksMail("en", URL, [PublicTask("a", "a", None, 1, TITLE, DAY, URL, "owner", False, None)], total)
+        TasksMail(
+            "en",
+            URL,
+            [
+                PublicTask(
+                    "a",
+                    "a",
+                    event=None,
+                    count=1,
+                    text=TITLE,
+                    subject=DAY,
+                    url=URL,
+                    role="owner",
+                    urgent=False,
+                    deadline=None,
+                )
+            ],
+            total,
+        )
         for total in (1, 2)
     ),
-    SummaryMail("en", URL, [SaleLine(TITLE, 2, "€50", 2, 9), SaleLine(TITLE, -1, "", 0, 9)], 1, 2),
+    SummaryMail(
+        "en",
+        URL,
+        [
+            SaleLine(TITLE, tickets=2, paid="€50", taken=2, capacity=9),
+            SaleLine(TITLE, -1, "", taken=0, capacity=9),
+        ],
+        1,
+        2,
+    ),
     LowBookingsMail("en", TITLE, [DAY, DAY], URL),
     CombinedMail("en", "Club", URL),
-    MyTicketsMail("en", "Club", [ListedRegistration(URL, TITLE, DAY, True, True, [(2, "Adult")], DAY)]),
-    MyTicketsMail("en", "Club", [ListedRegistration(URL, TITLE, DAY, False, False, [], DAY, True)]),
+    MyTicketsMail(
+        "en",
+        "Club",
+        [
+            ListedRegistration(
+                URL,
+                TITLE,
+                DAY,
+                refund_owed=True,
+                one_of_several=True,
+                tickets=[(2, "Adult")],
+                registered_at=DAY,
+            )
+        ],
+    ),
+    MyTicketsMail(
+        "en",
+        "Club",
+        [
+            ListedRegistration(
+                URL,
+                TITLE,
+                DAY,
+                refund_owed=False,
+                one_of_several=False,
+                tickets=[],
+                registered_at=DAY,
+                transferred=True,
+            )
+        ],
+    ),
     PassWithdrawalMail("en", TITLE, DAY, URL),
     SignInMail("en", URL),
     AccountTestMail("en"),
     booking.BookingCancelledMail("en", TITLE, REFUND, URL, COURSE),
     booking.BookingCancelledMail("en", TITLE, booking.RefundSummary(), URL, CARD),
-    replace(CONFIRMED, calendar=[CalendarEntry(event(), "uid", 0)]),
+    replace(CONFIRMED, calendar=[CalendarEntry(event(), "uid", sequence=0)]),
     replace(CONFIRMED, card=CARD._replace(dates=[ListedDate(DAY, URL, TITLE)]), bank_transfer=None),
     booking.BookingHeldMail("en", TITLE, COURSE, DAY, AMOUNT, URL),
     booking.BookingHeldMail("en", TITLE, COURSE, DAY, AMOUNT, URL, TRANSFER),
@@ -176,7 +232,7 @@ def test_right_to_left_mail_mirrors_the_layout_and_isolates_the_title(monkeypatc
 def test_mails_of_notices_are_rendered_in_every_language(kind, language):
     """Each mail has a subject, the same heading in text and HTML, and at most one button."""
     offering = event(holds=HOLDS, languages=(language,))
-    mail = rendered(notice_data(kind, Person("Ada", "ada@example.org", language), of=offering))
+    mail = render_notice(notice_data(kind, Person("Ada", "ada@example.org", language), of=offering))
     assert mail.message["subject"]
     assert mail.message["content-language"] == language
     assert " ".join(mail.visible_text.split()).startswith(mail.text.splitlines()[0])
@@ -210,7 +266,13 @@ def test_french_wording_gets_no_break_spaces_and_values_do_not():
 
 def test_course_confirmation_has_the_expected_text_and_branding():
     branding = Branding(
-        "Club", "/logo.png", 80, 40, "#aa0000", "help@example.org", "https://example.org/imprint"
+        "Club",
+        "/logo.png",
+        logo_width=80,
+        logo_height=40,
+        colour="#aa0000",
+        contact="help@example.org",
+        imprint="https://example.org/imprint",
     )
     days = ("2027-01-21", "2027-01-28", "2027-02-04")
     specs = [

@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from tests.support.site.wallet_settings import configured, wallet_files
+from tests.support.site.wallet_settings import settings_with_wallets, wallet_files
 from veltrix.config import ConfigError
 from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
 from veltrix.ports.errors import Rejected
@@ -33,7 +33,7 @@ def test_google_wallet_link_fits_and_gets_new_ids_when_the_event_moves(files):
     ids = set()
     for day in ("04", "05"):
         moved = content._replace(starts_at=f"2031-10-{day}T19:00:00+02:00")
-        token = configured(files).google_passes.link(moved, 1_900_000_000).removeprefix(SAVE_URL)
+        token = settings_with_wallets(files).google_passes.link(moved, 1_900_000_000).removeprefix(SAVE_URL)
         assert len(token) <= GOOGLE_TOKEN_MAX_CHARS
         payload = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))["payload"]
         ids |= {payload["eventTicketClasses"][0]["id"], payload["eventTicketObjects"][0]["id"]}
@@ -43,7 +43,7 @@ def test_google_wallet_link_fits_and_gets_new_ids_when_the_event_moves(files):
 def test_an_updated_google_pass_of_a_course_shows_one_day(files):
     times = "2031-10-04T19:00:00+02:00", "2031-12-04T22:00:00+01:00", "2031-10-04T22:00:00+02:00"
     content = WalletPassContent("reg", 1, 0, "evt", "Clay", "", "", *times[:2], *[""] * 5, "en", times[2])
-    ticket_class = configured(files).google_passes.objects(content)["eventTicketClass"]
+    ticket_class = settings_with_wallets(files).google_passes.objects(content)["eventTicketClass"]
     assert ticket_class["dateTime"] == {"start": times[0], "end": times[2]}
 
 
@@ -60,10 +60,10 @@ def test_an_updated_google_pass_of_a_course_shows_one_day(files):
 def test_invalid_wallet_settings_are_explained_at_startup(files, changes, message):
     changes = {name: str(files / value) if "FILE" in name else value for name, value in changes.items()}
     with pytest.raises(Rejected, match=message) as raised:
-        configured(files, **changes)
+        settings_with_wallets(files, **changes)
     assert "wallet." in str(raised.value)
 
 
 def test_certificate_without_a_key_is_rejected(files):
     with pytest.raises(ConfigError, match="only one of them is given"):
-        configured(files, APPLE_KEY_FILE="")
+        settings_with_wallets(files, APPLE_KEY_FILE="")

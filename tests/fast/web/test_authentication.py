@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.platform import EVENT, person, quick, running_platform
+from tests.support.platform import EVENT, fast_settings, person, running_platform
 from veltrix.adapters.memory import MemoryAccess
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.domain import limits
@@ -165,7 +165,9 @@ def test_forwarded_header_is_honoured_only_from_trusted_proxies(peer, forwarded,
 
 
 async def test_rate_limited_client_gets_429_except_for_health_probes():
-    async with running_platform(quick(rate_per_address_per_s=0.5, rate_burst_per_address=3.0)) as platform:
+    async with running_platform(
+        fast_settings(rate_per_address_per_s=0.5, rate_burst_per_address=3.0)
+    ) as platform:
         responses = [await platform.public.get("/v1/decisions/x") for _ in range(4)]
         assert [response.status_code for response in responses] == [404, 404, 404, 429]
         assert 1 <= int(responses[-1].headers["retry-after"]) <= 2

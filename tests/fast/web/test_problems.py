@@ -18,7 +18,14 @@ from tests.support.draws import open_draw
 from tests.support.invoices.business import SELLER, TAXED, request_invoice
 from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS, begin_bank_refund
-from tests.support.platform import EVENT, Platform, person, quick, running_platform, strong_key
+from tests.support.platform import (
+    EVENT,
+    Platform,
+    fast_settings,
+    new_idempotency_key,
+    person,
+    running_platform,
+)
 from tests.support.seats import THEATRE, moves, party
 from tests.support.series.bookings import book, booking, open_dates
 from tests.support.site.camp import CAMP, PDF
@@ -121,14 +128,14 @@ async def slug_taken(platform):
 
 async def version_conflict(platform):
     event = await platform.open_event()
-    await platform.pause()
+    await platform.stop_processing()
     responses = [
         await platform.organizer.patch(
             f"/v1/events/{event}", json={"venue": venue}, headers={"prefer": "respond-async"}
         )
         for venue in ("one", "other")
     ]
-    await platform.decide()
+    await platform.start_processing()
     return await platform.public.get(responses[1].headers["location"])
 
 
@@ -248,8 +255,8 @@ async def payment_refused(platform):
 
 
 async def refund_in_progress(platform):
-    office = RefundFileClient(platform, await platform.open_event(**TERMS))
-    ada = await office.paid("Ada", amount=3000)
+    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+    ada = await refund_client.paid("Ada", amount=3000)
     await begin_bank_refund(platform, ada["id"], 500)
     return await platform.organizer.post(
         f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": -500}
@@ -490,7 +497,7 @@ async def create_messages(platform, status, number=1):
     event = await platform.open_event()
     body = {"texts": {"en": {"subject": "Hello", "text": "Hello"}}}
     records = RecordStore(platform.documents, platform.signer, platform.entropy, "message", Message)
-    message = Message(msgspec.convert(body, MessageIn), 1, status=status)
+    message = Message(msgspec.convert(body, MessageIn), changed_ms=1, status=status)
     ids = [f"msg_{index:032d}" for index in range(number)]
     await records.add(*(records.new("acme", message_id, message, 1, event=event) for message_id in ids))
     return f"/v1/events/{event}/messages", ids[0], body
@@ -634,7 +641,7 @@ async def scan_reused(platform):
 
 
 async def key_reused(platform):
-    event, key = await platform.open_event(), strong_key()
+    event, key = await platform.open_event(), new_idempotency_key()
     await platform.register(event, person("Ada"), idempotency_key=key)
     return await platform.register(event, person("Eve"), idempotency_key=key)
 
@@ -652,7 +659,7 @@ async def internal(platform):
 
 async def event_busy(platform):
     event = await platform.open_event()
-    await platform.pause()
+    await platform.stop_processing()
     for _ in range(5):
         await platform.register(event, prefer="respond-async")
     return await platform.register(event)
@@ -660,7 +667,7 @@ async def event_busy(platform):
 
 async def imports_busy(platform):
     event = await platform.open_event()
-    platform.service.reconfigure(quick(imports_at_once=0))
+    platform.service.reconfigure(fast_settings(imports_at_once=0))
     headers = {"content-type": "application/x-ndjson"}
     return await platform.organizer.post(f"/v1/events/{event}/imports", content=b"", headers=headers)
 
@@ -673,7 +680,7 @@ async def outcome_unknown(platform):
 
 async def overloaded(platform):
     events = [await platform.open_event() for _ in range(3)]
-    await platform.pause()
+    await platform.stop_processing()
     for number in range(8):
         await platform.register(events[number % 2], prefer="respond-async")
     return await platform.register(events[2])
@@ -781,10 +788,10 @@ async def no_refund_by_file(platform):
 
 async def create_refund_file(platform):
     """Create a refund file, and return its path and the refunded registration."""
-    office = RefundFileClient(platform, await platform.open_event(**TERMS))
-    ada = await office.paid("Ada", IBAN)
-    await office.refund(ada)
-    return f"{office.path}/refund-files/{(await office.make())['id']}", ada
+    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+    ada = await refund_client.paid("Ada", IBAN)
+    await refund_client.refund(ada)
+    return f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}", ada
 
 
 async def refund_file_closed(platform):
@@ -804,11 +811,11 @@ async def payment_being_recorded(platform):
     assert (await book(platform, booking(events, payment="at_door"))).is_success
     (booked,) = (await platform.organizer.get(f"/v1/events/{events[0]}/registrations")).json()["items"]
     path, appended = f"/v1/registrations/{booked['id']}/dates/payments", await platform.appended()
-    await platform.pause()
+    await platform.stop_processing()
     first = asyncio.create_task(platform.organizer.post(path, json={"amount_minor": 5000}))
     await platform.until_appended(appended + 1)
     second = await platform.organizer.post(path, json={"amount_minor": 5000})
-    await platform.decide()
+    await platform.start_processing()
     await first
     return second
 
@@ -821,7 +828,9 @@ async def refund_file_outdated(platform):
 
 async def refunds_unconfirmed(platform):
     path, _ = await create_refund_file(platform)
-    await platform.service.base.stores.restores.save(Restore(0, platform.clock.now_ms() + 1))
+    await platform.service.base.stores.restores.save(
+        Restore(backup_ms=0, restored_ms=platform.clock.now_ms() + 1)
+    )
     return await platform.organizer.get(path)
 
 
@@ -855,7 +864,10 @@ async def too_many_invoices(platform):
     for number in range(6):
         await request_invoice(platform, created["link"], {"name": f"Company {number}"})
     await request_invoice(platform, created["registration"]["id"], {"name": "Company by the organizer"})
-    path, headers = f"/v1/registrations/{created['link']}/invoices", {"idempotency-key": strong_key()}
+    path, headers = (
+        f"/v1/registrations/{created['link']}/invoices",
+        {"idempotency-key": new_idempotency_key()},
+    )
     return await platform.public.post(path, json={"buyer": {"name": "Company 7"}}, headers=headers)
 
 
@@ -869,7 +881,7 @@ async def practice_invoice(platform):
 
 async def real_payment(platform):
     event, payment = await platform.open_event(), "pay_" + "1" * 32
-    record = PaymentRecord("reg_1", "stripe", "en", 0, Stage.PAID, account="stripe")
+    record = PaymentRecord("reg_1", "stripe", "en", closes_ms=0, stage=Stage.PAID, account="stripe")
     await platform.service.base.stores.payments.put("acme", payment, None, record, 1, event=event)
     return await platform.organizer.post(f"/v1/events/{event}/online-payments/{payment}/mark-as-test")
 
@@ -900,7 +912,7 @@ async def too_many_templates(platform):
 
 
 TRIGGERS = {code: globals()[code] for code in STATUS if code not in WITHOUT_TRIGGER}
-LOW_LIMITS = quick(undecided_max=10, answer_files_max_bytes=0)
+LOW_LIMITS = fast_settings(undecided_max=10, answer_files_max_bytes=0)
 OTHER_STATUS = {"version_conflict": 409}  # without If-Match
 
 
@@ -950,19 +962,32 @@ def assert_documented(platform: Platform, request: httpx.Request, code: str) -> 
 @pytest.mark.parametrize("code", sorted(WITHOUT_TRIGGER & REFUSALS))
 async def test_refusal_without_a_trigger_still_maps_to_a_problem(code):
     async with running_platform() as platform:
-        decision = Decision(0, 1, Outcome.REFUSED, 0, 1, refusal=Refusal(code))
+        decision = Decision(
+            partition=0,
+            offset=1,
+            outcome=Outcome.REFUSED,
+            log_time_ms=0,
+            rules_version=1,
+            refusal=Refusal(code),
+        )
         request = anonymous_request()
-        problem = platform.service.base.submitter.refused(request, DecidedCommand(decision, None, False))
+        problem = platform.service.base.submitter.refused(
+            request, DecidedCommand(decision, own=None, replayed=False)
+        )
         assert problem.body("en", "").type.endswith(code)
         assert problem.status == STATUS[code]
 
 
 async def test_quarantined_command_raises_a_problem():
     async with running_platform() as platform:
-        decision = Decision(0, 1, Outcome.QUARANTINED, 0, 1)
+        decision = Decision(
+            partition=0, offset=1, outcome=Outcome.QUARANTINED, log_time_ms=0, rules_version=1
+        )
         request = anonymous_request()
         with pytest.raises(Problem, match="quarantined"):
-            await platform.service.base.submitter.decided(request, DecidedCommand(decision, None, False))
+            await platform.service.base.submitter.decided(
+                request, DecidedCommand(decision, own=None, replayed=False)
+            )
 
 
 async def test_body_that_expands_to_an_oversized_command_is_refused():

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import person, quick, running_platform, strong_key
+from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
 from veltrix.web.public_path import URL_ATTRIBUTES
 
 PUBLIC = "https://example.org/tickets"
@@ -14,7 +14,7 @@ _URLS = re.compile(rf' ({"|".join(URL_ATTRIBUTES)})="(/[^"]*)"')
 
 @pytest.mark.parametrize("forwarded_prefix", ["/tickets", ""])
 async def test_links_assets_forms_redirects_and_cookies_have_the_prefix(forwarded_prefix):
-    async with running_platform(quick(base_url=PUBLIC)) as platform:
+    async with running_platform(fast_settings(base_url=PUBLIC)) as platform:
         event = await platform.open_event()
 
         async def via_proxy(method, url, **kwargs):
@@ -30,7 +30,7 @@ async def test_links_assets_forms_redirects_and_cookies_have_the_prefix(forwarde
         for name, url in urls:
             if name in ("href", "src"):
                 assert (await via_proxy("GET", url.replace("&amp;", "&"))).status_code == 200
-        form = {"key": strong_key(), "name": "Ada", "email": "ada@example.org", "s0.category": "std"}
+        form = {"key": new_idempotency_key(), "name": "Ada", "email": "ada@example.org", "s0.category": "std"}
         form |= dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', page.text))
         action = next(url for name, url in urls if name == "action")
         response = await via_proxy("POST", action, data=form)
@@ -46,10 +46,10 @@ async def test_links_assets_forms_redirects_and_cookies_have_the_prefix(forwarde
 
 
 async def test_202_response_has_the_prefix_in_header_and_body():
-    async with running_platform(quick(base_url=PUBLIC)) as platform:
+    async with running_platform(fast_settings(base_url=PUBLIC)) as platform:
         event = await platform.open_event()
-        await platform.pause()
-        platform.service.reconfigure(quick(base_url=PUBLIC, wait_default_s=0.01))
+        await platform.stop_processing()
+        platform.service.reconfigure(fast_settings(base_url=PUBLIC, wait_default_s=0.01))
         response = await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Ada"))
         assert response.status_code == 202
         assert response.headers["location"].startswith("/tickets/v1/decisions/")
@@ -57,13 +57,17 @@ async def test_202_response_has_the_prefix_in_header_and_body():
 
 
 async def test_user_text_that_looks_like_a_link_is_not_prefixed():
-    async with running_platform(quick(base_url=PUBLIC)) as platform:
+    async with running_platform(fast_settings(base_url=PUBLIC)) as platform:
         event = await platform.open_event(title='Look: href="/e/1"')
         assert "href=&#34;/e/1&#34;" in (await platform.public.get(f"/e/{event}")).text
 
 
 async def test_console_sign_in_works_under_the_prefix():
-    async with running_console(quick(base_url="http://example.org/tickets")) as (_, _sign_ins, browser):
-        member = await browser()
+    async with running_console(fast_settings(base_url="http://example.org/tickets")) as (
+        _,
+        _sign_ins,
+        sign_in,
+    ):
+        member = await sign_in()
         assert member.page.url.path == "/tickets/console"
         assert "/tickets/console/events/new" in member.page.text

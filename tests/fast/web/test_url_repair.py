@@ -81,7 +81,7 @@ async def test_mangled_links_open_their_pages():
         event = await platform.open_event()
         created = await platform.register(event)
         choice = platform.signer.choice("acme", "0" * 32, "reminder")
-        await platform.pause()
+        await platform.stop_processing()
         waiting = await platform.register(event, prefer="respond-async")
         receipt = waiting.headers["location"].rpartition("/")[2]
         for path in (f"/r/{created.json()['link']}", f"/d/{receipt}", f"/u/acme/reminder/{choice}"):

@@ -36,7 +36,11 @@ class ChangeReader:
 
 
 async def dispute(platform, event, payment):
-    data = ChangeData("acme", event, dispute=PublicDispute(payment, "reg_1", True, 100, "EUR"))
+    data = ChangeData(
+        "acme",
+        event,
+        dispute=PublicDispute(payment, "reg_1", disputed=True, withdrawn_minor=100, currency="EUR"),
+    )
     await platform.service.base.record_webhooks.queue(ChangeKind.DISPUTE_OPENED, payment, "", data)
 
 

@@ -371,7 +371,15 @@ async def online_payments(walk):
     await walk.read("listOnlinePaymentProblems", "getUnsentRefunds", event=event)
     await walk("dismissOnlinePaymentProblem", event=event, payment=payment)
     now_ms = platform.clock.now_ms()
-    excess = Unaccounted(UnaccountedKind.EXCESS_REFUND, payment, "stripe", "re_1", 100, "EUR", now_ms)
+    excess = Unaccounted(
+        UnaccountedKind.EXCESS_REFUND,
+        payment,
+        "stripe",
+        "re_1",
+        amount_minor=100,
+        currency="EUR",
+        at_ms=now_ms,
+    )
     await platform.service.base.stores.unaccounted.add("acme", "excess", excess, now_ms, event)
     await walk.read("listUnaccountedPayments", "getWaitingRefunds")
     await walk("settleUnaccountedPayment", {"action": "handled"}, payment=derived_id("excess"))

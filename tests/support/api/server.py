@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 import uvicorn
 
-from tests.support.platform import Platform, person, quick
+from tests.support.platform import Platform, fast_settings, person
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.domain.identifiers import notice_id
 from veltrix.ports.access import Scope
@@ -60,7 +60,19 @@ async def _add_sample_data(platform: Platform, url: str) -> Server:
     endpoint = created.json()["endpoint"]
     endpoint_id = endpoint["id"]
     name, now_ms = notice_id(0, 1, endpoint_id, WEBHOOK), platform.clock.now_ms()
-    notice = Notice(name, "acme", event, 0, 1, "event.opened", "", endpoint_id, WEBHOOK, "", now_ms)
+    notice = Notice(
+        name,
+        "acme",
+        event,
+        partition=0,
+        seq=1,
+        kind="event.opened",
+        registration="",
+        recipient=endpoint_id,
+        channel=WEBHOOK,
+        key_id="",
+        created_ms=now_ms,
+    )
     await platform.notices.record(0, 0, 1, Planned([notice]))
     refused = await platform.register(event, person("Many", 50) | {"form_version": 9}, prefer="respond-async")
     return Server(
@@ -89,9 +101,9 @@ class _ServerThread(threading.Thread):
         asyncio.run(self._serve())
 
     async def _serve(self) -> None:
-        settings = quick(rate_per_address_per_s=1e9, rate_burst_per_address=1e9)
+        settings = fast_settings(rate_per_address_per_s=1e9, rate_burst_per_address=1e9)
         platform = Platform(settings, console=ConsolePorts(MemoryMembers()))
-        await platform.decide()
+        await platform.start_processing()
         await platform.service.start()
         config = uvicorn.Config(
             platform.service.app, port=0, http="httptools", ws="none", lifespan="off", access_log=False,
@@ -106,7 +118,7 @@ class _ServerThread(threading.Thread):
         self.ready.set()
         await serving
         await platform.service.stop()
-        await platform.pause()
+        await platform.stop_processing()
 
     def stop(self) -> None:
         """Stop serving, and wait for the end."""

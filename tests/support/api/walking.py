@@ -17,7 +17,7 @@ import httpx
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.filling.served import FirstEventOnly
 from tests.support.outages import in_simulated_time, simulated_platform
-from tests.support.platform import Platform, person, quick, running_platform, strong_key
+from tests.support.platform import Platform, fast_settings, new_idempotency_key, person, running_platform
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -27,7 +27,7 @@ from veltrix.web.operations import Operation
 
 EXAMPLE = object()
 """In place of a body: the example in the operation's description."""
-_UNLIMITED = quick(rate_per_address_per_s=1e9, rate_burst_per_address=1e9)
+_UNLIMITED = fast_settings(rate_per_address_per_s=1e9, rate_burst_per_address=1e9)
 
 
 def api_operations(platform: Platform) -> dict[str, Operation]:
@@ -55,7 +55,7 @@ class Step:
         """Send the request, with additional query parameters and headers."""
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
         if self.operation.keyed:
-            headers["idempotency-key"] = strong_key()
+            headers["idempotency-key"] = new_idempotency_key()
         if self.body is not None:
             headers["content-type"] = self.operation.body[0].media_type
         content = json.dumps(self.body) if isinstance(self.body, dict) else self.body
@@ -140,7 +140,7 @@ def play(scenario, create_walk=Walk) -> Walk:
         adapter = Stripe(double.url)
         try:
             async with running_platform(payment_providers={"stripe": adapter}, **options) as platform:
-                await platform.adopted()
+                await platform.wait_for_rules_adoption()
                 await walk_through(platform, double)
         finally:
             await adapter.close_connections()

@@ -64,7 +64,7 @@ class Machines:
                 "-ec",
                 f'{enter}exec "$@"',
                 "sh",
-                *self.network.inside(self.hosts[name].name, nspawn),
+                *self.network.command_on_host(self.hosts[name].name, nspawn),
             ]
             with (root.parent / "console").open("w") as console:
                 self.containers[name] = subprocess.Popen(

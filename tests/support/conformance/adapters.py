@@ -139,7 +139,7 @@ class Entry(Generic[Port]):
 
 
 @dataclass
-class Subject(Generic[Port]):
+class AdapterUnderTest(Generic[Port]):
     """An open adapter under test, and how to open it again."""
 
     entry: Entry[Port]
@@ -149,7 +149,7 @@ class Subject(Generic[Port]):
     _opened: list[Port] = field(default_factory=list)
 
     @classmethod
-    async def open(cls, entry: Entry[Port], directory: Path, **options: Any) -> Subject[Port]:
+    async def open(cls, entry: Entry[Port], directory: Path, **options: Any) -> AdapterUnderTest[Port]:
         """Open the adapter; `options` go to each opening."""
         return cls(entry, directory, options, await entry.open(directory, **options))
 
@@ -170,10 +170,12 @@ class Subject(Generic[Port]):
             await opened.close()
 
 
-async def open_subject(request: pytest.FixtureRequest, directory: Path, **options: Any) -> Subject[Any]:
+async def open_subject(
+    request: pytest.FixtureRequest, directory: Path, **options: Any
+) -> AdapterUnderTest[Any]:
     """Open the adapter that a parametrized fixture requests."""
     entry: Entry[Any] = request.param
-    return await Subject.open(entry, directory, **entry.options(request), **options)
+    return await AdapterUnderTest.open(entry, directory, **entry.options(request), **options)
 
 
 def params(registry: dict[str, Entry[Any]], *, lasting: bool = False) -> list[Any]:

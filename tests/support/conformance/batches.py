@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from tests.support.conformance.adapters import WholeLedger
-from tests.support.domain.partition import NOW_MS, ORGANIZER, event_spec, sealed
+from tests.support.domain.partition import NOW_MS, ORGANIZER, dummy_payload, event_spec
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, OpenEvent, Register
 from veltrix.domain.events.event import EventSpec
@@ -21,8 +21,8 @@ from veltrix.ports.log import LogIdentity, LogRecord
 from veltrix.processing.batch import decide_batch, forget_touched, read_entries
 from veltrix.processing.loading import load_state
 
-LOG = LogIdentity("log-1", 4, 0)
-TERM = Term(1, 1)
+LOG = LogIdentity("log-1", partitions=4, generation=0)
+TERM = Term(epoch=1, revision=1)
 
 
 @dataclass
@@ -41,7 +41,12 @@ class CommandGateway:
         """Take ownership of the partition and resume from the ledger's head."""
         head = await self.ledger.take_over(self.partition, self.term, self.owner, LOG)
         self.state = PartitionState(
-            self.partition, 0, head.next_offset, head.log_time_ms, head.rules_version, head.next_seq
+            self.partition,
+            generation=0,
+            next_offset=head.next_offset,
+            log_time_ms=head.log_time_ms,
+            rules_version=head.rules_version,
+            next_seq=head.next_seq,
         )
         return head
 
@@ -74,7 +79,9 @@ class CommandGateway:
     def register(self, event: str, person: str | None = None, *categories: str) -> Envelope:
         """Return a `Register` command, for a new person unless one is named."""
         envelope = self.envelope(OpenEvent(), event)
-        body = Register(person or f"person-{self.asked}", sealed(envelope.id), categories or ("std",), 1)
+        body = Register(
+            person or f"person-{self.asked}", dummy_payload(envelope.id), categories or ("std",), 1
+        )
         return replace(envelope, body=body)
 
     async def create(self, spec: EventSpec | None = None) -> str:

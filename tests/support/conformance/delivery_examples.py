@@ -35,7 +35,16 @@ def result(
 ) -> Result:
     """Return the result of an attempt to deliver a claimed notice."""
     return Result(
-        claimed.notice.id, claimed.fence, status, "said so", at_ms, next_ms, outcome, at_ms - 20, 200, "hello"
+        claimed.notice.id,
+        claimed.fence,
+        status,
+        "said so",
+        at_ms,
+        next_ms,
+        outcome,
+        at_ms - 20,
+        code=200,
+        excerpt="hello",
     )
 
 

@@ -17,7 +17,10 @@ def fact(seq: int) -> NumberedFact:
 
 def reply(offset: int) -> Reply:
     """Return a reply that accepts the command at `offset`."""
-    return Reply(Decision(0, offset, Outcome.ACCEPTED, 0, 1), None)
+    return Reply(
+        Decision(partition=0, offset=offset, outcome=Outcome.ACCEPTED, log_time_ms=0, rules_version=1),
+        own=None,
+    )
 
 
 async def take(batches: Any, count: int) -> list[Published]:

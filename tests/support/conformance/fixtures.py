@@ -29,8 +29,8 @@ from tests.support.conformance.adapters import (
     PAYMENT_PROVIDERS,
     REPLIES,
     VAULTS,
+    AdapterUnderTest,
     Entry,
-    Subject,
     WholeLedger,
     WholeNotices,
     open_subject,
@@ -77,7 +77,7 @@ def clock() -> ManualClock:
 
 
 @pytest.fixture(params=params(LOGS))
-async def log(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[Subject[Log]]:
+async def log(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[AdapterUnderTest[Log]]:
     """A log of two partitions."""
     subject = await open_subject(request, tmp_path, partitions=2, clock=clock)
     yield subject
@@ -85,7 +85,7 @@ async def log(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[Subj
 
 
 @pytest.fixture(params=params(LOGS, lasting=True))
-async def lasting_log(request, tmp_path: Path) -> AsyncIterator[Subject[Log]]:
+async def lasting_log(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Log]]:
     """A persistent log of two partitions."""
     subject = await open_subject(request, tmp_path, partitions=2)
     yield subject
@@ -93,70 +93,70 @@ async def lasting_log(request, tmp_path: Path) -> AsyncIterator[Subject[Log]]:
 
 
 @pytest.fixture(params=params(LEDGERS))
-async def ledger(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[Subject[WholeLedger]]:
+async def ledger(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[AdapterUnderTest[WholeLedger]]:
     subject = await open_subject(request, tmp_path, clock=clock)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(LEDGERS, lasting=True))
-async def lasting_ledger(request, tmp_path: Path) -> AsyncIterator[Subject[WholeLedger]]:
+async def lasting_ledger(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[WholeLedger]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(VAULTS))
-async def vault(request, tmp_path: Path) -> AsyncIterator[Subject[Vault]]:
+async def vault(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Vault]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(VAULTS, lasting=True))
-async def lasting_vault(request, tmp_path: Path) -> AsyncIterator[Subject[Vault]]:
+async def lasting_vault(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Vault]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(COORDINATORS))
-async def coordinator(request, tmp_path: Path) -> AsyncIterator[Subject[Coordinator]]:
+async def coordinator(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Coordinator]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(CLUSTER_SETTINGS))
-async def cluster_settings(request, tmp_path: Path) -> AsyncIterator[Subject[ClusterSettings]]:
+async def cluster_settings(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[ClusterSettings]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(COORDINATORS, lasting=True))
-async def lasting_coordinator(request, tmp_path: Path) -> AsyncIterator[Subject[Coordinator]]:
+async def lasting_coordinator(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Coordinator]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(NOTICES))
-async def notices(request, tmp_path: Path) -> AsyncIterator[Subject[Notices]]:
+async def notices(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Notices]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(NOTICES, lasting=True))
-async def lasting_notices(request, tmp_path: Path) -> AsyncIterator[Subject[Notices]]:
+async def lasting_notices(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Notices]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(DELIVERIES))
-async def deliveries(request, tmp_path: Path) -> AsyncIterator[Subject[WholeNotices]]:
+async def deliveries(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[WholeNotices]]:
     """A notice store that also implements the delivery queries and admin actions."""
     subject = await open_subject(request, tmp_path)
     yield subject
@@ -164,21 +164,25 @@ async def deliveries(request, tmp_path: Path) -> AsyncIterator[Subject[WholeNoti
 
 
 @pytest.fixture(params=params(DELIVERIES, lasting=True))
-async def lasting_deliveries(request, tmp_path: Path) -> AsyncIterator[Subject[WholeNotices]]:
+async def lasting_deliveries(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[WholeNotices]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(OUTREACH))
-async def notification_settings(request, tmp_path: Path) -> AsyncIterator[Subject[NotificationSettingsStore]]:
+async def notification_settings(
+    request, tmp_path: Path
+) -> AsyncIterator[AdapterUnderTest[NotificationSettingsStore]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(OUTREACH, lasting=True))
-async def lasting_outreach(request, tmp_path: Path) -> AsyncIterator[Subject[NotificationSettingsStore]]:
+async def lasting_outreach(
+    request, tmp_path: Path
+) -> AsyncIterator[AdapterUnderTest[NotificationSettingsStore]]:
     """A persistent store of notification settings."""
     subject = await open_subject(request, tmp_path)
     yield subject
@@ -186,7 +190,7 @@ async def lasting_outreach(request, tmp_path: Path) -> AsyncIterator[Subject[Not
 
 
 @pytest.fixture(params=params(ACCESS))
-async def access(request, tmp_path: Path) -> AsyncIterator[Subject[Access]]:
+async def access(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Access]]:
     """A store of API keys."""
     subject = await open_subject(request, tmp_path)
     yield subject
@@ -194,35 +198,35 @@ async def access(request, tmp_path: Path) -> AsyncIterator[Subject[Access]]:
 
 
 @pytest.fixture(params=params(ACCESS, lasting=True))
-async def lasting_access(request, tmp_path: Path) -> AsyncIterator[Subject[Access]]:
+async def lasting_access(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Access]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(DOCUMENTS))
-async def documents(request, tmp_path: Path) -> AsyncIterator[Subject[Documents]]:
+async def documents(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Documents]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(JOURNALS))
-async def journal_store(request, tmp_path: Path) -> AsyncIterator[Subject[JournalStore]]:
+async def journal_store(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[JournalStore]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(MEMBERS))
-async def members(request, tmp_path: Path) -> AsyncIterator[Subject[Members]]:
+async def members(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[Members]]:
     subject = await open_subject(request, tmp_path)
     yield subject
     await subject.close()
 
 
 @pytest.fixture(params=params(CHANNELS))
-async def channel(request, tmp_path: Path) -> AsyncIterator[Subject[MailTransport]]:
+async def channel(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[MailTransport]]:
     """A mail transport whose destination accepts mail."""
     subject = await open_subject(request, tmp_path)
     yield subject
@@ -245,7 +249,7 @@ async def replies(request, tmp_path: Path) -> AsyncIterator[Replies]:
 
 
 @pytest.fixture(params=params(PAYMENT_PROVIDERS))
-async def payment_provider(request, tmp_path: Path) -> AsyncIterator[Subject[ProviderHarness]]:
+async def payment_provider(request, tmp_path: Path) -> AsyncIterator[AdapterUnderTest[ProviderHarness]]:
     """A payment provider's adapter in its test harness."""
     subject = await open_subject(request, tmp_path)
     yield subject

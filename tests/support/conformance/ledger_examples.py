@@ -11,4 +11,6 @@ from veltrix.domain.outcomes import Decision, Outcome
 def decision(owner: CommandGateway, ahead: int = 0, **fields: Any) -> Decision:
     """Return an accepted decision at the partition's next offset plus `ahead`."""
     offset = owner.state.next_offset + ahead
-    return Decision(owner.partition, offset, Outcome.ACCEPTED, owner.state.log_time_ms, 1, **fields)
+    return Decision(
+        owner.partition, offset, Outcome.ACCEPTED, owner.state.log_time_ms, rules_version=1, **fields
+    )

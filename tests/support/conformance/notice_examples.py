@@ -27,22 +27,24 @@ def notice(seq: int, recipient: str = "anna", created_ms: int = 100, event: str 
         notice_id(0, seq, recipient, "email"),
         "org",
         event,
-        0,
-        seq,
-        "registration.confirmed",
-        f"reg_{recipient}_{seq}",
-        recipient,
-        "email",
-        "key",
-        created_ms,
-        "trace",
+        partition=0,
+        seq=seq,
+        kind="registration.confirmed",
+        registration=f"reg_{recipient}_{seq}",
+        recipient=recipient,
+        channel="email",
+        key_id="key",
+        created_ms=created_ms,
+        trace="trace",
     )
 
 
 def result(claimed: Claimed, status: NoticeStatus, next_ms: int | None = None, detail: str = "") -> Result:
     """Return the result of a delivery attempt that leaves the notice in `status`."""
     outcome = OUTCOMES.get(status, Sent.REFUSED)
-    return Result(claimed.notice.id, claimed.fence, status, detail, 500, next_ms, outcome)
+    return Result(
+        claimed.notice.id, claimed.fence, status, detail, at_ms=500, next_ms=next_ms, outcome=outcome
+    )
 
 
 async def plan(store: Notices, *notices: Notice) -> None:

@@ -16,16 +16,18 @@ def own_postgres(tools, *, passwords=False, **settings):
     """Run a PostgreSQL server. If `passwords` is true, every role but the superuser needs a password."""
     account = unprivileged()
     with directory_for("postgres") as directory:
-        account.own(directory)
+        account.chown(directory)
         node = PostgresNode("postgres", "127.0.0.1", free_port(), directory)
         try:
-            subprocess.run(account.run([*init_command(tools, node), "--no-sync"]), cwd=directory, check=True)
+            subprocess.run(
+                account.wrap_command([*init_command(tools, node), "--no-sync"]), cwd=directory, check=True
+            )
         except EngineMissing as missing:
             unavailable(missing)
         if passwords:
             rules = f"host all {SUPERUSER} 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n"
             (node.data / "pg_hba.conf").write_text(rules)
-        start = account.run(start_command(tools, node, {"fsync": "off", **settings}))
+        start = account.wrap_command(start_command(tools, node, {"fsync": "off", **settings}))
         with running(start, directory / "log", signal.SIGQUIT) as process:
             process.wait_until(lambda: "ready to accept" in process.log.read_text(), "PostgreSQL")
             yield PostgresServer(node.host, node.port, SUPERUSER)

@@ -24,7 +24,9 @@ OPENING = Opening(
     notice_url="http://house.example/payment-notices/some/acme",
     closes_ms=0,
 )
-ORDER = RefundOrder(OPENING.id + "-1", 1, OPENING.id, "", 10_000, "EUR")
+ORDER = RefundOrder(
+    OPENING.id + "-1", attempt=1, payment=OPENING.id, reference="", amount_minor=10_000, currency="EUR"
+)
 
 
 def opening(**changes):

@@ -15,13 +15,13 @@ ENDPOINT = Endpoint(
     "org",
     "https://example.org/hook",
     frozenset({"registration.confirmed", "event.cancelled"}),
-    True,
-    OnUnknown.HOLD,
-    "the box office",
-    True,
-    100,
-    200,
-    2.5,
+    ordered=True,
+    on_unknown=OnUnknown.HOLD,
+    description="the box office",
+    enabled=True,
+    created_ms=100,
+    changed_ms=200,
+    rate_per_s=2.5,
 )
 
 

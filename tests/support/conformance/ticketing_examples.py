@@ -7,8 +7,8 @@ from typing import Any
 
 from tests.support.conformance.adapters import WholeLedger
 from tests.support.conformance.batches import CommandGateway, gateway
-from tests.support.domain.partition import category, event_spec, sealed
-from tests.support.rules_versions import TICKETING
+from tests.support.domain.partition import category, dummy_payload, event_spec
+from tests.support.rules_versions import VERSION_4
 from veltrix.domain.commands import (
     AdoptRules,
     ChosenAddOn,
@@ -23,7 +23,11 @@ def conference(**changes: Any) -> EventSpec:
     """Three seats, a workshop for one, a dinner for two, and a waitlist."""
     addons = {"addon_to": (), "price_minor": 500}
     settings: dict[str, Any] = {
-        "pools": (PoolSpec("main", 3), PoolSpec("workshop", 1), PoolSpec("dinner", 2)),
+        "pools": (
+            PoolSpec("main", capacity=3),
+            PoolSpec("workshop", capacity=1),
+            PoolSpec("dinner", capacity=2),
+        ),
         "categories": (
             category("std"),
             category("workshop", "workshop", **addons),
@@ -37,7 +41,7 @@ def conference(**changes: Any) -> EventSpec:
 async def ticketing_gateway(ledger: WholeLedger) -> CommandGateway:
     """Return the owner of a partition whose rules version supports add-ons."""
     owner = await gateway(ledger)
-    await owner.decide(owner.envelope(AdoptRules(TICKETING)))
+    await owner.decide(owner.envelope(AdoptRules(VERSION_4)))
     return owner
 
 
@@ -46,7 +50,7 @@ def register_command(
 ) -> Envelope:
     """Return a command that requests tickets, with add-ons for the first ticket."""
     envelope = owner.register(event, person, *["std"] * tickets)
-    chosen = tuple(ChosenAddOn(0, key) for key in addons)
+    chosen = tuple(ChosenAddOn(seat=0, category=key) for key in addons)
     envelope.body = replace(envelope.body, addons=chosen)  # type: ignore[arg-type]  # a Register
     return envelope
 
@@ -65,6 +69,6 @@ async def register_with_addons(
 def with_guest(owner: CommandGateway, event: str, contact: str, guest: str, tickets: int = 2) -> Envelope:
     """Return a `Register` command whose last ticket is for a guest with their own address."""
     envelope = register_command(owner, event, contact, tickets=tickets)
-    guests = (*[None] * (tickets - 1), Guest(guest, sealed(f"{envelope.id}_{guest}")))
+    guests = (*[None] * (tickets - 1), Guest(guest, dummy_payload(f"{envelope.id}_{guest}")))
     envelope.body = replace(envelope.body, guests=guests)  # type: ignore[arg-type]  # a Register
     return envelope

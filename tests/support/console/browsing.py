@@ -15,7 +15,7 @@ from urllib.parse import urlencode
 import httpx
 import msgspec
 
-from tests.support.platform import QUICK, running_platform
+from tests.support.platform import FAST_SETTINGS, running_platform
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.console.common.sessions import Profile, SignIns
 from veltrix.encoding.encryption import decrypt_secret
@@ -42,7 +42,7 @@ class Browser:
         self.page = await self.client.get(path, follow_redirects=True)
         return self.page.text
 
-    def hidden(self) -> dict[str, str]:
+    def hidden_fields(self) -> dict[str, str]:
         """The hidden fields of the open page."""
         pairs = re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', self.page.text)
         return {name: unescape(value) for name, value in pairs}
@@ -52,14 +52,14 @@ class Browser:
 
         A confirmation dialog is accepted, and its text is kept in `confirmation`.
         """
-        data = self.hidden() | fields
+        data = self.hidden_fields() | fields
         url = path or str(self.page.url.path)
         self.page = await self.client.post(
             url, content=urlencode(data), headers={"content-type": FORM_MEDIA_TYPES[0]}, follow_redirects=True
         )
         self.confirmation = ""
         if question := _QUESTION.search(self.page.text):
-            text = await self.send(data | {"sure": self.hidden()["sure"]}, url)
+            text = await self.send(data | {"sure": self.hidden_fields()["sure"]}, url)
             self.confirmation = unescape(f"{question[1]} {question[2]} {self.confirmation}").strip()
             return text
         return self.page.text
@@ -106,7 +106,7 @@ async def signed_in(
 
 
 @asynccontextmanager
-async def running_console(settings=QUICK, provider=None, **changes):
+async def running_console(settings=FAST_SETTINGS, provider=None, **changes):
     """Yield a platform with a console, its `SignIns`, and a function that signs a new member in.
 
     `provider` is an optional identity provider.

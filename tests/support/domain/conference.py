@@ -11,7 +11,7 @@ from tests.support.domain.partition import (
     category,
     event_spec,
 )
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
 from veltrix.domain.events.event import (
@@ -69,16 +69,16 @@ def with_workshop(partition: Partition, event: str, *keys: str, **options: Any) 
     return registration_after(partition.register(event, "std", addons=chosen, **options))
 
 
-def by_contact(partition: Partition, registration: Registration, body: ask.Command) -> Judgement:
+def submit_as_buyer(partition: Partition, registration: Registration, body: commands.Command) -> Judgement:
     """Decide a command that the contact sends with the registration's link."""
     holder = partition.registration(registration.id).holder
-    return partition.ask(body, registration.event, actor=Actor.REGISTRANT, holder=holder)
+    return partition.submit(body, registration.event, actor=Actor.REGISTRANT, holder=holder)
 
 
 def by_ticket(
-    partition: Partition, registration: Registration, ticket: Ticket, body: ask.Command
+    partition: Partition, registration: Registration, ticket: Ticket, body: commands.Command
 ) -> Judgement:
     """Decide a command that an attendee sends with their ticket's link."""
-    return partition.ask(
+    return partition.submit(
         body, registration.event, actor=Actor.REGISTRANT, holder=ticket.holder, seat=ticket.number
     )

@@ -13,7 +13,7 @@ from statistics import median
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor, Envelope
 from veltrix.domain.events.event import EventSpec, EventStatus, WaitlistMode
 from veltrix.domain.facts import FactKind
@@ -214,7 +214,7 @@ class Naive:
             same = self.fingerprints[envelope.id] == envelope.fingerprint
             return Expected(Outcome.DUPLICATE if same else Outcome.KEY_REUSED)
         self.fingerprints[envelope.id] = envelope.fingerprint
-        if isinstance(envelope.body, ask.CorrectTime):
+        if isinstance(envelope.body, commands.CorrectTime):
             assert envelope.stamp_ms is not None
             corrected = median([append_ms, envelope.stamp_ms, envelope.body.ledger_ms])
             self.now = corrected if corrected > before or before - corrected > 10_000 else before
@@ -227,11 +227,11 @@ class Naive:
         refusal = min(result, key=PRECEDENCE.index) if isinstance(result, set) else None
         if not isinstance(result, set):
             own_facts = result
-        elif isinstance(envelope.body, ask.Register) and event is not None:
+        elif isinstance(envelope.body, commands.Register) and event is not None:
             own_facts = [ModelFact(FactKind.REGISTRATION_REFUSED, new_id)]
         else:
             own_facts = []
-        offering = isinstance(envelope.body, ask.ContinuePromotions) or any(
+        offering = isinstance(envelope.body, commands.ContinuePromotions) or any(
             fact.kind in OFFERED_AFTER for fact in own_facts
         )
         after = self._promote(event, self.promotions_max - len(facts), offering=offering)
@@ -292,7 +292,7 @@ class Naive:
         self, event: ModelEvent | None, envelope: Envelope, offset: int, new_id: str
     ) -> FactsOrRefusals:
         body = envelope.body
-        if isinstance(body, ask.CreateEvent):
+        if isinstance(body, commands.CreateEvent):
             if any(
                 other.organizer == envelope.organizer and other.spec.slug == body.spec.slug
                 for other in self.events.values()
@@ -304,37 +304,39 @@ class Naive:
             return {Refusal.UNKNOWN_EVENT}
         handler = self._handlers().get(type(body))
         if handler is None:
-            erased = isinstance(body, ask.ErasePerson)
+            erased = isinstance(body, commands.ErasePerson)
             return [ModelFact(FactKind.PERSON_ERASED, event.id)] if erased else []
         result: FactsOrRefusals = handler(event, envelope, body, offset, new_id)
         return result
 
-    def _handlers(self) -> dict[type[ask.Command], Any]:
+    def _handlers(self) -> dict[type[commands.Command], Any]:
         return {
-            ask.ChangeEvent: self._change,
-            ask.OpenEvent: self._open,
-            ask.CloseEvent: self._close,
-            ask.CancelEvent: self._cancel_event,
-            ask.EndEvent: self._end,
-            ask.Remind: self._remind,
-            ask.Register: self._register,
-            ask.ConfirmHold: self._confirm,
-            ask.ExtendHold: self._extend,
-            ask.ReleaseHold: self._release,
-            ask.ExpireHold: self._expire,
-            ask.CorrectHold: self._correct,
-            ask.Cancel: self._cancel,
-            ask.Move: self._move,
-            ask.Transfer: self._transfer,
-            ask.ChangeAnswers: self._answers,
-            ask.RemoveAttendee: self._remove_attendee,
-            ask.AttributeKey: self._attribute,
-            ask.CheckIn: self._check_in,
+            commands.ChangeEvent: self._change,
+            commands.OpenEvent: self._open,
+            commands.CloseEvent: self._close,
+            commands.CancelEvent: self._cancel_event,
+            commands.EndEvent: self._end,
+            commands.Remind: self._remind,
+            commands.Register: self._register,
+            commands.ConfirmHold: self._confirm,
+            commands.ExtendHold: self._extend,
+            commands.ReleaseHold: self._release,
+            commands.ExpireHold: self._expire,
+            commands.CorrectHold: self._correct,
+            commands.Cancel: self._cancel,
+            commands.Move: self._move,
+            commands.Transfer: self._transfer,
+            commands.ChangeAnswers: self._answers,
+            commands.RemoveAttendee: self._remove_attendee,
+            commands.AttributeKey: self._attribute,
+            commands.CheckIn: self._check_in,
         }
 
     # -- the event -------------------------------------------------------------------------------
 
-    def _change(self, event: ModelEvent, _: Envelope, body: ask.ChangeEvent, *__: Any) -> FactsOrRefusals:
+    def _change(
+        self, event: ModelEvent, _: Envelope, body: commands.ChangeEvent, *__: Any
+    ) -> FactsOrRefusals:
         reasons = ended_refusals(event)
         if body.if_version != event.version:
             reasons.add(Refusal.VERSION_CONFLICT)
@@ -392,7 +394,7 @@ class Naive:
     # -- registering -----------------------------------------------------------------------------
 
     def _register(
-        self, event: ModelEvent, envelope: Envelope, body: ask.Register, offset: int, new_id: str
+        self, event: ModelEvent, envelope: Envelope, body: commands.Register, offset: int, new_id: str
     ) -> FactsOrRefusals:
         public = envelope.actor is Actor.REGISTRANT
         spec = event.spec
@@ -436,7 +438,7 @@ class Naive:
     # -- what becomes of a registration ----------------------------------------------------------
 
     def _confirm(
-        self, event: ModelEvent, envelope: Envelope, body: ask.ConfirmHold, *_: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.ConfirmHold, *_: Any
     ) -> FactsOrRefusals:
         registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
@@ -453,7 +455,7 @@ class Naive:
         return record_change(registration, FactKind.REGISTRATION_CONFIRMED)
 
     def _extend(
-        self, event: ModelEvent, envelope: Envelope, body: ask.ExtendHold, *_: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.ExtendHold, *_: Any
     ) -> FactsOrRefusals:
         registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
@@ -466,7 +468,7 @@ class Naive:
         return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
     def _release(
-        self, event: ModelEvent, envelope: Envelope, body: ask.ReleaseHold, *_: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.ReleaseHold, *_: Any
     ) -> FactsOrRefusals:
         registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
@@ -476,7 +478,7 @@ class Naive:
         registration.status, registration.deadline = Status.CANCELLED, None
         return record_change(registration, FactKind.REGISTRATION_RELEASED)
 
-    def _expire(self, event: ModelEvent, _: Envelope, body: ask.ExpireHold, *__: Any) -> FactsOrRefusals:
+    def _expire(self, event: ModelEvent, _: Envelope, body: commands.ExpireHold, *__: Any) -> FactsOrRefusals:
         registration = event.find(body.registration)
         if (
             registration is None
@@ -490,7 +492,9 @@ class Naive:
         registration.status, registration.deadline = Status.EXPIRED, None
         return record_change(registration, FactKind.REGISTRATION_EXPIRED)
 
-    def _correct(self, event: ModelEvent, _: Envelope, body: ask.CorrectHold, *__: Any) -> FactsOrRefusals:
+    def _correct(
+        self, event: ModelEvent, _: Envelope, body: commands.CorrectHold, *__: Any
+    ) -> FactsOrRefusals:
         registration = event.find(body.registration)
         if (
             registration is None
@@ -509,7 +513,9 @@ class Naive:
         registration.holds += 1
         return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
-    def _cancel(self, event: ModelEvent, envelope: Envelope, body: ask.Cancel, *_: Any) -> FactsOrRefusals:
+    def _cancel(
+        self, event: ModelEvent, envelope: Envelope, body: commands.Cancel, *_: Any
+    ) -> FactsOrRefusals:
         registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
@@ -530,7 +536,7 @@ class Naive:
         cancelled[0].active = False
         return record_change(registration, FactKind.REGISTRATION_SEAT_CANCELLED)
 
-    def _move(self, event: ModelEvent, envelope: Envelope, body: ask.Move, *_: Any) -> FactsOrRefusals:
+    def _move(self, event: ModelEvent, envelope: Envelope, body: commands.Move, *_: Any) -> FactsOrRefusals:
         registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
@@ -556,7 +562,7 @@ class Naive:
         return record_change(registration, FactKind.REGISTRATION_MOVED)
 
     def _transfer(
-        self, event: ModelEvent, envelope: Envelope, body: ask.Transfer, *_: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.Transfer, *_: Any
     ) -> FactsOrRefusals:
         registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
@@ -581,7 +587,7 @@ class Naive:
         return record_change(registration, FactKind.REGISTRATION_TRANSFERRED)
 
     def _answers(
-        self, event: ModelEvent, envelope: Envelope, body: ask.ChangeAnswers, *_: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.ChangeAnswers, *_: Any
     ) -> FactsOrRefusals:
         registration, reasons = find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
@@ -595,7 +601,7 @@ class Naive:
         return record_change(registration, FactKind.REGISTRATION_CHANGED)
 
     def _remove_attendee(
-        self, event: ModelEvent, envelope: Envelope, body: ask.RemoveAttendee, *_: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.RemoveAttendee, *_: Any
     ) -> FactsOrRefusals:
         registration = event.find(body.registration)
         if registration is None:
@@ -605,12 +611,14 @@ class Naive:
         registration.key_id = body.box.key_id
         return record_change(registration, FactKind.REGISTRATION_CHANGED)
 
-    def _attribute(self, event: ModelEvent, _: Envelope, body: ask.AttributeKey, *__: Any) -> FactsOrRefusals:
+    def _attribute(
+        self, event: ModelEvent, _: Envelope, body: commands.AttributeKey, *__: Any
+    ) -> FactsOrRefusals:
         registration = event.find(body.registration)
         needed = registration is not None and registration.key_id == body.key_id and not body.whole
         return {Refusal.VERSION_CONFLICT} if needed else []
 
-    def _check_in(self, event: ModelEvent, _: Envelope, body: ask.CheckIn, *__: Any) -> FactsOrRefusals:
+    def _check_in(self, event: ModelEvent, _: Envelope, body: commands.CheckIn, *__: Any) -> FactsOrRefusals:
         if event.status is EventStatus.CANCELLED:
             return {Refusal.EVENT_CANCELLED}
         matches = [
@@ -669,7 +677,7 @@ def window_refusals(spec: EventSpec, now: int) -> set[Refusal]:
     return {Refusal.WINDOW_NOT_OPEN_YET if any(now < opens for opens, _ in spans) else Refusal.WINDOW_OVER}
 
 
-def code_refusals(event: ModelEvent, body: ask.Register) -> set[Refusal]:
+def code_refusals(event: ModelEvent, body: commands.Register) -> set[Refusal]:
     codes = {code.hash: code for code in event.spec.access_codes}
     if not codes:
         return set()

@@ -31,7 +31,7 @@ from tests.support.domain.naive import (
     ticket_type_refusals,
     window_refusals,
 )
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor, Envelope
 from veltrix.domain.events.event import AccessCode, EventStatus
 from veltrix.domain.facts import FactKind
@@ -158,8 +158,8 @@ class NaiveTicketing(Naive):
     sells_after_the_end = True
     """Before rules 13, buyers could still change their ticket type after the event."""
 
-    def _handlers(self) -> dict[type[ask.Command], Any]:
-        return super()._handlers() | {ask.ChooseAddOn: self._choose, ask.RecordPayment: self._pay}
+    def _handlers(self) -> dict[type[commands.Command], Any]:
+        return super()._handlers() | {commands.ChooseAddOn: self._choose, commands.RecordPayment: self._pay}
 
     # -- the line --------------------------------------------------------------------------------
 
@@ -280,7 +280,7 @@ class NaiveTicketing(Naive):
 
     # -- registering -----------------------------------------------------------------------------
 
-    def _code_refusals(self, event: ModelEvent, body: ask.Register, public: bool) -> set[Refusal]:
+    def _code_refusals(self, event: ModelEvent, body: commands.Register, public: bool) -> set[Refusal]:
         codes = codes_of(event)
         if not event.spec.codes_by_category or not codes:
             return code_refusals(event, body) if public else set()
@@ -308,7 +308,7 @@ class NaiveTicketing(Naive):
             reasons.add(Refusal.ACCESS_CODE_USED_UP)
         return reasons
 
-    def _choice_refusals(self, event: ModelEvent, body: ask.Register) -> set[Refusal]:
+    def _choice_refusals(self, event: ModelEvent, body: commands.Register) -> set[Refusal]:
         kinds = {kind.key: kind for kind in event.spec.categories}
         chosen: dict[int, list[str]] = {}
         bad = any(key in kinds and kinds[key].addon_to is not None for key in body.categories)
@@ -327,7 +327,7 @@ class NaiveTicketing(Naive):
         return reasons
 
     def _register(
-        self, event: ModelEvent, envelope: Envelope, body: ask.Register, offset: int, new_id: str
+        self, event: ModelEvent, envelope: Envelope, body: commands.Register, offset: int, new_id: str
     ) -> FactsOrRefusals:
         public, spec = envelope.actor is Actor.REGISTRANT, event.spec
         reasons = self._closed(event, public) | self._code_refusals(event, body, public)
@@ -388,7 +388,7 @@ class NaiveTicketing(Naive):
             (item.number for registration in event.registrations for item in registration.items), default=0
         )
 
-    def _method(self, event: ModelEvent, body: ask.Register) -> str | None:
+    def _method(self, event: ModelEvent, body: commands.Register) -> str | None:
         terms = event.spec.payment
         if terms is None or body.payment is not UNSET:
             return None if terms is None else str(body.payment)
@@ -484,7 +484,7 @@ class NaiveTicketing(Naive):
         return code.discount.applied(price)
 
     def _choose(
-        self, event: ModelEvent, envelope: Envelope, body: ask.ChooseAddOn, offset: int, _: str
+        self, event: ModelEvent, envelope: Envelope, body: commands.ChooseAddOn, offset: int, _: str
     ) -> FactsOrRefusals:
         registration, reasons = self._find_for_change(event, envelope, body.registration)
         if envelope.actor is Actor.REGISTRANT:
@@ -523,7 +523,9 @@ class NaiveTicketing(Naive):
         self._sync_deadline(registration)
         return record_change(registration, FactKind.ADDON_CHOSEN)
 
-    def _cancel(self, event: ModelEvent, envelope: Envelope, body: ask.Cancel, *_: Any) -> FactsOrRefusals:
+    def _cancel(
+        self, event: ModelEvent, envelope: Envelope, body: commands.Cancel, *_: Any
+    ) -> FactsOrRefusals:
         registration, reasons = self._find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
             return reasons
@@ -560,7 +562,7 @@ class NaiveTicketing(Naive):
         return self._reprice(registration, FactKind.REGISTRATION_SEAT_CANCELLED)
 
     def _move(
-        self, event: ModelEvent, envelope: Envelope, body: ask.Move, offset: int, _: str
+        self, event: ModelEvent, envelope: Envelope, body: commands.Move, offset: int, _: str
     ) -> FactsOrRefusals:
         registration, reasons = self._find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
@@ -611,7 +613,7 @@ class NaiveTicketing(Naive):
         return kinds[key].addon_to is not None or any(clashes(event, key, [], addon) for addon in addons)
 
     def _transfer(
-        self, event: ModelEvent, envelope: Envelope, body: ask.Transfer, offset: int, new_id: str
+        self, event: ModelEvent, envelope: Envelope, body: commands.Transfer, offset: int, new_id: str
     ) -> FactsOrRefusals:
         registration, reasons = self._find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
@@ -687,7 +689,7 @@ class NaiveTicketing(Naive):
         ]
 
     def _answers(
-        self, event: ModelEvent, envelope: Envelope, body: ask.ChangeAnswers, *rest: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.ChangeAnswers, *rest: Any
     ) -> FactsOrRefusals:
         if envelope.seat is None:
             return super()._answers(event, envelope, body, *rest)
@@ -705,7 +707,7 @@ class NaiveTicketing(Naive):
         return record_change(registration, FactKind.REGISTRATION_CHANGED)
 
     def _check_in(
-        self, event: ModelEvent, envelope: Envelope, body: ask.CheckIn, *rest: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.CheckIn, *rest: Any
     ) -> FactsOrRefusals:
         items = [
             item
@@ -723,7 +725,7 @@ class NaiveTicketing(Naive):
     # -- holds and payments ----------------------------------------------------------------------
 
     def _confirm(
-        self, event: ModelEvent, envelope: Envelope, body: ask.ConfirmHold, *_: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.ConfirmHold, *_: Any
     ) -> FactsOrRefusals:
         registration, reasons = self._find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
@@ -749,7 +751,7 @@ class NaiveTicketing(Naive):
         return record_change(registration, FactKind.REGISTRATION_CONFIRMED)
 
     def _release(
-        self, event: ModelEvent, envelope: Envelope, body: ask.ReleaseHold, *rest: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.ReleaseHold, *rest: Any
     ) -> FactsOrRefusals:
         registration, reasons = self._find_for_change(event, envelope, body.registration)
         if envelope.seat is None or registration is None or reasons:
@@ -768,7 +770,7 @@ class NaiveTicketing(Naive):
         return record_change(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
     def _extend(
-        self, event: ModelEvent, envelope: Envelope, body: ask.ExtendHold, *_: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.ExtendHold, *_: Any
     ) -> FactsOrRefusals:
         registration, reasons = self._find_for_change(event, envelope, body.registration)
         if registration is None or reasons:
@@ -778,7 +780,9 @@ class NaiveTicketing(Naive):
         until = self.now + body.ttl_s * 1000
         return self._move_deadlines(registration, lambda end: min(max(end, until), event.ends_ms()))
 
-    def _correct(self, event: ModelEvent, _: Envelope, body: ask.CorrectHold, *__: Any) -> FactsOrRefusals:
+    def _correct(
+        self, event: ModelEvent, _: Envelope, body: commands.CorrectHold, *__: Any
+    ) -> FactsOrRefusals:
         registration = event.find(body.registration)
         if registration is None or registration.deadline is None or registration.holds != body.hold_number:
             return []
@@ -803,7 +807,7 @@ class NaiveTicketing(Naive):
         return terms.transfer.days * 86_400_000 if owes and terms.transfer is not None else 0
 
     def _expire(
-        self, event: ModelEvent, envelope: Envelope, body: ask.ExpireHold, *rest: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.ExpireHold, *rest: Any
     ) -> FactsOrRefusals:
         registration = event.find(body.registration)
         if (
@@ -827,7 +831,7 @@ class NaiveTicketing(Naive):
         return record_change(registration, FactKind.ADDON_EXPIRED)
 
     def _pay(
-        self, event: ModelEvent, envelope: Envelope, body: ask.RecordPayment, *_: Any
+        self, event: ModelEvent, envelope: Envelope, body: commands.RecordPayment, *_: Any
     ) -> FactsOrRefusals:
         registration = event.find(body.registration)
         if registration is None:
@@ -856,7 +860,7 @@ class NaiveTicketing(Naive):
         return record_change(registration, kind)
 
     def _can_reinstate(
-        self, event: ModelEvent, registration: ModelRegistration, body: ask.RecordPayment
+        self, event: ModelEvent, registration: ModelRegistration, body: commands.RecordPayment
     ) -> bool:
         """Whether money that came too late still buys the tickets."""
         tickets = registration.tickets()

@@ -1,7 +1,7 @@
 """Commands of an online payment, for tests of the rules."""
 
-from tests.support.domain.conference import by_contact
-from veltrix.domain import commands as ask
+from tests.support.domain.conference import submit_as_buyer
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.orders.registration import MoneySource
 
@@ -10,12 +10,12 @@ FIRST_PAYMENT, SECOND_PAYMENT = "pay_" + "1" * 32, "pay_" + "2" * 32
 
 def open_payment(partition, registration, payment=FIRST_PAYMENT):
     """Start an online payment as the registration's contact."""
-    return by_contact(partition, registration, ask.OpenPayment(registration.id, payment))
+    return submit_as_buyer(partition, registration, commands.OpenPayment(registration.id, payment))
 
 
 def record_provider_payment(partition, registration, amount_minor, payment=FIRST_PAYMENT):
     """Record a payment that the provider has reported."""
-    body = ask.RecordPayment(
+    body = commands.RecordPayment(
         registration.id,
         registration.person,
         amount_minor,
@@ -23,4 +23,4 @@ def record_provider_payment(partition, registration, amount_minor, payment=FIRST
         MoneySource.PROVIDER,
         question=payment,
     )
-    return partition.ask(body, registration.event, actor=Actor.SYSTEM)
+    return partition.submit(body, registration.event, actor=Actor.SYSTEM)

@@ -71,7 +71,7 @@ def with_capacity(spec: EventSpec, **capacities: int) -> EventSpec:
     return replace(spec, pools=pools)
 
 
-def sealed(command: str, form_version: int = 1) -> EncryptedPayload:
+def dummy_payload(command: str, form_version: int = 1) -> EncryptedPayload:
     """Return a dummy encrypted payload whose key id is derived from the command id."""
     return EncryptedPayload("key_" + command[4:], command, form_version, b"sealed")
 
@@ -108,24 +108,26 @@ class Partition:
         """Wrap a command in an envelope, with a new idempotency key unless `key` is given."""
         self.asked += 1
         identity = command_id([organizer, event, key or f"key-{self.asked}"])
-        return Envelope(identity, organizer, event, body, actor, self.now_ms, fingerprint, holder, None, seat)
+        return Envelope(
+            identity, organizer, event, body, actor, self.now_ms, fingerprint, holder, version=None, seat=seat
+        )
 
     def judge(self, envelope: Envelope) -> Judgement:
         """Decide an envelope at the next offset."""
         self.log.append((envelope, self.now_ms))
         return judge(self.state, envelope, self.state.next_offset, self.now_ms)
 
-    def ask(self, body: Command, event: str = "", **options: Any) -> Judgement:
+    def submit(self, body: Command, event: str = "", **options: Any) -> Judgement:
         """Decide a command. `options` are passed to `envelope`."""
         return self.judge(self.envelope(body, event, **options))
 
     def create(self, spec: EventSpec, *, opened: bool = True, organizer: str = ORGANIZER) -> str:
         """Create an event, open it, and return its id."""
-        judgement = self.ask(CreateEvent(spec, "key_hash"), organizer=organizer)
+        judgement = self.submit(CreateEvent(spec, "key_hash"), organizer=organizer)
         assert judgement.decision.refusal is None, judgement.decision.detail
         event = judgement.decision.event
         if opened:
-            self.ask(OpenEvent(), event, organizer=organizer)
+            self.submit(OpenEvent(), event, organizer=organizer)
         return event
 
     def register(
@@ -155,7 +157,7 @@ class Partition:
         """
         envelope = self.envelope(CreateEvent(event_spec(), ""), event, actor=actor, **options)
         person = person or f"person-{self.asked}"
-        box = sealed(envelope.id, form_version)
+        box = dummy_payload(envelope.id, form_version)
         envelope.body = body = Register(person, box, categories or ("std",), form_version, access_code)
         body.payment, body.prices, body.invoice, body.booking = payment, prices, invoice, booking
         body.visit, body.invitation, body.origin, body.verifiable = visit, invitation, origin, verifiable
@@ -163,7 +165,7 @@ class Partition:
         if addons:
             body.addons = tuple(ChosenAddOn(seat, key) for seat, key in addons)
         if guests:
-            boxes = [sealed(f"{envelope.id}-{number}", form_version) for number in range(len(guests))]
+            boxes = [dummy_payload(f"{envelope.id}-{number}", form_version) for number in range(len(guests))]
             body.guests = tuple(
                 None if guest is None else Guest(guest, box) for guest, box in zip(guests, boxes, strict=True)
             )
@@ -175,7 +177,7 @@ class Partition:
         assert judgement.decision.refusal is None, judgement.decision.detail
         return judgement.decision.subject
 
-    def later(self, seconds: float) -> None:
+    def advance_time(self, seconds: float) -> None:
         """Let time pass."""
         self.now_ms += round(seconds * SECOND_MS)
 

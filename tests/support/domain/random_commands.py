@@ -14,9 +14,9 @@ from typing import Any
 
 from msgspec import UNSET, UnsetType
 
-from tests.support.domain.partition import NOW_MS, Partition, category, event_spec, sealed, text
-from tests.support.rules_versions import APPROVAL, CHOSEN_PRICES, TICKETING
-from veltrix.domain import commands as ask
+from tests.support.domain.partition import NOW_MS, Partition, category, dummy_payload, event_spec, text
+from tests.support.rules_versions import APPROVAL, CHOSEN_PRICES, VERSION_4
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor, Command, Envelope
 from veltrix.domain.events.event import (
     AccessCode,
@@ -49,11 +49,22 @@ ADDONS: dict[str, dict[str, Any]] = {
 }
 CODES = (AccessCode("code-1", "one", uses=2), AccessCode("code-2", "two", categories=("std", "veg")))
 CODES_BY_CATEGORY = (
-    AccessCode("code-1", uses=3, categories=("vip", "rust"), discount=Discount(DiscountKind.PERCENT, 5_000)),
-    AccessCode("code-2", uses=4, discount=Discount(DiscountKind.AMOUNT, 150), locks=False),
-    AccessCode("code-3", valid=Window(None, NOW_MS + 60_000), categories=("std", "dinner"), locks=False),
+    AccessCode(
+        "code-1", uses=3, categories=("vip", "rust"), discount=Discount(DiscountKind.PERCENT, value=5_000)
+    ),
+    AccessCode("code-2", uses=4, discount=Discount(DiscountKind.AMOUNT, value=150), locks=False),
+    AccessCode(
+        "code-3",
+        valid=Window(opens_ms=None, closes_ms=NOW_MS + 60_000),
+        categories=("std", "dinner"),
+        locks=False,
+    ),
 )
-BATCH = CodeBatch("press", 2, AccessCode("", categories=("all",), discount=Discount(DiscountKind.PRICE, 0)))
+BATCH = CodeBatch(
+    "press",
+    count=2,
+    effect=AccessCode("", categories=("all",), discount=Discount(DiscountKind.PRICE, value=0)),
+)
 CODE_NAMES = ("code-1", "code-2", "code-3", "press/0", "press/1", "press/2", "code-9")
 ENDS_S = 9_187_200  # from a partition's first instant to the end of their events
 SOON_S = 9_072_000  # to the day before their events begin
@@ -88,7 +99,7 @@ def any_restriction(random: Random) -> dict[str, Any]:
             {"one_per_email": True},
             {"seats_per_person": random.randint(1, 6)},
             {"windows": (any_window(random),)},
-            {"form": Form(2, 2)},
+            {"form": Form(version=2, min_version=2)},
         ]
     )
 
@@ -110,7 +121,12 @@ def any_payment(random: Random) -> dict[str, Any]:
     """Ways to pay, or holds without payment."""
     transfer = BankTransfer("Conference Ltd", "DE02120300000000202051", random.randint(1, 3))
     terms = random.choice(
-        [None, PaymentTerms(True), *[PaymentTerms(False, transfer)] * 3, PaymentTerms(True, transfer)]
+        [
+            None,
+            PaymentTerms(at_door=True),
+            *[PaymentTerms(at_door=False, transfer=transfer)] * 3,
+            PaymentTerms(at_door=True, transfer=transfer),
+        ]
     )
     return {"payment": terms, "holds": any_holds(random) if terms is None else None}
 
@@ -137,7 +153,7 @@ def with_ticketing(random: Random, spec: EventSpec) -> EventSpec:
 def any_spec(random: Random, slug: str, rules: int = 1) -> EventSpec:
     """A small event in which everything is scarce."""
     spec = _any_plain_spec(random, slug)
-    if rules < TICKETING:
+    if rules < VERSION_4:
         return spec
     spec = with_ticketing(random, spec)
     spec = spec if rules < CHOSEN_PRICES else with_chosen_price(random, spec)
@@ -177,7 +193,7 @@ def _any_plain_spec(random: Random, slug: str) -> EventSpec:
         )
         for key, pools in CATEGORIES.items()
     ]
-    settings: dict[str, Any] = {"form": Form(2, 1), **any_restriction(random)}
+    settings: dict[str, Any] = {"form": Form(version=2, min_version=1), **any_restriction(random)}
     return event_spec(
         slug=slug,
         title=text(slug),
@@ -248,7 +264,7 @@ WEIGHTS_SINCE_4 = {
 
 def any_intent(random: Random, rules: int = 1) -> Intent:
     """Return an intent of a random kind, chosen by weight."""
-    weights = WEIGHTS if rules < TICKETING else WEIGHTS | WEIGHTS_SINCE_4
+    weights = WEIGHTS if rules < VERSION_4 else WEIGHTS | WEIGHTS_SINCE_4
     if rules >= APPROVAL:
         weights = weights | {"judge": 14}
     [name] = random.choices(list(weights), list(weights.values()))
@@ -258,7 +274,7 @@ def any_intent(random: Random, rules: int = 1) -> Intent:
 def of_kind(name: str, random: Random, rules: int = 1) -> Intent:
     """Return an intent of the named kind with random arguments."""
     intent = _plain_intent(name, random)
-    if rules < TICKETING:
+    if rules < VERSION_4:
         return intent
     extra: dict[str, Any] = {}
     if intent.name == "register":
@@ -342,11 +358,11 @@ BY_TICKET = ("cancel", "transfer", "answer", "choose", "move", "confirm", "relea
 """The intents that can also be sent with a single ticket's link."""
 
 LIFECYCLE_COMMANDS: dict[str, Command] = {
-    "open": ask.OpenEvent(),
-    "close": ask.CloseEvent(),
-    "end": ask.EndEvent(),
-    "call_off": ask.CancelEvent(),
-    "remind": ask.Remind(),
+    "open": commands.OpenEvent(),
+    "close": commands.CloseEvent(),
+    "end": commands.EndEvent(),
+    "call_off": commands.CancelEvent(),
+    "remind": commands.Remind(),
 }
 EVENT_ARGUMENTS: dict[str, Callable[[Random], dict[str, Any]]] = {
     "erase": lambda random: {"who": random.randrange(PEOPLE)},
@@ -463,23 +479,23 @@ class CommandGenerator:
         payment: PaymentMethod | UnsetType = UNSET,
         prices: tuple[int | None, ...] | UnsetType = UNSET,
     ) -> Envelope:
-        envelope = self._about_event(event, ask.OpenEvent(), by)
-        box = sealed(envelope.id, form)
+        envelope = self._about_event(event, commands.OpenEvent(), by)
+        box = dummy_payload(envelope.id, form)
         if isinstance(code, int):
             spec = self._event(event).spec
             numbers = [f"{batch.batch}/{number}" for batch in spec.code_batches for number in (0, 1, 9)]
             names = [*(known.hash for known in spec.access_codes), *numbers]
             code = names[code % len(names)] if names else None
-        body = ask.Register(
+        body = commands.Register(
             f"person-{who}", box, tuple(categories), form, code, payment=payment, prices=prices
         )
         if addons:
-            body.addons = tuple(ask.ChosenAddOn(seat, key) for seat, key in addons)
+            body.addons = tuple(commands.ChosenAddOn(seat, key) for seat, key in addons)
         if any(guest is not None for guest in guests):
             body.guests = tuple(
                 None
                 if guest is None
-                else ask.Guest(f"person-{guest}", replace(box, key_id=f"{box.key_id}-{number}"))
+                else commands.Guest(f"person-{guest}", replace(box, key_id=f"{box.key_id}-{number}"))
                 for number, guest in enumerate(guests)
             )
         return replace(envelope, body=body)
@@ -490,7 +506,9 @@ class CommandGenerator:
             which,
             by,
             stale,
-            lambda registration: ask.ChooseAddOn(registration.id, _seat(registration, seat) or 0, category),
+            lambda registration: commands.ChooseAddOn(
+                registration.id, _seat(registration, seat) or 0, category
+            ),
             _is_active,
         )
 
@@ -498,8 +516,8 @@ class CommandGenerator:
         """Record a payment of `share` times the price, or a refund if `share` is negative."""
 
         def paid(registration: Registration) -> Command:
-            price = sum(ticket.price_minor for ticket in registration.active_seats())
-            return ask.RecordPayment(
+            price = sum(ticket.price_minor for ticket in registration.active_tickets())
+            return commands.RecordPayment(
                 registration.id, registration.person, round(price * share) or 100, "bank"
             )
 
@@ -508,7 +526,7 @@ class CommandGenerator:
     def confirm(self, which: int, by: Actor, stale: int, ref: str | None) -> Envelope | None:
         """Confirm a hold."""
         return self._about(
-            which, by, stale, lambda registration: ask.ConfirmHold(registration.id, ref), _has_hold
+            which, by, stale, lambda registration: commands.ConfirmHold(registration.id, ref), _has_hold
         )
 
     def judge(self, which: int, approves: bool) -> Envelope | None:
@@ -516,9 +534,9 @@ class CommandGenerator:
 
         def answer(registration: Registration) -> Command:
             return (
-                ask.Approve(registration.id)
+                commands.Approve(registration.id)
                 if approves
-                else ask.Decline(registration.id, registration.person)
+                else commands.Decline(registration.id, registration.person)
             )
 
         return self._about(which, Actor.ORGANIZER, 0, answer, _has_applied)
@@ -526,12 +544,12 @@ class CommandGenerator:
     def extend(self, which: int, by: Actor, stale: int, ttl_s: int) -> Envelope | None:
         """Extend a hold."""
         return self._about(
-            which, by, stale, lambda registration: ask.ExtendHold(registration.id, ttl_s), _has_hold
+            which, by, stale, lambda registration: commands.ExtendHold(registration.id, ttl_s), _has_hold
         )
 
     def release(self, which: int, by: Actor, stale: int) -> Envelope | None:
         """Release a hold."""
-        return self._about(which, by, stale, lambda registration: ask.ReleaseHold(registration.id))
+        return self._about(which, by, stale, lambda registration: commands.ReleaseHold(registration.id))
 
     def expire(self, which: int, older: int) -> Envelope | None:
         """Expire a hold, which may have ended already."""
@@ -539,7 +557,7 @@ class CommandGenerator:
             which,
             Actor.SYSTEM,
             0,
-            lambda registration: ask.ExpireHold(registration.id, registration.hold_number - older),
+            lambda registration: commands.ExpireHold(registration.id, registration.hold_number - older),
             _has_hold,
         )
 
@@ -547,9 +565,9 @@ class CommandGenerator:
         """Set log time back. `wrong` leaves the ledger's clock (0) or the command's stamp (1) ahead."""
         wrong_ms = self.partition.now_ms
         self.partition.now_ms -= seconds * 1000
-        envelope = self.partition.envelope(ask.CorrectTime(self.partition.now_ms), actor=Actor.SYSTEM)
+        envelope = self.partition.envelope(commands.CorrectTime(self.partition.now_ms), actor=Actor.SYSTEM)
         if wrong == 0:
-            return replace(envelope, body=ask.CorrectTime(wrong_ms))
+            return replace(envelope, body=commands.CorrectTime(wrong_ms))
         return envelope if wrong is None else replace(envelope, stamp_ms=wrong_ms)
 
     def correct_hold(self, which: int, older: int, ahead_s: int) -> Envelope | None:
@@ -558,7 +576,7 @@ class CommandGenerator:
             which,
             Actor.SYSTEM,
             0,
-            lambda registration: ask.CorrectHold(
+            lambda registration: commands.CorrectHold(
                 registration.id, registration.hold_number - older, ahead_s * 1000
             ),
             _has_hold,
@@ -567,7 +585,7 @@ class CommandGenerator:
     def cancel(self, which: int, seat: int | None, by: Actor, stale: int) -> Envelope | None:
         """Cancel a registration or one of its tickets."""
         return self._about(
-            which, by, stale, lambda registration: ask.Cancel(registration.id, _seat(registration, seat))
+            which, by, stale, lambda registration: commands.Cancel(registration.id, _seat(registration, seat))
         )
 
     def move(self, which: int, seat: int, category: str, by: Actor, stale: int) -> Envelope | None:
@@ -576,28 +594,28 @@ class CommandGenerator:
             which,
             by,
             stale,
-            lambda registration: ask.Move(registration.id, _seat(registration, seat) or 0, category),
+            lambda registration: commands.Move(registration.id, _seat(registration, seat) or 0, category),
         )
 
     def transfer(self, which: int, seat: int | None, who: int, by: Actor, stale: int) -> Envelope | None:
         """Transfer a registration or one of its tickets to another person."""
-        envelope = self._about(which, by, stale, lambda registration: ask.ReleaseHold(registration.id))
+        envelope = self._about(which, by, stale, lambda registration: commands.ReleaseHold(registration.id))
         if envelope is None:
             return None
         registration = self._registration(which)
-        box = sealed(envelope.id)
+        box = dummy_payload(envelope.id)
         return replace(
-            envelope, body=ask.Transfer(registration.id, f"person-{who}", box, _seat(registration, seat))
+            envelope, body=commands.Transfer(registration.id, f"person-{who}", box, _seat(registration, seat))
         )
 
     def answer(self, which: int, form: int, by: Actor, stale: int) -> Envelope | None:
         """Change the answers to the registration form."""
-        envelope = self._about(which, by, stale, lambda registration: ask.ReleaseHold(registration.id))
+        envelope = self._about(which, by, stale, lambda registration: commands.ReleaseHold(registration.id))
         if envelope is None:
             return None
         registration = self._registration(which)
-        box = sealed(envelope.id, form)
-        return replace(envelope, body=ask.ChangeAnswers(registration.id, registration.person, box, form))
+        box = dummy_payload(envelope.id, form)
+        return replace(envelope, body=commands.ChangeAnswers(registration.id, registration.person, box, form))
 
     def check_in(self, which: int, seat: int, stale: int, undo: bool, ago_s: int | None) -> Envelope | None:
         if not self._registrations():
@@ -605,20 +623,22 @@ class CommandGenerator:
         registration = self._registration(which)
         ticket = registration.seats[seat % len(registration.seats)]
         scanned_ms = None if ago_s is None else self.partition.now_ms - ago_s * 1000
-        body = ask.CheckIn(ticket.number, ticket.holder - stale, f"scan-{which}", scanned_ms, undo)
+        body = commands.CheckIn(ticket.number, ticket.holder - stale, f"scan-{which}", scanned_ms, undo)
         return self.partition.envelope(body, registration.event)
 
     def erase(self, event: int, who: int) -> Envelope:
         """Erase a person's data."""
-        return self._about_event(event, ask.ErasePerson(f"person-{who}"))
+        return self._about_event(event, commands.ErasePerson(f"person-{who}"))
 
     def take_out(self, which: int, older: int) -> Envelope | None:
         """Remove an attendee's data from a registration."""
         if not self._registrations():
             return None
         registration = self._registration(which)
-        envelope = self.partition.envelope(ask.EndEvent(), registration.event, actor=Actor.SYSTEM)
-        envelope.body = ask.RemoveAttendee(registration.id, registration.person, sealed(envelope.id))
+        envelope = self.partition.envelope(commands.EndEvent(), registration.event, actor=Actor.SYSTEM)
+        envelope.body = commands.RemoveAttendee(
+            registration.id, registration.person, dummy_payload(envelope.id)
+        )
         envelope.version = registration.version - older
         return envelope
 
@@ -628,12 +648,12 @@ class CommandGenerator:
             return None
         registration = self._registration(which)
         key_id = registration.box.key_id if in_use else "key_before"
-        body = ask.AttributeKey("person-1", key_id, registration.id, whole)
+        body = commands.AttributeKey("person-1", key_id, registration.id, whole)
         return self.partition.envelope(body, registration.event, actor=Actor.SYSTEM)
 
     def proceed(self, event: int) -> Envelope:
         """Continue promotions from the waitlist."""
-        return self._about_event(event, ask.ContinuePromotions(), Actor.SYSTEM)
+        return self._about_event(event, commands.ContinuePromotions(), Actor.SYSTEM)
 
     def resize(self, event: int, capacities: tuple[int, ...], version_off: int, lost_pool: int) -> Envelope:
         """Change capacities, optionally with a stale version or a missing pool."""
@@ -643,14 +663,16 @@ class CommandGenerator:
         spec = replace(current.spec, pools=pools)
         if lost_pool:
             spec = replace(spec, pools=pools[:2], categories=spec.categories[:2])
-        return self._about_event(event, ask.ChangeEvent(spec, current.version - version_off))
+        return self._about_event(event, commands.ChangeEvent(spec, current.version - version_off))
 
     def reform(self, event: int, changes: dict[str, Any]) -> Envelope:
         """Change the event's settings."""
         current = self._event(event)
         if "holds" in changes:
             changes = {"payment": None, **changes}
-        return self._about_event(event, ask.ChangeEvent(replace(current.spec, **changes), current.version))
+        return self._about_event(
+            event, commands.ChangeEvent(replace(current.spec, **changes), current.version)
+        )
 
     def turn(self, event: int, body: Command) -> Envelope:
         """Send one of `LIFECYCLE_COMMANDS`."""
@@ -666,11 +688,13 @@ class CommandGenerator:
 
     def trespass(self, which: int) -> Envelope | None:
         """Cancel a registration as an organizer who does not own it."""
-        envelope = self._about(which, Actor.ORGANIZER, 0, lambda registration: ask.Cancel(registration.id))
+        envelope = self._about(
+            which, Actor.ORGANIZER, 0, lambda registration: commands.Cancel(registration.id)
+        )
         return envelope and replace(envelope, organizer="org_2")
 
     def wait(self, seconds: float) -> None:
-        self.partition.later(seconds)
+        self.partition.advance_time(seconds)
 
     def _event(self, event: int) -> Any:
         return self.partition.event(self.events[event % len(self.events)])

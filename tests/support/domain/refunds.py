@@ -1,13 +1,13 @@
 """A paid conference with refund terms, for tests of the rules."""
 
 from tests.support.domain.conference import conference, registration_after
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms, RefundStep
 from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.statement import statement_of
 
-STEPS = (RefundStep(30 * 24, 100), RefundStep(7 * 24, 50))
+STEPS = (RefundStep(30 * 24, percent=100), RefundStep(7 * 24, percent=50))
 DAY_S = 86_400
 PAY, LATER = "pay_" + "1" * 32, "pay_" + "2" * 32
 
@@ -26,10 +26,10 @@ def buy_online(partition, event, *categories, **options):
 
 def record_online_payment(partition, registration, amount_minor, payment=PAY, **options):
     """Record a provider payment, or a refund if negative, and return the registration."""
-    body = ask.RecordPayment(
+    body = commands.RecordPayment(
         registration.id, registration.person, amount_minor, payment, MoneySource.PROVIDER, **options
     )
-    return registration_after(partition.ask(body, registration.event, actor=Actor.SYSTEM))
+    return registration_after(partition.submit(body, registration.event, actor=Actor.SYSTEM))
 
 
 def days_before(partition, event, days):

@@ -19,8 +19,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from tests.support.domain.partition import NOW_MS, Partition, category, event_spec, sealed
-from veltrix.domain import commands as ask
+from tests.support.domain.partition import NOW_MS, Partition, category, dummy_payload, event_spec
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor, Command
 from veltrix.domain.decider import Judgement
 from veltrix.domain.events.event import AccessCode, EventSpec, Holds, PoolSpec, Waitlist, WaitlistMode
@@ -61,7 +61,7 @@ class TranscriptRunner:
         settings: dict[str, Any] = dict(word.split("=", 1) for word in words if "=" in word)
         settings |= {word: "yes" for word in words if word in SWITCHES}
         if verb == "wait":
-            self.partition.later(float(arguments[0]) if arguments else float(settings["day"]) * 86_400)
+            self.partition.advance_time(float(arguments[0]) if arguments else float(settings["day"]) * 86_400)
             return [f"it is {self._clock(self.partition.now_ms)}"]
         if verb == "event":
             self.event = self.partition.create(_apply_settings(event_spec(pools=(), categories=()), settings))
@@ -97,50 +97,54 @@ class TranscriptRunner:
             self.partition.registration(self.registrations[name]) if name in self.registrations else None
         )
         if verb == "adopt":
-            return self.partition.ask(ask.AdoptRules(int(name)), actor=by)
+            return self.partition.submit(commands.AdoptRules(int(name)), actor=by)
         body = self._body(verb, name, registration, settings)
         holder = None
         if (
             registration is not None
             and by is Actor.REGISTRANT
-            and not isinstance(body, ask.CheckIn | ask.ErasePerson)
+            and not isinstance(body, commands.CheckIn | commands.ErasePerson)
         ):
             holder = int(settings.get("holder", registration.holder))
-        return self.partition.ask(body, self.event, actor=by, holder=holder)
+        return self.partition.submit(body, self.event, actor=by, holder=holder)
 
     def _body(
         self, verb: str, name: str, registration: Registration | None, settings: dict[str, Any]
     ) -> Command:
         lifecycle: dict[str, Command] = {
-            "open": ask.OpenEvent(),
-            "close": ask.CloseEvent(),
-            "call-off": ask.CancelEvent(),
-            "end": ask.EndEvent(),
-            "continue": ask.ContinuePromotions(),
-            "remind": ask.Remind(),
+            "open": commands.OpenEvent(),
+            "close": commands.CloseEvent(),
+            "call-off": commands.CancelEvent(),
+            "end": commands.EndEvent(),
+            "continue": commands.ContinuePromotions(),
+            "remind": commands.Remind(),
         }
         if verb in lifecycle:
             return lifecycle[verb]
         event = self.partition.event(self.event)
         if verb == "set":
-            return ask.ChangeEvent(_apply_settings(event.spec, settings), event.version)
+            return commands.ChangeEvent(_apply_settings(event.spec, settings), event.version)
         if verb == "erase":
-            return ask.ErasePerson(name)
+            return commands.ErasePerson(name)
         assert registration is not None, f"nobody is called {name!r}"
         seat = int(settings["seat"]) if "seat" in settings else None
-        box = sealed("cmd_" + "0" * 32)
+        box = dummy_payload("cmd_" + "0" * 32)
         if verb in ("check-in", "undo"):
             assert seat is not None
             holder = next((ticket.holder for ticket in registration.seats if ticket.number == seat), 1)
-            return ask.CheckIn(seat, int(settings.get("ticket", holder)), "scan", None, verb == "undo")
+            return commands.CheckIn(
+                seat, int(settings.get("ticket", holder)), "scan", scanned_at_ms=None, undo=verb == "undo"
+            )
         bodies: dict[str, Command] = {
-            "confirm": ask.ConfirmHold(registration.id, settings.get("ref")),
-            "release": ask.ReleaseHold(registration.id),
-            "cancel": ask.Cancel(registration.id, seat),
-            "extend": ask.ExtendHold(registration.id, int(settings.get("s", 60))),
-            "expire": ask.ExpireHold(registration.id, int(settings.get("hold", registration.hold_number))),
-            "move": ask.Move(registration.id, seat or 0, settings.get("to", "")),
-            "transfer": ask.Transfer(registration.id, settings.get("to", ""), box, seat),
+            "confirm": commands.ConfirmHold(registration.id, settings.get("ref")),
+            "release": commands.ReleaseHold(registration.id),
+            "cancel": commands.Cancel(registration.id, seat),
+            "extend": commands.ExtendHold(registration.id, int(settings.get("s", 60))),
+            "expire": commands.ExpireHold(
+                registration.id, int(settings.get("hold", registration.hold_number))
+            ),
+            "move": commands.Move(registration.id, seat or 0, settings.get("to", "")),
+            "transfer": commands.Transfer(registration.id, settings.get("to", ""), box, seat),
         }
         return bodies[verb]
 

@@ -12,7 +12,7 @@ from tests.support.console.browsing import Browser
 from tests.support.filling.organizers import PICTURE, picture, team
 from tests.support.filling.platform import RemotePlatform, cookies_of, send
 from tests.support.payments.questions import statement
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 
 QUESTIONS: list[dict[str, Any]] = [
     {
@@ -250,7 +250,9 @@ async def _series(platform: RemotePlatform) -> None:
         "contact": {"name": "Cy Potter", "email": "cy@example.org"},
         "dates": [{"event": item["event"], "seats": [{"category": "seat"}]} for item in dates],
     }
-    links = (await platform.api("", "POST", "/v1/bookings", booked, idempotency_key=strong_key()))["dates"]
+    links = (await platform.api("", "POST", "/v1/bookings", booked, idempotency_key=new_idempotency_key()))[
+        "dates"
+    ]
     platform.read_later("", f"/r/{links[0]['link']}", has=["Cy Potter"])
     offer = {"visits": 10, "months": 60, "price": {"amount_minor": 9000, "currency": "EUR"}}
     sale = (await platform.api("acme", "POST", f"/v1/series/{series}/cards", offer))["event"]

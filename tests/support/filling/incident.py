@@ -16,7 +16,7 @@ from tests.support.filling.platform import RemotePlatform, send
 from tests.support.filling.provider import Provider
 from tests.support.filling.served import MovedClock
 from tests.support.notification.mail_server import MailServer
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 from veltrix.domain import limits
 from veltrix.encoding.wire import rfc3339
 
@@ -221,7 +221,7 @@ class Incident:
             "contact": {"name": "Bea Booking", "email": "bea@example.org"},
             "dates": [{"event": date["event"], "seats": [{"category": "seat"}]} for date in dates],
         }
-        await platform.api("", "POST", "/v1/bookings", booking, idempotency_key=strong_key())
+        await platform.api("", "POST", "/v1/bookings", booking, idempotency_key=new_idempotency_key())
         browser = platform.browser()
         await browser.open("/console/sign-in")
         await send(browser, {"email": "olive@example.org"})

@@ -13,7 +13,7 @@ from tests.support.filling.conference import TRANSFER
 from tests.support.filling.platform import RemotePlatform
 from tests.support.filling.provider import Provider
 from tests.support.filling.served import MovedClock
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 
 MERCHANT = "gamma"
 PRICE_MINOR = 4_900
@@ -203,7 +203,7 @@ class Merchant:
                 "invoice": COMPANY,
             }
             booked = await self._platform.api(
-                "", "POST", "/v1/bookings", booking, idempotency_key=strong_key()
+                "", "POST", "/v1/bookings", booking, idempotency_key=new_idempotency_key()
             )
             link = booked["dates"][0]["link"]
             if payment == "online":

@@ -18,7 +18,7 @@ from PIL import Image
 
 from tests.support.console.browsing import Browser
 from tests.support.filling.platform import RemotePlatform, send
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 
 PICTURE = {"content_type": "image/png"}
 MAIL = "Dear {{ name }},\n\n{{ seats }}\n\n{{ link }}\n\n{% if has_unsubscribe %}{{ unsubscribe }}{% endif %}"
@@ -41,7 +41,7 @@ async def organize(platform: RemotePlatform) -> list[str]:
     branding = {"name": "Acme e.V.", "colour": "#0a7d5a", "contact": "events@example.org", "logo": logo["id"]}
     await platform.api("acme", "PUT", "/v1/branding", branding | pages)
     terms = {"terms": {"text": "# House rules\n\nAsk **us**."}}
-    await platform.api("acme", "PATCH", "/v1/legal-texts", terms, idempotency_key=strong_key())
+    await platform.api("acme", "PATCH", "/v1/legal-texts", terms, idempotency_key=new_idempotency_key())
     await platform.api("beta", "PUT", "/v1/branding", {"name": "Beta GmbH", "colour": "#883355"})
     await owner.open("/console/events/new")
     fields = {"title": "Begun, not created", "venue": "Somewhere", "later": "1"}

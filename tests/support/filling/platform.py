@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 import httpx
 
 from tests.support.console.browsing import Browser
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 
 ENDED = ("preview", "done", "stopped", "failed")
 """The job states that do not change without a user's action."""
@@ -90,7 +90,7 @@ class RemotePlatform:
         if who:
             headers["authorization"] = f"Bearer {self.keys[who]}"
         if method == "POST" and path.endswith("/registrations"):
-            headers.setdefault("idempotency-key", strong_key())
+            headers.setdefault("idempotency-key", new_idempotency_key())
         response = await self._client.request(method, path, headers=headers, **payload)
         is_expected = response.status_code == status if status else response.is_success
         assert is_expected, f"{method} {path} {body}: {response.status_code} {response.text}"

@@ -8,7 +8,7 @@ from typing import Any
 
 from tests.support.domain.partition import category, event_spec, under_rules
 from tests.support.rules_versions import MONEY_SOURCES
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.events.event import BankTransfer, PaymentTerms
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.orders.registration import MoneySource, Registration
@@ -21,22 +21,33 @@ class Books:
     def __init__(self, rules: int = MONEY_SOURCES) -> None:
         self.partition = under_rules(rules)
         adopted = Fact(FactKind.RULES_ADOPTED, "", "", rules_version=rules)
-        self.facts = [NumberedFact(0, 0, -1, "", 0, "", adopted)]
+        self.facts = [
+            NumberedFact(partition=0, seq=0, offset=-1, command="", log_time_ms=0, trace="", fact=adopted)
+        ]
         self.recorded: dict[int, int] = {}
-        terms = PaymentTerms(transfer=BankTransfer("Conference", "DE02", 14))
+        terms = PaymentTerms(transfer=BankTransfer("Conference", "DE02", days=14))
         spec = event_spec(categories=(category("std", price_minor=100),), payment=terms)
-        self.event = self.decide(ask.CreateEvent(spec, "key")).event
-        self.decide(ask.OpenEvent())
+        self.event = self.decide(commands.CreateEvent(spec, "key")).event
+        self.decide(commands.OpenEvent())
 
-    def decide(self, body: ask.Command, **options: Any) -> Fact:
+    def decide(self, body: commands.Command, **options: Any) -> Fact:
         """Decide a command and return its last fact."""
-        return self.add(self.partition.ask(body, getattr(self, "event", ""), **options))
+        return self.add(self.partition.submit(body, getattr(self, "event", ""), **options))
 
     def add(self, judgement: Any) -> Fact:
         """Keep the facts of a decision."""
         offset, now_ms = judgement.decision.offset, judgement.decision.log_time_ms
         self.facts += [
-            NumberedFact(0, len(self.facts), offset, "", now_ms, "", fact) for fact in judgement.facts
+            NumberedFact(
+                partition=0,
+                seq=len(self.facts),
+                offset=offset,
+                command="",
+                log_time_ms=now_ms,
+                trace="",
+                fact=fact,
+            )
+            for fact in judgement.facts
         ]
         return judgement.facts[-1]
 
@@ -47,7 +58,9 @@ class Books:
 
     def pay(self, registration: Registration, amount_minor: int) -> None:
         self.decide(
-            ask.RecordPayment(registration.id, registration.person, amount_minor, source=MoneySource.TRANSFER)
+            commands.RecordPayment(
+                registration.id, registration.person, amount_minor, source=MoneySource.TRANSFER
+            )
         )
         self.recorded[self.facts[-1].offset] = amount_minor
 

@@ -7,7 +7,7 @@ import pypdfium2
 from python_calamine import CalamineWorkbook
 
 from tests.support.payments.shop import eventually
-from tests.support.platform import local_today, person, running_platform, strong_key
+from tests.support.platform import local_today, new_idempotency_key, person, running_platform
 from veltrix.domain.decider import NEWEST_RULES
 
 SELLER = {
@@ -40,7 +40,7 @@ ADDRESS = COMPANY | {"street": "1 Example Road", "postal_code": "N1 1AA"}
 async def invoicing_platform(details=SELLER, rules_version=NEWEST_RULES, **changes):
     """Yield a platform with invoice details, and an event that costs 119 euros including 19% VAT."""
     async with running_platform(rules_version=rules_version) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         if details:
             response = await platform.organizer.put("/v1/invoice-details", json=details)
             assert response.status_code == 200, response.text
@@ -53,7 +53,7 @@ async def request_invoice(platform, ref, buyer=COMPANY, status=200):
     response = await client.post(
         f"/v1/registrations/{ref}/invoices",
         json={"buyer": buyer},
-        headers={"idempotency-key": strong_key()},
+        headers={"idempotency-key": new_idempotency_key()},
     )
     assert response.status_code == status, response.text
     return response.json()
@@ -70,7 +70,7 @@ async def post_payment(platform, registration, amount_minor):
     response = await platform.organizer.post(
         f"/v1/registrations/{registration}/payments",
         json={"amount_minor": amount_minor},
-        headers={"idempotency-key": strong_key()},
+        headers={"idempotency-key": new_idempotency_key()},
     )
     assert response.status_code == 200, response.text
 

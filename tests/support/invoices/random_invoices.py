@@ -39,11 +39,11 @@ def any_invoice(random, currency=""):
         "2027-05-20T09:00",
         "2027-05-21T18:00",
         random.choice(["en", "de", "fr"]),
-        1,
-        random.choice([0, total_minor // 2, total_minor, total_minor + 100]),
-        random.choice(["2027-03-14", UNSET]),
-        cancels or UNSET,
-        "HC27-0001" if cancels else UNSET,
+        holder=1,
+        paid_minor=random.choice([0, total_minor // 2, total_minor, total_minor + 100]),
+        due=random.choice(["2027-03-14", UNSET]),
+        cancels=cancels or UNSET,
+        about="HC27-0001" if cancels else UNSET,
     )
     texts = InvoiceTexts(
         random.choice([SELLER, SMALL]),

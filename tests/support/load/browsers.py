@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.support.platform import QUICK, Platform, running_platform
+from tests.support.platform import FAST_SETTINGS, Platform, running_platform
 from tests.support.serving import served_app
 from veltrix.lab.browsers.command import execute
 from veltrix.lab.browsers.options import BrowserOptions
@@ -88,7 +88,7 @@ class Shop:
 
 
 @asynccontextmanager
-async def served_shop(settings: Any = QUICK) -> AsyncIterator[Shop]:
+async def served_shop(settings: Any = FAST_SETTINGS) -> AsyncIterator[Shop]:
     """A shop that is served on a loopback port."""
     async with running_platform(settings) as platform:
         shop = Shop(platform)

@@ -16,9 +16,9 @@ from typing import Any
 
 from tests.support.console.browsing import running_console
 from tests.support.messaging.microsoft import FakeTokenEndpoint, running_token_endpoint
+from tests.support.notification.harness import NoPoster
 from tests.support.notification.mail_server import MailServer, certificate, serving
-from tests.support.notification.stage import NoPoster
-from tests.support.platform import POLL_S, quick
+from tests.support.platform import POLL_S, fast_settings
 from veltrix.adapters.smtp import AccountServers
 from veltrix.adapters.spool import Spool
 from veltrix.adapters.webhook.microsoft import MicrosoftTokens
@@ -26,7 +26,7 @@ from veltrix.notification.config import NotificationConfig
 from veltrix.notification.mail_routing import MailRouter
 from veltrix.notification.service import NotificationService
 from veltrix.notification.stores import NotificationStores
-from veltrix.outbound.guard import GuardedSockets, Names
+from veltrix.outbound.guard import GuardedSockets, HostResolver
 
 
 class Resolver:
@@ -102,7 +102,7 @@ async def mail_account_harness(
     """Run a console, the notification service, and an SMTP server that requires STARTTLS and a login."""
     for_server, for_client = certificate(directory)
     resolver, spool = Resolver(), Spool(directory / "spool")
-    sockets = GuardedSockets(networks, names=Names(resolver))
+    sockets = GuardedSockets(networks, names=HostResolver(resolver))
     async with AsyncExitStack() as stack:
         microsoft = await stack.enter_async_context(running_token_endpoint())
         servers = AccountServers(
@@ -110,7 +110,7 @@ async def mail_account_harness(
         )
         for part in (spool, sockets, servers):
             stack.push_async_callback(part.close)
-        console = running_console(quick(mail_leaves=False), mail_servers=servers, **changes)
+        console = running_console(fast_settings(mail_leaves=False), mail_servers=servers, **changes)
         platform, _, sign_in = await stack.enter_async_context(console)
         stores = platform.service.base.stores
         router = MailRouter(stores.mail_accounts, servers, platform.notices)
@@ -123,7 +123,7 @@ async def mail_account_harness(
             clock=platform.clock,
             entropy=platform.entropy,
             settings=NotificationConfig(
-                "http://house", "Acme <acme@example.org>", platform.signer, 1, in_flight=2
+                "http://house", "Acme <acme@example.org>", platform.signer, partitions=1, in_flight=2
             ),
             stores=NotificationStores(
                 platform.notification_settings,

@@ -14,8 +14,8 @@ from tests.payment_doubles.mollie import MollieDouble
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.clock import wall_clock
 from tests.support.money_stories.transport import Response, Transport
-from tests.support.notification.stage import NoPoster
-from tests.support.platform import Platform, quick
+from tests.support.notification.harness import NoPoster
+from tests.support.platform import Platform, fast_settings
 from veltrix.adapters.memory import MemoryLog, MemoryMailbox
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
@@ -84,7 +84,7 @@ class InProcessTransport:
         provider = adapter(self.provider.url)
         provider._http._transport.send = self.provider.send
         self._platform = platform = Platform(
-            quick(base_url=BASE_URL),
+            fast_settings(base_url=BASE_URL),
             clock=clock,
             entropy=SeededEntropy(seed),
             log=MemoryLog(PARTITIONS, clock=clock),
@@ -106,7 +106,7 @@ class InProcessTransport:
         )
 
     async def start(self) -> None:
-        await self._platform.decide()
+        await self._platform.start_processing()
         await self._platform.service.start()
         await self._notification.start()
         self.api_key = await self._platform.new_key(
@@ -117,7 +117,7 @@ class InProcessTransport:
     async def stop(self) -> None:
         await self._notification.stop()
         await self._platform.service.stop()
-        await self._platform.pause()
+        await self._platform.stop_processing()
 
     async def request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
         """Calls the application directly, because an HTTP client would cost more than most requests."""

@@ -57,8 +57,8 @@ MUTANTS = (
         34,
         Patch(
             "veltrix.domain.money.repricing",
-            "seat.price_minor + part_minor",
-            "seat.price_minor + 9 * part_minor",
+            "ticket.price_minor + part_minor",
+            "ticket.price_minor + 9 * part_minor",
         ),
     ),
     MoneyMutant(
@@ -151,8 +151,8 @@ MUTANTS = (
         240,
         Patch(
             "veltrix.domain.rules.rebooking",
-            "if seat.number in numbers and seat.price_minor else seat",
-            "if seat.price_minor else seat",
+            "if ticket.number in numbers and ticket.price_minor else ticket",
+            "if ticket.price_minor else ticket",
         ),
     ),
     MoneyMutant(
@@ -217,7 +217,7 @@ MUTANTS = (
         "a rebooking frees its code",
         Law.CODES,
         1338,
-        Patch("veltrix.domain.codes", "if seat.rebooked]", "if False]"),
+        Patch("veltrix.domain.codes", "if ticket.rebooked]", "if False]"),
     ),
 )
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import asynccontextmanager
 from typing import Any
 
+from tests.support.notification.harness import NoPoster, NotificationComponents, NotificationHarness
 from tests.support.notification.mail_server import MailServer, serving
-from tests.support.notification.stage import NoPoster, NotificationComponents, NotificationHarness
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.adapters.smtp import Security, SmtpChannel
 from veltrix.notification.stores import NotificationStores
@@ -20,18 +20,18 @@ async def mailing(server: MailServer, stores: tuple[Any, Any] | None = None, **o
     async with serving(server):
         channel = SmtpChannel("127.0.0.1", server.port, Security.NONE, **options)
         notices, notification_settings = stores or (MemoryNotices(), MemoryNotificationSettings())
-        stage = await NotificationHarness(notices=notices, mailbox=channel).begin()
+        harness = await NotificationHarness(notices=notices, mailbox=channel).begin()
         notification_stores = NotificationStores(
             notification_settings, notices, notices, NoPoster(), b"k" * 32
         )
         try:
-            yield stage, stage.parts(stores=notification_stores), notification_settings
+            yield harness, harness.new_process(stores=notification_stores), notification_settings
         finally:
             await channel.close()
 
 
-async def run_retries(stage: NotificationHarness, parts: NotificationComponents, days: int = 4) -> None:
+async def run_retries(harness: NotificationHarness, parts: NotificationComponents, days: int = 4) -> None:
     """Advance the clock by `days`, dispatching due notices every six hours."""
     for _ in range(days * 4):
         await parts.dispatch()
-        stage.clock.ms += DAY_MS // 4
+        harness.clock.ms += DAY_MS // 4

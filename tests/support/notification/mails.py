@@ -12,7 +12,7 @@ from typing import Any
 
 import icalendar
 
-from tests.support.notification.stage import HOLDS, NOW_MS, SENDER, SIGNER, TEXTS, event_spec
+from tests.support.notification.harness import HOLDS, NOW_MS, SENDER, SIGNER, TEXTS, event_spec
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.mail.kinds import NoticeKind
@@ -26,8 +26,13 @@ from veltrix.ports.notification.previews import Draft
 
 EVENT = "evt_0000000000000000" + "0" * 16
 REGISTRATION = "reg_" + "ab" * 16
-SEATS = (Ticket(17, "std", 4900, "EUR"), Ticket(18, "stu", 1950, "EUR"))
-GUEST_SEAT = replace(SEATS[1], holder=2, box=EncryptedPayload("key_guest", "cmd_" + "2" * 32, 1, b""))
+SEATS = (
+    Ticket(number=17, category="std", price_minor=4900, currency="EUR"),
+    Ticket(number=18, category="stu", price_minor=1950, currency="EUR"),
+)
+GUEST_SEAT = replace(
+    SEATS[1], holder=2, box=EncryptedPayload("key_guest", "cmd_" + "2" * 32, form_version=1, sealed=b"")
+)
 HELD, CONFIRMED, WAITLISTED = (
     RegistrationStatus.HELD,
     RegistrationStatus.CONFIRMED,
@@ -41,7 +46,16 @@ FOR_SINGLE = {NoticeKind.TICKET, NoticeKind.TICKET_WITHDRAWN}
 
 def event(**changes: Any) -> Event:
     """Build an open event at version 3, with `changes` applied to its specification."""
-    return Event(EVENT, "org_1", event_spec(**changes), "key_hash", 0, 0, EventStatus.OPEN, 3)
+    return Event(
+        EVENT,
+        "org_1",
+        event_spec(**changes),
+        "key_hash",
+        created_ms=0,
+        changed_ms=0,
+        status=EventStatus.OPEN,
+        version=3,
+    )
 
 
 def registration(status: RegistrationStatus = CONFIRMED, **changes: Any) -> Registration:
@@ -49,13 +63,13 @@ def registration(status: RegistrationStatus = CONFIRMED, **changes: Any) -> Regi
     default = Registration(
         REGISTRATION,
         EVENT,
-        1042,
-        status,
-        "a" * 32,
-        EncryptedPayload("key_contact", "cmd_" + "1" * 32, 1, b""),
-        SEATS,
-        NOW_MS,
-        NOW_MS,
+        arrival=1042,
+        status=status,
+        person="a" * 32,
+        box=EncryptedPayload("key_contact", "cmd_" + "1" * 32, form_version=1, sealed=b""),
+        seats=SEATS,
+        decided_ms=NOW_MS,
+        changed_ms=NOW_MS,
         hold_deadline_ms=NOW_MS + 900_000 if status is HELD else None,
     )
     return replace(default, **changes)
@@ -85,14 +99,14 @@ def notice_data(
         "ntc_" + "cd" * 16,
         "org_1",
         EVENT,
-        0,
-        seq,
-        kind.value,
-        about.id,
-        "a" * 32,
-        "email",
-        box.key_id,
-        NOW_MS,
+        partition=0,
+        seq=seq,
+        kind=kind.value,
+        registration=about.id,
+        recipient="a" * 32,
+        channel="email",
+        key_id=box.key_id,
+        created_ms=NOW_MS,
     )
     source_fact = Fact(fact, EVENT, "org_1", about, seat=seat)
     return NoticeData(
@@ -155,7 +169,7 @@ class _Reader(HTMLParser):
             self.seen.append(data)
 
 
-def rendered(data: NoticeData, renderer: Renderer | None = None) -> ParsedMail:
+def render_notice(data: NoticeData, renderer: Renderer | None = None) -> ParsedMail:
     """Render a notice, and parse the resulting mail."""
     mail = (renderer or Renderer(SENDER, SIGNER, TEXTS)).mail(data)
     return parse_mail(mail.content)
@@ -167,7 +181,7 @@ def mail_text(kind: NoticeKind, about: Registration, of: Event, at_ms: int, temp
     renderer = Renderer(SENDER, SIGNER, TEXTS, SimpleNamespace(find=lambda *_: custom))
     data = notice_data(kind, about=about, of=of)
     data.notice.created_ms = at_ms
-    return rendered(data, renderer).text.strip()
+    return render_notice(data, renderer).text.strip()
 
 
 def parse_mail(content: bytes) -> ParsedMail:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from tests.support.notification.stage import NoPoster, NotificationHarness, event_spec
+from tests.support.notification.harness import NoPoster, NotificationHarness, event_spec
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices
 from veltrix.adapters.memory.notification_settings import MemoryNotificationSettings
-from veltrix.adapters.smtp.answers import Answer, refusal
+from veltrix.adapters.smtp.answers import SmtpReply, refusal
 from veltrix.domain.events.event import PoolSpec
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.notification.channel import Attempt, Mail
@@ -23,7 +23,7 @@ class Provider(MemoryMailbox):
         self.notices = notices = MemoryNotices()
         self.stage = NotificationHarness(notices=notices, mailbox=self)
         stores = NotificationStores(MemoryNotificationSettings(), notices, notices, NoPoster(), b"t" * 32)
-        self.processes = [self.stage.parts(stores, **changes) for _ in range(processes)]
+        self.processes = [self.stage.new_process(stores, **changes) for _ in range(processes)]
         self.accepted_ms: list[int] = []
         self.event = ""
         self._people = self._turn = 0
@@ -31,7 +31,7 @@ class Provider(MemoryMailbox):
     async def send(self, mail: Mail) -> Attempt:
         self.stage.clock.ms += 1
         if reply := self.reply(int(mail.recipient[1:].partition("@")[0])):
-            return refusal(self.step, Answer(int(reply[:3]), reply[4:].encode()), mail)
+            return refusal(self.step, SmtpReply(int(reply[:3]), reply[4:].encode()), mail)
         self.accepted_ms.append(self.stage.clock.ms)
         return await super().send(mail)
 
@@ -65,5 +65,5 @@ async def create_mail_provider(
 ) -> Provider:
     provider = Provider(step, reply, processes, **changes)
     await provider.stage.begin()
-    provider.event = await provider.stage.event(event_spec(pools=(PoolSpec("main", 1000),)))
+    provider.event = await provider.stage.event(event_spec(pools=(PoolSpec("main", capacity=1000),)))
     return provider

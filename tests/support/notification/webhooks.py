@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from tests.support.notification.stage import NotificationComponents, NotificationHarness, event_spec
+from tests.support.notification.harness import NotificationComponents, NotificationHarness, event_spec
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.events.event import PoolSpec
@@ -56,9 +56,9 @@ class WebhookHarness:
     ) -> WebhookHarness:
         """Create a harness with an open event and the given endpoints."""
         store, notification_settings = MemoryNotices(), MemoryNotificationSettings()
-        stage = await NotificationHarness(notices=store).begin()
-        event = await stage.event(event_spec(pools=(PoolSpec("main", 1_000),)))
-        organizer = stage.facts[0].fact.organizer
+        harness = await NotificationHarness(notices=store).begin()
+        event = await harness.event(event_spec(pools=(PoolSpec("main", capacity=1_000),)))
+        organizer = harness.facts[0].fact.organizer
         for endpoint in endpoints:
             await notification_settings.put_endpoint(replace(endpoint, organizer=organizer))
             sealed = encrypt_secret(b"whsec_c2VjcmV0", KEY, b"n" * 12, endpoint.id, f"sec_{endpoint.id}")
@@ -66,10 +66,10 @@ class WebhookHarness:
                 SigningSecret(f"sec_{endpoint.id}", endpoint.id, Scheme.V1, sealed, 1)
             )
         poster = ScriptedPoster(answer)
-        parts = stage.parts(
+        parts = harness.new_process(
             stores=NotificationStores(notification_settings, store, store, poster, KEY), **changes
         )
-        return cls(stage, store, notification_settings, poster, parts, event, organizer)
+        return cls(harness, store, notification_settings, poster, parts, event, organizer)
 
     async def register(self, count: int) -> None:
         """Register `count` people, and plan their notices."""

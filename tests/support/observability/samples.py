@@ -4,8 +4,16 @@ from prometheus_client.parser import text_string_to_metric_families as parse_tex
 
 from veltrix.ports.client_statistics import BrokerFigures, ClientFigures
 
-BROKER = BrokerFigures(True, 0.002, 0.01, 1, 2, 3)
-CLIENT = ClientFigures(7, 700, 10, 1000, 20, 2000, {"1": BROKER})
+BROKER = BrokerFigures(up=True, rtt_s=0.002, rtt_max_s=0.01, errors=1, timeouts=2, retries=3)
+CLIENT = ClientFigures(
+    queue_messages=7,
+    queue_bytes=700,
+    sent_messages=10,
+    sent_bytes=1000,
+    received_messages=20,
+    received_bytes=2000,
+    brokers={"1": BROKER},
+)
 
 
 def samples(metrics):

@@ -13,7 +13,14 @@ NOTICE_URL = "https://tickets.example.org/payment-notices/some/acme"
 
 
 def make_check(check_id="chk_1", currency="EUR", notice_url=NOTICE_URL):
-    return Check(check_id, 0, round(time.time() * 1000), currency, notice_url, "https://tickets.example.org/")
+    return Check(
+        check_id,
+        account_ms=0,
+        started_ms=round(time.time() * 1000),
+        currency=currency,
+        notice_url=notice_url,
+        return_url="https://tickets.example.org/",
+    )
 
 
 async def replay(report):

@@ -7,7 +7,7 @@ from tests.support.payments.shop import (
     start_online_payment,
     wait_for_status,
 )
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 
 STEPS = {"refund_steps": [{"hours": 24, "percent": 50}]}
 
@@ -49,7 +49,7 @@ async def cancel_as_attendee(platform, link, seat=None):
     return await platform.public.post(
         f"/v1/registrations/{link}/cancel",
         json={} if seat is None else {"seat": seat},
-        headers={"idempotency-key": strong_key()},
+        headers={"idempotency-key": new_idempotency_key()},
     )
 
 

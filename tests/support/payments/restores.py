@@ -16,7 +16,7 @@ from tests.support.money_stories.in_process import BASE_URL, SeededEntropy, Virt
 from tests.support.money_stories.snapshot import Books
 from tests.support.payments.refunds import cancel_as_attendee
 from tests.support.payments.shop import TERMS, create_held_order, start_online_payment
-from tests.support.platform import Platform, quick, strong_key
+from tests.support.platform import Platform, fast_settings, new_idempotency_key
 from veltrix.adapters.memory import MemoryCoordinator, MemoryFeed, MemoryLog, MemoryMembers
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
@@ -73,13 +73,13 @@ class RestoredShop:
 
     def _new_platform(self):
         return Platform(
-            quick(base_url=BASE_URL),
+            fast_settings(base_url=BASE_URL),
             rules_version=self._rules_version,
             clock=self.clock,
             entropy=self._entropy,
             log=MemoryLog(1, clock=self.clock),
             payment_providers={self.provider: self._adapter},
-            console=ConsolePorts(self._members, None),
+            console=ConsolePorts(self._members, identity_provider=None),
         )
 
     async def _send_to_provider(self, method, url, headers, body):
@@ -115,14 +115,14 @@ class RestoredShop:
 
     async def start(self):
         platform = self.platform
-        await platform.decide()
+        await platform.start_processing()
         await platform.service.start()
         platform.organizer = platform.client(await platform.new_key("read", "write", "admin"))
         await self.settle()
 
     async def stop(self):
         await self.platform.service.stop()
-        await self.platform.pause()
+        await self.platform.stop_processing()
 
     async def settle(self):
         """Deliver the provider's webhooks, and let the workers work."""
@@ -174,7 +174,7 @@ class RestoredShop:
             console=None,
             people=None,
         )
-        return session_on(externals, quick(), progress, self._rules_version)
+        return session_on(externals, fast_settings(), progress, self._rules_version)
 
     def _copy(self, parts):
         shared = {id(self.clock): self.clock, id(asyncio.get_running_loop()): asyncio.get_running_loop()}
@@ -216,7 +216,7 @@ class RestoredShop:
 
     async def post(self, path, **body):
         response = await self.platform.organizer.post(
-            path, json=body, headers={"idempotency-key": strong_key()}
+            path, json=body, headers={"idempotency-key": new_idempotency_key()}
         )
         assert response.status_code == 200, response.text
         return response.json()
@@ -248,7 +248,7 @@ class RestoredShop:
         return [refund["amount_minor"] for refund in refunds if refund["state"] != "failed"]
 
     async def books(self, month):
-        body, headers = {"month": month, "files": False}, {"idempotency-key": strong_key()}
+        body, headers = {"month": month, "files": False}, {"idempotency-key": new_idempotency_key()}
         job = (await self.platform.organizer.post("/v1/invoice-books", json=body, headers=headers)).json()
         await self.settle()
         path = f"/v1/jobs/{job['id']}"

@@ -3,7 +3,7 @@
 import asyncio
 from contextlib import asynccontextmanager
 
-from tests.support.platform import POLL_S, person, running_platform, strong_key
+from tests.support.platform import POLL_S, new_idempotency_key, person, running_platform
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
@@ -17,7 +17,7 @@ async def online_shop(partitions=1, rules_version=NEWEST_RULES, **changes):
     async with running_platform(
         payment_providers={"stripe": provider}, partitions=partitions, rules_version=rules_version
     ) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         account = {"provider": "stripe", "secret": "rk_live_1"}
         assert (await platform.organizer.put("/v1/payment-account", json=account)).status_code == 200
         yield platform, provider, await platform.open_event(**(TERMS | changes))
@@ -33,7 +33,9 @@ async def create_held_order(platform, event, name="Ada", seats=1, category="std"
 
 async def start_online_payment(platform, link):
     response = await platform.public.post(
-        f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
+        f"/v1/registrations/{link}/online-payments",
+        json={},
+        headers={"idempotency-key": new_idempotency_key()},
     )
     assert response.status_code == 200, response.text
     return response.json()

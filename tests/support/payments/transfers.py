@@ -1,6 +1,6 @@
 """Registrations that are paid by bank transfer."""
 
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor, BeginRefund, Envelope
 from veltrix.domain.identifiers import command_id, partition_of
@@ -31,7 +31,7 @@ async def begin_bank_refund(platform, registration_id, amount_minor):
         registration.id, registration.person, "rfd_1", amount_minor, MoneySource.TRANSFER, "", payments
     )
     envelope = Envelope(
-        command_id((strong_key(),)),
+        command_id((new_idempotency_key(),)),
         "acme",
         registration.event,
         command,

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import httpx
 
-from tests.support.platform import EVENT, QUICK, person, strong_key
+from tests.support.platform import EVENT, FAST_SETTINGS, new_idempotency_key, person
 
 ACCOUNT = {"account_holder": "Club", "iban": "DE89370400440532013000", "days": 14}
 FREE = {"key": "free", "title": "Free", "price": {"amount_minor": 0, "currency": "EUR"}}
@@ -18,13 +18,13 @@ SALE = {
     "unpaid_limit": {},
 }
 HOME = "192.0.2.1"
-NO_MAIL = replace(QUICK, mail_leaves=False)
+NO_MAIL = replace(FAST_SETTINGS, mail_leaves=False)
 
 
 async def post(platform, path, body, address=HOME, **headers):
     transport = httpx.ASGITransport(platform.service.app, client=(address, 1))
     async with httpx.AsyncClient(transport=transport, base_url="http://house", headers=headers) as client:
-        return await client.post(path, json=body, headers={"idempotency-key": strong_key()})
+        return await client.post(path, json=body, headers={"idempotency-key": new_idempotency_key()})
 
 
 async def order(platform, event, name, address=HOME, seats=4, **fields):

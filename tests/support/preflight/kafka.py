@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from tests.support.preflight.fitting import configured
+from tests.support.preflight.valid_config import load_valid_config
 from veltrix.adapters.kafka.inspection import Cluster, Node
 from veltrix.adapters.kafka.topics import Broker, Inspection, Topic, wanted_settings
 from veltrix.app.engines import kafka_settings
@@ -18,7 +18,10 @@ def cluster_of(config, **node):
     names = (settings.commands, settings.facts, settings.replies)
     counts = (config.log.partitions, config.log.partitions, config.kafka.reply_partitions)
     topics = [
-        Topic(name, True, "id", count, 3, 3, wanted[name]) for name, count in zip(names, counts, strict=True)
+        Topic(
+            name, exists=True, topic_id="id", partitions=count, replicas=3, in_sync=3, settings=wanted[name]
+        )
+        for name, count in zip(names, counts, strict=True)
     ]
     broker_settings = {
         "listeners": "TLS://:9092,CONTROLLER://10.0.0.1:9093",
@@ -34,5 +37,5 @@ def cluster_of(config, **node):
 
 
 def kafka_findings(cluster):
-    config = configured().config
+    config = load_valid_config().config
     return list(judge_kafka(config, kafka_settings(config, "veltrix-test"), cluster))

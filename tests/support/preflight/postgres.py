@@ -25,7 +25,7 @@ FLAWLESS = Server(
         "tcp_keepalives_idle": "3",
         "wal_sender_timeout": "5000",
     },
-    role=Role("veltrix_audit", False, (), False),
+    role=Role("veltrix_audit", superuser=False, powers=(), owns=False),
     standbys=("pg-2", "pg-3"),
 )
 STANDBY = replace(FLAWLESS, address="pg-2:5432", primary=False, standbys=())

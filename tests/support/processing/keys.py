@@ -1,6 +1,6 @@
 """Helpers for testing the destruction of encryption keys."""
 
-from tests.support.platform import Platform, strong_key, until
+from tests.support.platform import Platform, new_idempotency_key, until
 from veltrix.ops.vault_audit import VaultAudit
 from veltrix.ports.ledger import Ledger
 from veltrix.processing.key_ownership import abandoned_keys
@@ -25,7 +25,7 @@ def vault_audit(platform: Platform) -> VaultAudit:
 
 async def erase(platform: Platform, event: str, email: str) -> None:
     """Erase a person, and wait until their keys are destroyed."""
-    path, headers = f"/v1/events/{event}/erasures", {"idempotency-key": strong_key()}
+    path, headers = f"/v1/events/{event}/erasures", {"idempotency-key": new_idempotency_key()}
     assert (await platform.organizer.post(path, json={"email": email}, headers=headers)).is_success
     await wait_for_relay(platform, event)
 

@@ -25,8 +25,8 @@ from veltrix.processing.batch import (
 )
 from veltrix.processing.loading import load_state
 
-LOG = LogIdentity("log-1", 1, 0)
-TERM = Term(1, 1)
+LOG = LogIdentity("log-1", partitions=1, generation=0)
+TERM = Term(epoch=1, revision=1)
 Rows = list[tuple[str, tuple[object, ...]]]
 
 
@@ -46,7 +46,7 @@ def random_log(random: Random, length: int) -> list[LogRecord]:
     values: list[tuple[bytes | Envelope, int]] = []
     asker = CommandGenerator(partition, [])
     if random.random() < 0.5:
-        partition.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+        partition.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
         values.append(partition.log[-1])
     for slug in ("first", "second"):
         created = partition.judge(

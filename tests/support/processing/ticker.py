@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from tests.support.processing.bench import ProcessingHarness
+from tests.support.processing.harness import ProcessingHarness
 from veltrix.domain.orders.registration import RegistrationStatus
 
 
-async def decide(bench: ProcessingHarness, upto: int) -> None:
+async def decide(harness: ProcessingHarness, upto: int) -> None:
     """Decide the log up to an offset."""
-    processor = await bench.processor(f"partition/{upto}")
-    await bench.run_until_decided(processor, upto)
+    processor = await harness.processor(f"partition/{upto}")
+    await harness.run_until_decided(processor, upto)
 
 
-async def status(bench: ProcessingHarness, registration: str) -> RegistrationStatus:
-    stored = await bench.ledger.registration(registration)
+async def status(harness: ProcessingHarness, registration: str) -> RegistrationStatus:
+    stored = await harness.ledger.registration(registration)
     assert stored is not None
     return stored.status

@@ -12,14 +12,14 @@ async def record_mail_notices(platform):
             f"ntc_{fact.seq:032x}",
             "acme",
             fact.fact.event,
-            0,
-            fact.seq,
-            addressee.kind,
-            addressee.registration.id,
-            addressee.recipient or "",
-            "email",
-            addressee.key_id,
-            fact.log_time_ms,
+            partition=0,
+            seq=fact.seq,
+            kind=addressee.kind,
+            registration=addressee.registration.id,
+            recipient=addressee.recipient or "",
+            channel="email",
+            key_id=addressee.key_id,
+            created_ms=fact.log_time_ms,
         )
         for fact in facts
         for addressee in addressees(fact.fact)[:1]

@@ -37,9 +37,9 @@ from veltrix.domain.events.event import (
 
 Changes = dict[str, Any]
 TITLE, LONG = text("Title"), "x" * (limits.TEXT_MAX_CHARS + 1)
-SERIES, PASS, CODE = OfSeries("series-1"), PassTerms(5, 12, "std"), AccessCode("hash")
+SERIES, PASS, CODE = OfSeries("series-1"), PassTerms(visits=5, months=12, ticket="std"), AccessCode("hash")
 DAY = Day("day-1", "2027-05-01T10:00", "2027-05-01T18:00")
-POOLS = (PoolSpec("main", 10), PoolSpec("side", 10))
+POOLS = (PoolSpec("main", capacity=10), PoolSpec("side", capacity=10))
 
 
 def invalid_creations(partition: Partition) -> None:
@@ -53,7 +53,7 @@ def invalid_creations(partition: Partition) -> None:
 
 def refuse_creations(partition: Partition, specs: list[EventSpec]) -> None:
     for number, spec in enumerate(specs):
-        decision = partition.ask(
+        decision = partition.submit(
             commands.CreateEvent(replace(spec, slug=f"event-{number}"), "key_hash")
         ).decision
         assert decision.refusal == "invalid_change", spec
@@ -65,14 +65,16 @@ def invalid_changes(partition: Partition) -> None:
     event = partition.create(spec)
     for changes in (
         {"form": Form(1)},
-        {"form": Form(2, 1, (Question("diet", TITLE),))},
+        {"form": Form(version=2, min_version=1, questions=(Question("diet", TITLE),))},
         _second_category(addon_to=()),
         _second_category(currency="CHF"),
         _second_category(card=PASS),
     ):
-        assert partition.ask(commands.ChangeEvent(replace(spec, **changes), 2), event).decision.refusal
+        assert partition.submit(
+            commands.ChangeEvent(replace(spec, **changes), if_version=2), event
+        ).decision.refusal
     draft = partition.create(replace(spec, slug="draft"), opened=False)
-    partition.ask(commands.ChangeEvent(event_spec(slug="draft", form=Form(2)), 1), draft)
+    partition.submit(commands.ChangeEvent(event_spec(slug="draft", form=Form(2)), if_version=1), draft)
 
 
 def _second_category(**fields: Any) -> Changes:
@@ -119,10 +121,14 @@ def _tickets() -> Iterator[Changes]:
     yield _second_category(after="unknown")
     yield _second_category(minimum_minor=1)
     yield _second_category(worth_minor=-1)
-    yield _second_category(tax_parts=(TaxPart(TITLE, 0, 10_001),))
+    yield _second_category(tax_parts=(TaxPart(TITLE, price_minor=0, rate_bp=10_001),))
     yield {"payment": PaymentTerms(at_door=True), "holds": Holds(600)}
     for fields in ({"ends_days": -1}, {"instructions": text("")}):
-        yield {"payment": PaymentTerms(transfer=BankTransfer("Acme", "DE89370400440532013000", 14, **fields))}
+        yield {
+            "payment": PaymentTerms(
+                transfer=BankTransfer("Acme", "DE89370400440532013000", days=14, **fields)
+            )
+        }
 
 
 def _forms() -> Iterator[Changes]:
@@ -145,13 +151,13 @@ def _admission() -> Iterator[Changes]:
     yield {"needs_approval": True, "series": SERIES}
     yield {"invited_only": True, "series": SERIES}
     yield {"access_codes": (replace(CODE, label=LONG),)}
-    yield {"code_batches": (CodeBatch("press", 0, CODE),)}
+    yield {"code_batches": (CodeBatch("press", count=0, effect=CODE),)}
     for effect in (replace(CODE, label=LONG), replace(CODE, categories=("unknown",))):
-        yield {"code_batches": (CodeBatch("press", 1, effect),)}
+        yield {"code_batches": (CodeBatch("press", count=1, effect=effect),)}
     for keys in (_too_many(limits.ACCESS_CODES_MAX), ["twice"] * 2):
         yield {"access_codes": tuple(map(AccessCode, keys))}
     for keys in (_too_many(limits.CODE_BATCHES_MAX), ["twice"] * 2, ["?"]):
-        yield {"code_batches": tuple(CodeBatch(key, 1, CODE) for key in keys)}
+        yield {"code_batches": tuple(CodeBatch(key, count=1, effect=CODE) for key in keys)}
     for keys in (_too_many(limits.CHECK_IN_LISTS_MAX), ["twice"] * 2, ["?"]):
         yield {"check_in_lists": tuple(CheckInList(key, TITLE) for key in keys)}
 

@@ -11,7 +11,7 @@ from typing import Any
 from msgspec import UNSET
 
 from tests.support.domain.online_payments import FIRST_PAYMENT
-from tests.support.domain.partition import Partition, category, event_spec, sealed, text
+from tests.support.domain.partition import Partition, category, dummy_payload, event_spec, text
 from tests.support.draws import draw_spec
 from tests.support.released.invalid_events import PASS, invalid_changes, invalid_creations
 from veltrix.domain import commands, limits
@@ -44,8 +44,8 @@ from veltrix.domain.orders.registration import (
     Source,
 )
 
-BOX = sealed("cmd_box")
-TRANSFER = BankTransfer("Acme", "DE89370400440532013000", 14)
+BOX = dummy_payload("cmd_box")
+TRANSFER = BankTransfer("Acme", "DE89370400440532013000", days=14)
 STD, VIP = category("std", price_minor=4000), category("vip", price_minor=7000)
 MEAL = category("meal", price_minor=1000, addon_to=("std",))
 DAYS = tuple(Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2, 3))
@@ -67,7 +67,7 @@ class Sale:
         return self.partition.registration(order)
 
     def ask(self, body: commands.Command, **sender: Any) -> Judgement:
-        return self.partition.ask(body, self.event, **sender)
+        return self.partition.submit(body, self.event, **sender)
 
     def order(self, *categories: str, actor: Actor = Actor.REGISTRANT, **fields: Any) -> str:
         fields.setdefault("payment", PaymentMethod.TRANSFER)
@@ -130,10 +130,10 @@ def rare_orders(partition: Partition) -> None:
         access_codes=(AccessCode("code", locks=False),),
         codes_by_category=True,
         returning_until=48,
-        refund_steps=(RefundStep(72, 100), RefundStep(24, 50)),
+        refund_steps=(RefundStep(hours=72, percent=100), RefundStep(hours=24, percent=50)),
     )
-    sale.order(addons=tuple(ChosenAddOn(0, extra.key) for extra in extras))
-    sale.order(addons=(ChosenAddOn(5, "extra-0"),), access_code="code")
+    sale.order(addons=tuple(ChosenAddOn(seat=0, category=extra.key) for extra in extras))
+    sale.order(addons=(ChosenAddOn(seat=5, category="extra-0"),), access_code="code")
     imported = {"actor": Actor.ORGANIZER, "source": Source.IMPORT, "paid": True}
     sale.order("free", **imported)
     sale.order(prices=(500,), **imported)
@@ -148,7 +148,7 @@ def price_steps(partition: Partition) -> None:
     early = category("early", "main", "early", price_minor=3000)
     sale = Sale(
         partition,
-        pools=(PoolSpec("main", 2), PoolSpec("early", 1)),
+        pools=(PoolSpec("main", capacity=2), PoolSpec("early", capacity=1)),
         categories=(early, replace(MEAL, after="early"), replace(STD, after="early")),
         access_codes=(AccessCode("code", locks=False),),
         codes_by_category=True,
@@ -158,7 +158,7 @@ def price_steps(partition: Partition) -> None:
     closing = replace(STD, window=Window(closes_ms=partition.now_ms + 1000))
     sale = Sale(partition, 1, categories=(closing,), needs_approval=True)
     applications = [sale.order(), sale.order()]
-    partition.later(2)
+    partition.advance_time(2)
     sale.change(payment=PaymentTerms(at_door=True))
     for order in applications:
         sale.ask(commands.Approve(order))
@@ -167,7 +167,7 @@ def price_steps(partition: Partition) -> None:
 def ticket_changes(partition: Partition) -> None:
     sale = Sale(partition)
     for order in (
-        sale.order(addons=(ChosenAddOn(0, "meal"),)),
+        sale.order(addons=(ChosenAddOn(seat=0, category="meal"),)),
         sale.order(visit=PassVisit("visit-1", "pass-1")),
     ):
         sale.ask(commands.Move(order, sale.seat(order), "free"), **HOLDER)
@@ -194,7 +194,7 @@ def former_holders(partition: Partition) -> None:
     sale = Sale(partition, one_per_email=True)
     order, other = sale.order(), sale.paid_order(guests=(Guest("guest", BOX),))
     sale.ask(commands.Transfer(other, sale[order].person, BOX, corrects=True))
-    sale.ask(commands.CheckIn(sale.seat(other), 1, "scan-1"))
+    sale.ask(commands.CheckIn(sale.seat(other), holder=1, scan_id="scan-1"))
     sale.ask(commands.Transfer(other, "corrected", BOX, corrects=True))
     sale.transfer(order)
     reference = payment_reference(sale[order])
@@ -215,7 +215,7 @@ def former_holders(partition: Partition) -> None:
         actor=Actor.REGISTRANT,
         holder=sale[order].holder,
     )
-    sale.ask(commands.RemoveAttendee(order, former.person, sealed("cmd_erased"), order=former.order))
+    sale.ask(commands.RemoveAttendee(order, former.person, dummy_payload("cmd_erased"), order=former.order))
 
 
 def rare_payments(partition: Partition) -> None:
@@ -223,7 +223,9 @@ def rare_payments(partition: Partition) -> None:
     order = sale.paid_order("std", "vip")
     sale.pay(order, limits.PRICE_MAX_MINOR * limits.SEATS_PER_REGISTRATION_MAX)
     sale.refund(order, 500, seat=sale.seat(order), accept_less=True, after_restore=True)
-    sale.ask(commands.ReversePayment(order, sale[order].person, 300, BY_HAND, accept_less=True))
+    sale.ask(
+        commands.ReversePayment(order, sale[order].person, amount_minor=300, source=BY_HAND, accept_less=True)
+    )
     sale.ask(commands.Cancel(order))
     sale.send_refund(order, 1000, RefundStatus.CANCELLED)
     with_meal = sale.paid_order()
@@ -232,7 +234,9 @@ def rare_payments(partition: Partition) -> None:
     sale.expire(with_meal)
     sale.pay(with_meal, 1)
     sale.ask(commands.QuestionPayment(with_meal, "question-1", answered=True))
-    sale = Sale(partition, categories=(replace(STD, currency="KWD"),), refund_steps=(RefundStep(24, 1),))
+    sale = Sale(
+        partition, categories=(replace(STD, currency="KWD"),), refund_steps=(RefundStep(hours=24, percent=1),)
+    )
     order = sale.order()
     for amount_minor in (9, 3991):
         sale.pay(order, amount_minor)
@@ -244,7 +248,10 @@ def rare_payments(partition: Partition) -> None:
 
 
 def rare_invoices(partition: Partition) -> None:
-    sale = Sale(partition, categories=(replace(STD, tax_parts=(TaxPart(text("Dinner"), 4000, 700),)),))
+    sale = Sale(
+        partition,
+        categories=(replace(STD, tax_parts=(TaxPart(text("Dinner"), price_minor=4000, rate_bp=700),)),),
+    )
     covered = sale.order(actor=Actor.ORGANIZER, arrangement=Arrangement.PAID_ELSEWHERE)
     sale.ask(commands.IssueInvoice(covered, "INV", "en", BOX))
     order = sale.order("std", "std", invoice=InvoiceWish("INV", "en", BOX))
@@ -256,7 +263,7 @@ def rebookings(partition: Partition) -> None:
     source, target = Sale(partition, 3, waitlist=Waitlist(5)), Sale(partition, categories=(VIP,))
     admitted, paid, unpaid, waiting = source.paid_order(), source.paid_order(), source.order(), source.order()
     source.pay(waiting, 100)
-    source.ask(commands.CheckIn(source.seat(admitted), 1, "scan-1"))
+    source.ask(commands.CheckIn(source.seat(admitted), holder=1, scan_id="scan-1"))
     source.ask(commands.CancelEvent())
     for order in (admitted, paid, unpaid, waiting):
         new = target.order("vip", payment=AT_DOOR)
@@ -288,7 +295,7 @@ def changed_days(partition: Partition) -> None:
 
 
 def rare_draws(partition: Partition) -> None:
-    partition.ask(commands.CloseDraw(), partition.create(draw_spec(), opened=False), actor=Actor.SYSTEM)
+    partition.submit(commands.CloseDraw(), partition.create(draw_spec(), opened=False), actor=Actor.SYSTEM)
     sale = Sale(partition, draw=draw_spec().draw)
     entry = sale.order()
     sale.ask(commands.VerifyEntry(entry, "somebody else", "mailbox"), **HOLDER)
@@ -324,9 +331,9 @@ def accounts_of_rules_10(partition: Partition, version: int) -> None:
     sale.pay(booked, 8000, FIRST_PAYMENT, PROVIDER)
     sale.pay(invoiced, 8000)
     received = sale.transfer(booked, sale.seat(booked))
-    other_date = InvoiceLine("Std", "std", (2**32,), 4000, day="2027-05-08")
+    other_date = InvoiceLine("Std", "std", (2**32,), price_minor=4000, day="2027-05-08")
     sale.ask(commands.IssueInvoice(invoiced, "INV", "en", BOX, others=(other_date,)))
-    partition.ask(commands.AdoptRules(version), actor=Actor.SYSTEM)
+    partition.submit(commands.AdoptRules(version), actor=Actor.SYSTEM)
     sale.transfer(paying)
     for order in (expired, paying, received, invoiced):
         sale.pay(order, 100, payment_reference(sale[order]))

@@ -31,10 +31,10 @@ def invalid_options(partition: Partition) -> None:
         {"kind": QuestionKind.NUMBER, "minimum": 2, "maximum": 1},
     )
     discounts = (
-        (QuantityDiscount(2, 10),) * (limits.QUANTITY_DISCOUNTS_MAX + 1),
-        (QuantityDiscount(1, 10),),
-        (QuantityDiscount(2, 0),),
-        (QuantityDiscount(2, 10, categories=("unknown",)),),
+        (QuantityDiscount(min_tickets=2, percent=10),) * (limits.QUANTITY_DISCOUNTS_MAX + 1),
+        (QuantityDiscount(min_tickets=1, percent=10),),
+        (QuantityDiscount(min_tickets=2, percent=0),),
+        (QuantityDiscount(min_tickets=2, percent=10, categories=("unknown",)),),
     )
     specs = [
         event_spec(form=Form(questions=(parent, Question("more", TITLE, **fields)))) for fields in options
@@ -45,7 +45,9 @@ def invalid_options(partition: Partition) -> None:
 
 def reversed_chargebacks(partition: Partition) -> None:
     """Reverse chargebacks of a cancellation fee, a downgrade fee, and a course that was cancelled midway."""
-    sale = Sale(partition, days=DAYS, ends_local=DAYS[-1].ends_local, refund_steps=(RefundStep(24, 50),))
+    sale = Sale(
+        partition, days=DAYS, ends_local=DAYS[-1].ends_local, refund_steps=(RefundStep(hours=24, percent=50),)
+    )
     cancelled, downgraded, _ = orders = [sale.order("vip") for _ in range(3)]
     for order in orders:
         sale.pay(order, 7000, FIRST_PAYMENT, PROVIDER)
@@ -66,7 +68,7 @@ def reversed_chargebacks(partition: Partition) -> None:
 
 def lost_discounts(partition: Partition) -> None:
     """Return the paid ticket of a two-for-one order, as buyer and as later holder. Then refund in part."""
-    sale = Sale(partition, quantity_discounts=(QuantityDiscount(2, 100),))
+    sale = Sale(partition, quantity_discounts=(QuantityDiscount(min_tickets=2, percent=100),))
     orders = sale.paid_order("vip", "std"), sale.transfer(sale.paid_order("vip", "std"))
     for order in orders:
         sale.ask(commands.Cancel(order, sale.seat(order)), **HOLDER | {"holder": sale[order].holder})
@@ -96,7 +98,7 @@ def transfers_after_restores(partition: Partition) -> None:
     sale = Sale(partition)
     order = sale.order()
     for _ in range(2):
-        partition.later(3600)
+        partition.advance_time(3600)
         sale.ask(commands.MarkRestored(partition.now_ms, skip_seats=100), actor=Actor.SYSTEM)
         reference = payment_reference(sale[order])
         sale.transfer(order)

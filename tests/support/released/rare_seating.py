@@ -35,7 +35,11 @@ C: 1c 2w 3W 4c 5, 6a 7x 8w
 
 
 def _item(key: str = "entry", time: str = "10:00", **fields: Any) -> ProgrammeItem:
-    return ProgrammeItem(time, text("Slots"), slots=replace(SlotRow(key, 10, 3, 2, ("std",)), **fields))
+    return ProgrammeItem(
+        time,
+        text("Slots"),
+        slots=replace(SlotRow(key, minutes=10, count=3, capacity=2, categories=("std",)), **fields),
+    )
 
 
 def _plan(hall: str) -> dict[str, Any]:
@@ -77,7 +81,7 @@ def changed_spots(partition: Partition) -> None:
     order = sale.order("main", "wheelchair", "standing", spots=("Stalls/A/1", "Stalls/C/2", "Stalls/A/2"))
     for old, new in (("1c 2w", "2w"), ("1-5 ", "2-5 "), ("7x", "[standing] 7"), ("7x", "7")):
         sale.change(**_plan(HALL.replace(old, new)))
-    sale.ask(commands.CheckIn(sale.seat(order), 1, "scan-1"))
+    sale.ask(commands.CheckIn(sale.seat(order), holder=1, scan_id="scan-1"))
     for seat in ("Stalls/A/1", "Stalls/A/3"):
         sale.ask(commands.ChangeSeats(order, (sale.seat(order),), (seat,)), **HOLDER)
     for key in ("box", "standing"):
@@ -102,7 +106,7 @@ def changed_slots(partition: Partition) -> None:
     rows = _item(), meals, _item("night", "01:00", categories=("vip",), count=1)
     sale = Sale(partition, programme=rows)
     slots = ("entry/1", *(f"meal/{number + 1}" for number in range(most + 1)))
-    sale.order(addons=(ChosenAddOn(0, "meal"),) * (most + 1), slots=slots)
+    sale.order(addons=(ChosenAddOn(seat=0, category="meal"),) * (most + 1), slots=slots)
     sale.order("vip")
     order = sale.paid_order("std", "std", slots=("entry/1",) * 2)
     for slot in ("entry/9", "entry/3"):
@@ -132,7 +136,10 @@ def day_tickets(partition: Partition) -> None:
         categories=ticket_types,
         programme=(lunch, ProgrammeItem("15:00", text("Talk"))),
     )
-    order, _ = (sale.order(key, payment=AT_DOOR, addons=(ChosenAddOn(0, "meal"),)) for key in ("std", "vip"))
+    order, _ = (
+        sale.order(key, payment=AT_DOOR, addons=(ChosenAddOn(seat=0, category="meal"),))
+        for key in ("std", "vip")
+    )
     sale.ask(commands.Move(order, sale.seat(order), "vip"))
     partition.now_ms = DAYS[0].starts_ms("Europe/Berlin")
     for key in (UNSET, "day-1", "lunch"):

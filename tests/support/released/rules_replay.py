@@ -100,7 +100,7 @@ def compress(recording: Recording) -> bytes:
 def decide(state: PartitionState, append_ms: int, value: bytes) -> Result:
     """Decide the next record of a partition as processing does, with the whole state in memory."""
     entries = read_entries([LogRecord(state.next_offset, append_ms, value)])
-    outcome = decide_batch(state, entries, Term(1, 1), {})
+    outcome = decide_batch(state, entries, Term(epoch=1, revision=1), {})
     [decision] = outcome.changes.decisions
     return Result(
         msgspec.to_builtins({name: getattr(decision, name) for name in DECISION_FIELDS}),

@@ -19,8 +19,8 @@ from tests.support.domain.partition import (
     NOW_MS,
     Partition,
     category,
+    dummy_payload,
     event_spec,
-    sealed,
     under_rules,
     with_capacity,
 )
@@ -74,7 +74,7 @@ def simulated_logs(rules_version: int, seed: int) -> list[Log]:
     with (
         patch.object(Cluster, "rules_known", lambda cluster: rules_version),
         patch.object(explore, "OLD_RELEASE", NEW_RELEASE),
-        patch.object(explore, "bounded", lambda bounds: nullcontext()),
+        patch.object(explore, "override_limits", lambda bounds: nullcontext()),
         _captured_logs(f"simulator, seed {seed}") as logs,
     ):
         explore.run(seed, SIMULATED_S, faults=[name for name in FAULTS if name != RollingUpgrade.name])
@@ -171,7 +171,7 @@ def unusual_records(rules_version: int) -> Log:
         partition.envelope(commands.Cancel(long_text), event),
         partition.envelope(commands.ErasePerson(long_text), long_text, organizer=long_text),
         partition.envelope(commands.CloseEvent(), event, fingerprint=long_text),
-        partition.envelope(commands.CheckIn(1, 1, "scan", -1), event),
+        partition.envelope(commands.CheckIn(seat=1, holder=1, scan_id="scan", scanned_at_ms=-1), event),
         partition.envelope(commands.ExtendHold(registration, 2**53), event),
         partition.envelope(commands.CorrectTime(limits.CLOCK_MAX_MS + 1), actor=Actor.SYSTEM),
         partition.envelope(commands.CorrectTime(-1), actor=Actor.SYSTEM),
@@ -221,13 +221,13 @@ def _large_draw() -> Log:
 
 def _long_waitlist(rules_version: int) -> Log:
     partition, parties = under_rules(rules_version), limits.PROMOTIONS_PER_DECISION + 2
-    spec = event_spec(1, waitlist=Waitlist(parties, WaitlistMode.STRICT, False))
+    spec = event_spec(1, waitlist=Waitlist(parties, WaitlistMode.STRICT, promote_after_close=False))
     event = partition.create(spec)
     for _ in range(parties + 1):
         partition.register(event)
     larger = with_capacity(spec, main=parties + 1)
-    partition.ask(commands.ChangeEvent(larger, partition.event(event).version), event)
-    partition.ask(commands.ContinuePromotions(), event, actor=Actor.SYSTEM)
+    partition.submit(commands.ChangeEvent(larger, partition.event(event).version), event)
+    partition.submit(commands.ContinuePromotions(), event, actor=Actor.SYSTEM)
     return _log_of("more promotions than fit into a decision", partition)
 
 
@@ -244,13 +244,13 @@ def _crowded_registration(rules_version: int) -> Log:
             commands.RecordPayment(registration, "payer", 100, f"transfer-{number}")
             for number in range(limits.PAYMENTS_MAX + 1)
         ),
-        *[commands.IssueInvoice(registration, "INV", "en", sealed("cmd_invoice"))]
+        *[commands.IssueInvoice(registration, "INV", "en", dummy_payload("cmd_invoice"))]
         * (limits.INVOICES_ASKED_MAX + 1),
         *[commands.AddTicket(registration, "std")] * limits.SEATS_PER_REGISTRATION_MAX,
     ]
     for body in bodies:
         if type(body) in RULES[rules_version].steps:
-            partition.ask(body, event)
+            partition.submit(body, event)
     return _log_of("many questions, payments, invoices and tickets", partition)
 
 
@@ -263,7 +263,9 @@ def without_adoptions(log: Log) -> Log:
 def adopting(log: Log, rules_version: int, offset: int = 0) -> Log:
     """Return the log with a record at `offset` that adopts a rules version and leaves log time alone."""
     identity = command_id(["adopt", str(rules_version), str(offset)])
-    envelope = Envelope(identity, "", "", commands.AdoptRules(rules_version), Actor.SYSTEM, None, "")
+    envelope = Envelope(
+        identity, "", "", commands.AdoptRules(rules_version), Actor.SYSTEM, stamp_ms=None, fingerprint=""
+    )
     adoption = (log.records[offset][0], encode_command(envelope))
     return replace(log, records=(*log.records[:offset], adoption, *log.records[offset:]))
 
@@ -327,20 +329,20 @@ def _varied(envelope: Envelope, random: Random) -> Envelope:
 
 
 def _command_about(registration: str, envelope: Envelope, random: Random) -> commands.Command:
-    person, box, seat = envelope.person or "person-1", sealed(envelope.id), random.randint(1, 3)
+    person, box, seat = envelope.person or "person-1", dummy_payload(envelope.id), random.randint(1, 3)
     category_key = getattr(envelope.body, "category", "std")
     return random.choice(
         [
             commands.AddTicket(registration, category_key),
             commands.Approve(registration),
             commands.Cancel(registration, random.choice([None, seat])),
-            commands.ChangeAnswers(registration, person, box, 1),
+            commands.ChangeAnswers(registration, person, box, form_version=1),
             commands.ConfirmHold(registration),
             commands.CorrectPass(registration, random.choice([-1, 1])),
             commands.Decline(registration, person),
             commands.EndTestMode(registration),
             commands.ExpireHold(registration, random.randint(1, 2)),
-            commands.ExtendHold(registration, 600),
+            commands.ExtendHold(registration, ttl_s=600),
             commands.IssueInvoice(registration, "INV", "en", box),
             commands.Move(registration, seat, category_key),
             commands.OpenPayment(registration, "payment-1"),

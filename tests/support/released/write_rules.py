@@ -39,7 +39,12 @@ from tests.support.released.rules_sources import Log
 from veltrix import __version__, domain
 from veltrix.domain.decider import RULES
 from veltrix.domain.state import PartitionState
-from veltrix.lab.simulator.explore import FIRST_DISASTER_SEED, FIRST_SPOTS_SEED, features_of, seeds_with
+from veltrix.lab.simulator.explore import (
+    FIRST_DISASTER_SEED,
+    FIRST_RESERVED_SEATS_SEED,
+    features_of,
+    seeds_with,
+)
 from veltrix.processing.batch import Poisoned
 
 API_TESTS: Final = (
@@ -234,7 +239,7 @@ def _simulated(rules_version: int) -> list[Candidate]:
     if rules_version >= COURSE_RULES:
         kinds.append(seeds_with({"courses", "rebookings"}, FIRST_DISASTER_SEED))
     if rules_version >= SEATING_RULES:
-        kinds.append(seeds_with({"slots", "spots", "draws"}, FIRST_SPOTS_SEED))
+        kinds.append(seeds_with({"slots", "spots", "draws"}, FIRST_RESERVED_SEATS_SEED))
     seeds = [seed for kind in kinds for seed in itertools.islice(kind, SEEDS_OF_A_KIND)]
     logs = [log for seed in seeds for log in sources.simulated_logs(rules_version, seed)]
     return [measure(log, rules_version) for log in logs]

@@ -50,7 +50,7 @@ class Sale:
             if url := (await _post(client, f"/v1/registrations/{order['link']}/online-payments", {}))["url"]:
                 self.paid[order["registration"]["id"]] = checkout = url.rpartition("/")[2]
                 assert self.provider.pay(checkout)
-                await client.ask("GET", f"/r/{order['link']}/paid")
+                await client.request("GET", f"/r/{order['link']}/paid")
                 return
             await asyncio.sleep(0.1)
 
@@ -124,6 +124,6 @@ async def replicated_sale(directory: Path, settings: dict[str, str]) -> AsyncIte
 
 async def _post(client: HttpClient, path: str, body: object, key: str = "") -> Any:
     headers = {"prefer": "wait=30"} | ({"idempotency-key": key} if key else {})
-    response = await client.ask("POST", path, json.dumps(body).encode(), headers)
+    response = await client.request("POST", path, json.dumps(body).encode(), headers)
     assert response.status < 300, response.body
     return json.loads(response.body)

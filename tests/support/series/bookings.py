@@ -1,7 +1,7 @@
 """Helpers for bookings, which order tickets for several dates at once."""
 
 from tests.support.payments.shop import TERMS
-from tests.support.platform import EVENT, strong_key
+from tests.support.platform import EVENT, new_idempotency_key
 
 FREE = {"categories": [{"key": "std", "title": "Course", "price": {"amount_minor": 0, "currency": "EUR"}}]}
 
@@ -28,7 +28,7 @@ def booking(events, name="Ada", **fields):
 
 async def book(platform, body, key=""):
     """Post a booking, and return the response."""
-    headers = {"idempotency-key": key or strong_key()}
+    headers = {"idempotency-key": key or new_idempotency_key()}
     return await platform.public.post("/v1/bookings", json=body, headers=headers)
 
 

@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager
 
 from tests.support.invoices.business import SELLER
 from tests.support.payments.questions import EventPaymentsClient
-from tests.support.platform import running_platform, strong_key
+from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.series.courses import create_course_series
 from tests.support.series.priced_dates import PRICED
 
@@ -21,7 +21,7 @@ async def book_course_by_transfer(platform, rules=None, **fields):
     form = {"ticket": "std"} | {f"d.{event}": "1" for event in events}
     page = f"/e/acme/{series}/dates"
     assert "Your order is confirmed right away" in (await platform.public.get(page, params=form)).text
-    form |= {"key": strong_key(), "name": "Ada Lovelace", "email": "ada@example.org", **fields}
+    form |= {"key": new_idempotency_key(), "name": "Ada Lovelace", "email": "ada@example.org", **fields}
     order_path = (await platform.public.post(page, data=form)).headers["location"]
     link = order_path.split("/r/")[1].partition("?")[0]
     dates = (await platform.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]

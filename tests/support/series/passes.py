@@ -1,6 +1,6 @@
 """Helpers for passes, which grant several visits to dates of a series. The API calls them cards."""
 
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 from tests.support.series.series import create_weekly_series
 
 AT_DOOR = {"payment": {"at_door": True}, "pools": [{"key": "main", "capacity": 1}], "waitlist": None}
@@ -35,7 +35,7 @@ async def buy_pass(platform, sale, name="Ada", **answers):
 
 async def book(platform, link, event, key=""):
     """Use one of the pass's visits to book a date."""
-    headers = {"idempotency-key": key or strong_key()}
+    headers = {"idempotency-key": key or new_idempotency_key()}
     return await platform.public.post(
         f"/v1/registrations/{link}/visits", json={"event": event}, headers=headers
     )
@@ -43,5 +43,5 @@ async def book(platform, link, event, key=""):
 
 async def post_as_holder(platform, link, action, **body):
     """Post a registration action through the holder's link."""
-    headers = {"idempotency-key": strong_key()}
+    headers = {"idempotency-key": new_idempotency_key()}
     return await platform.public.post(f"/v1/registrations/{link}/{action}", json=body, headers=headers)

@@ -13,7 +13,7 @@ from random import Random
 import httpx
 
 from tests.support.money_stories.in_process import SeededEntropy, VirtualClock
-from tests.support.platform import QUICK, Platform
+from tests.support.platform import FAST_SETTINGS, Platform
 from veltrix.adapters.memory import MemoryLog, MemoryReplies
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.loop import SimulatedLoop
@@ -30,10 +30,10 @@ class Process:
     """A registration process. It is killed after `writes_left` more writes of requests, if that is set."""
 
     def __init__(self, simulation):
-        self._simulation, simulation = simulation, simulation.platform
+        self._simulation, platform = simulation, simulation.platform
         self._process = simulation.loop.begin("registration")
         self.writes_left = None
-        ports = simulation.externals.ports
+        ports = platform.externals.ports
         ports = replace(
             ports,
             log=RemotePort(ports.log, self._call),
@@ -41,7 +41,7 @@ class Process:
             documents=RemotePort(ports.documents, self._call),
             replies=MemoryReplies(repr(self._process), simulation.switchboard),
         )
-        self.service = RegistrationService(replace(simulation.externals, ports=ports), QUICK)
+        self.service = RegistrationService(replace(platform.externals, ports=ports), FAST_SETTINGS)
         self._client = httpx.AsyncClient(
             transport=httpx.ASGITransport(self.service.app), base_url="http://house"
         )
@@ -132,15 +132,15 @@ def simulate(scenario, seed=1, rules_version=NEWEST_RULES):
 
     async def main():
         simulation = Simulation(loop, seed, rules_version)
-        simulation = simulation.platform
-        await simulation.decide()
-        await simulation.service.start()
+        platform = simulation.platform
+        await platform.start_processing()
+        await platform.service.start()
         await asyncio.sleep(2)  # until the rules are adopted
-        simulation.organizer = simulation.client(await simulation.new_key("read", "write", "admin"))
+        platform.organizer = platform.client(await platform.new_key("read", "write", "admin"))
         try:
             return await scenario(simulation)
         finally:
-            await simulation.pause()
+            await platform.stop_processing()
 
     try:
         result = loop.run(main())

@@ -29,7 +29,7 @@ def slot_row(key, category, capacity=9):
 
 async def three_dates(platform, **changes):
     """Create a series of three dates, and return its checkout path and event ids."""
-    await platform.adopted()
+    await platform.wait_for_rules_adoption()
     event = await platform.open_event(**TIMES | PRICED | changes)
     series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=3")
     return f"/e/acme/{series}/dates", [date["event"] for date in await dates(platform, series)]

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from tests.support.clock import wall_clock
-from tests.support.platform import POLL_S, Platform, person, strong_key
+from tests.support.platform import POLL_S, Platform, new_idempotency_key, person
 
 HOUR_MS = 3_600_000
 
@@ -33,7 +33,9 @@ async def create_unverified_entry(platform: Platform, event: str, name: str) -> 
 async def create_confirmed_entry(platform: Platform, event: str, name: str) -> str:
     """Enter and confirm a person, and return the entry page's path."""
     path, code = await create_unverified_entry(platform, event, name)
-    confirmed = await platform.public.post(f"{path}/confirm", data={"key": strong_key(), "code": code})
+    confirmed = await platform.public.post(
+        f"{path}/confirm", data={"key": new_idempotency_key(), "code": code}
+    )
     assert confirmed.status_code == 303, confirmed.text
     return path
 
@@ -41,7 +43,9 @@ async def create_confirmed_entry(platform: Platform, event: str, name: str) -> s
 async def pass_time(platform: Platform, event: str, until: str) -> None:
     """Skip an hour, and wait until the field named by `until` is set on the cached event's draw."""
     wall_clock.advance(HOUR_MS)
-    response = await platform.organizer.patch(f"/v1/events/{event}", json={"description": strong_key()})
+    response = await platform.organizer.patch(
+        f"/v1/events/{event}", json={"description": new_idempotency_key()}
+    )
     assert response.is_success, response.text
     cache = platform.service.base.event_cache
     async with asyncio.timeout(60):

@@ -5,10 +5,10 @@ import re
 from contextlib import asynccontextmanager
 
 from tests.support.invoices.business import ADDRESS, BANK, SELLER
+from tests.support.notification.harness import settings, stores_of
 from tests.support.notification.mails import parse_mail
-from tests.support.notification.stage import settings, stores_of
 from tests.support.payments.shop import eventually
-from tests.support.platform import running_platform, strong_key
+from tests.support.platform import new_idempotency_key, running_platform
 from veltrix.adapters.memory.mailbox import MemoryMailbox
 from veltrix.notification.service import NotificationService
 from veltrix.ports.notification.attachments import Attachment
@@ -78,7 +78,7 @@ class TransferHarness:
     async def post(self, ref, action, body=None):
         """Post an action as the holder if `ref` is a link, or as the organizer if it is an id."""
         client = self.platform.organizer if ref.startswith("reg_") else self.platform.public
-        path, headers = f"/v1/registrations/{ref}/{action}", {"idempotency-key": strong_key()}
+        path, headers = f"/v1/registrations/{ref}/{action}", {"idempotency-key": new_idempotency_key()}
         response = await client.post(path, json=body or {}, headers=headers)
         assert response.is_success, response.text
         return response.json()
@@ -111,7 +111,7 @@ class TransferHarness:
         """Transfer ticket 1, or all tickets, to Bo. Return Bo's registration id, Ada's link and Bo's link."""
         if way == "offer":
             path = f"/v1/offers/{(await self.post(ref, 'offers', {'seat': 1}))['offer']}/accept"
-            headers = {"idempotency-key": strong_key()}
+            headers = {"idempotency-key": new_idempotency_key()}
             assert (await self.platform.public.post(path, json={"contact": BO}, headers=headers)).is_success
         else:
             await self.post(ref, "transfer", {"contact": BO} | ({"seat": 1} if way == "seat" else {}))
@@ -144,8 +144,8 @@ async def transfer_harness(**changes):
         )
         await service.start()
         try:
-            await platform.decide()
-            await platform.adopted()
+            await platform.start_processing()
+            await platform.wait_for_rules_adoption()
             assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).is_success
             yield TransferHarness(platform, await platform.open_event(**(EVENT | changes)), service, mailbox)
         finally:

@@ -64,7 +64,7 @@ def wallet_files(folder):
     return folder
 
 
-def configured(files, **changes):
+def settings_with_wallets(files, **changes):
     """Return registration settings with Apple and Google wallets enabled."""
     values = {
         "APPLE_CERTIFICATE_FILE": str(files / "pass.pem"),

@@ -10,19 +10,19 @@ from datetime import UTC, datetime, timedelta
 
 from tests.support.conformance.notice_examples import LEASE_MS, notice, plan, result
 from tests.support.draws import open_draw
-from tests.support.invitations import ADA, Host
+from tests.support.invitations import ADA, InvitingOrganizer
 from tests.support.invoices.business import SELLER
 from tests.support.payments.questions import EventPaymentsClient
 from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS
 from tests.support.payments.unpaid import SALE, order
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 from tests.support.restores import simulate_restore as take_precautions
 from tests.support.restores import simulate_restore_and_pause
 from tests.support.seats import THEATRE
 from tests.support.site.camp import CAMP, child, family, upload
 from tests.support.slots import DAY_TICKETS, EXAM
-from tests.support.tasks.stage import advance_to_task_review, tasks_of_kind
+from tests.support.tasks.organization import advance_to_task_review, tasks_of_kind
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
 from veltrix.domain.commands import CancelDay
@@ -69,11 +69,21 @@ async def _record_mail_result(shop, channel, status, detail=""):
     notices, event = shop.platform.notices, await shop.platform.open_event()
     registration = await shop.platform.ledger.registration(await register(shop, event))
     notice = Notice(
-        "ntc_1", "acme", event, 0, 1, "confirmed", registration.id, registration.person, channel, "", 0
+        "ntc_1",
+        "acme",
+        event,
+        partition=0,
+        seq=1,
+        kind="confirmed",
+        registration=registration.id,
+        recipient=registration.person,
+        channel=channel,
+        key_id="",
+        created_ms=0,
     )
     await notices.record(0, 0, 1, Planned([notice]))
     (claimed,) = await notices.claim(await notices.now_ms(), 1, 1000)
-    await notices.finish([Result(notice.id, claimed.fence, status, detail, 0, outcome=status.value)])
+    await notices.finish([Result(notice.id, claimed.fence, status, detail, at_ms=0, outcome=status.value)])
     return registration.id
 
 
@@ -126,7 +136,7 @@ async def returned_invitations(shop):
     async def refuse(_mail):
         return Attempt(Sent.REFUSED, "550 5.1.1 No such user")
 
-    host = Host(shop.platform, shop.event)
+    host = InvitingOrganizer(shop.platform, shop.event)
     host.mailbox.send = refuse
     await host.notification.start()
     await host.invite(ADA)
@@ -362,7 +372,7 @@ async def cancelled_day_tickets(shop):
     await shop.platform.register(event, person("Ada") | {"seats": [{"category": "fri"}]})
     sold = await shop.platform.register(event, person("Bo") | {"seats": [{"category": "sat"}]})
     base = shop.platform.service.base
-    await base.system_commands.submit_one(await base.event_cache.find(event), CancelDay("day-2", True))
+    await base.system_commands.submit_one(await base.event_cache.find(event), CancelDay("day-2", refund=True))
     yield
     await shop.post(f"/v1/registrations/{sold.json()['registration']['id']}/cancel")
 
@@ -435,7 +445,7 @@ async def refused_webhooks(shop):
 async def not_opened(shop):
     secret, shop.double.secret = shop.double.secret, "rk_live_replaced"
     ada = await shop.order("Ada")
-    await shop.platform.public.post(f"/r/{ada.link}/pay", data={"key": strong_key()})
+    await shop.platform.public.post(f"/r/{ada.link}/pay", data={"key": new_idempotency_key()})
     yield
     shop.double.secret = secret
     await shop.buy("Bo")

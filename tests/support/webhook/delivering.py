@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.support.notification.stage import ORGANIZER, NotificationHarness, SeededRandomBytes, settings
+from tests.support.notification.harness import ORGANIZER, NotificationHarness, SeededRandomBytes, settings
 from tests.support.webhook.receiver import SECRET
 from veltrix.adapters.webhook import WebhookPoster
 from veltrix.encoding.encryption import NONCE_BYTES, encrypt_secret

@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec import UNSET
 
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.accounts.account import (
     Buyer,
     Funds,
@@ -60,7 +60,7 @@ EVENT = "evt_01a3185c50000003fd9b4a6b28a68dee"
 REGISTRATION = "reg_01a3185c507b0003d9339139e17a7ddf"
 ANN = "a1" * 16
 BOB = "b0" * 16
-BOX = EncryptedPayload("key_" + "0a" * 16, COMMAND, 2, bytes(range(250, 256)) * 4)
+BOX = EncryptedPayload("key_" + "0a" * 16, COMMAND, form_version=2, sealed=bytes(range(250, 256)) * 4)
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
 SPEC = EventSpec(
@@ -69,118 +69,144 @@ SPEC = EventSpec(
     time_zone="Europe/Zurich",
     starts_local="2027-10-01T09:00",
     ends_local="2027-10-02T17:30",
-    pools=(PoolSpec("main", 300), PoolSpec("dinner", 40)),
+    pools=(PoolSpec("main", capacity=300), PoolSpec("dinner", capacity=40)),
     categories=(
-        TicketType("std", Text("en", {"en": "Standard"}), ("main",), 12_000, "CHF"),
+        TicketType("std", Text("en", {"en": "Standard"}), ("main",), price_minor=12_000, currency="CHF"),
         TicketType(
             "dinner",
             Text("en", {"en": "With dinner"}),
             ("main", "dinner"),
-            19_500,
-            "CHF",
-            Window(MS, MS + 86_400_000),
+            price_minor=19_500,
+            currency="CHF",
+            window=Window(MS, MS + 86_400_000),
         ),
     ),
     description=Text("en", {"en": "Two days “by the lake”\n…"}),
     venue=Text("en", {"en": "Kursaal, Zürich"}),
-    windows=(Window(MS, None),),
+    windows=(Window(MS, closes_ms=None),),
     seats_per_registration=4,
     seats_per_person=6,
     one_per_email=True,
-    waitlist=Waitlist(50, WaitlistMode.SKIP, True),
-    holds=Holds(900, False),
+    waitlist=Waitlist(size=50, mode=WaitlistMode.SKIP, promote_after_close=True),
+    holds=Holds(ttl_s=900, registrant_may_confirm=False),
     form=Form(
-        2,
-        1,
-        (
+        version=2,
+        min_version=1,
+        questions=(
             Question("company", Text("en", {"en": "Company"}), required=True),
             Question(
                 "meal",
                 Text("en", {"en": "Meal"}),
                 QuestionKind.CHOICE,
                 QuestionScope.SEAT,
-                False,
-                {"any": Text("en", {"en": "Anything"}), "veg": Text("en", {"en": "Vegetarian"})},
+                required=False,
+                choices={"any": Text("en", {"en": "Anything"}), "veg": Text("en", {"en": "Vegetarian"})},
             ),
         ),
     ),
-    access_codes=(AccessCode("c0" * 16, "Members", 20, ("std",)), AccessCode("c1" * 16)),
+    access_codes=(AccessCode("c0" * 16, "Members", uses=20, categories=("std",)), AccessCode("c1" * 16)),
 )
 
 ORDER, PAYMENT = "ord_" + "0d" * 16, "pay_" + "0e" * 16
 HANDOVER = Handover(
     REGISTRATION,
     (12_000,),
-    (TicketCharge(1, ORDER, Pot.PRICE, 12_000, "std", ((810, 1),)),),
-    (Funds(PAYMENT, Pot.PRICE, 1, ORDER, "", 12_000),),
-    (ReceivedPayment(PAYMENT, ORDER, MoneySource.PROVIDER, PAYMENT, MS, "", 0),),
-    (Buyer(ORDER, "reg_" + "0c" * 16, 1),),
+    (
+        TicketCharge(
+            seat=1, order=ORDER, pot=Pot.PRICE, amount_minor=12_000, category="std", rates=((810, 1),)
+        ),
+    ),
+    (Funds(PAYMENT, Pot.PRICE, seat=1, order=ORDER, refund="", amount_minor=12_000),),
+    (ReceivedPayment(PAYMENT, ORDER, MoneySource.PROVIDER, PAYMENT, MS, "", arrived_minor=0),),
+    (Buyer(ORDER, "reg_" + "0c" * 16, holder=1),),
 )
 BODIES: dict[str, Command] = {
-    "create_event": ask.CreateEvent(SPEC, "key_" + "0b" * 16),
-    "change_event": ask.ChangeEvent(replace(SPEC, waitlist=None, holds=None), 3),
-    "open_event": ask.OpenEvent(),
-    "close_event": ask.CloseEvent(),
-    "cancel_event": ask.CancelEvent(),
-    "end_event": ask.EndEvent(),
-    "register": ask.Register(ANN, BOX, ("std", "dinner"), 2, "c0" * 16, Source.PUBLIC),
-    "confirm_hold": ask.ConfirmHold(REGISTRATION, "invoice 17/2027"),
-    "extend_hold": ask.ExtendHold(REGISTRATION, 600),
-    "release_hold": ask.ReleaseHold(REGISTRATION),
-    "expire_hold": ask.ExpireHold(REGISTRATION, 2),
-    "cancel": ask.Cancel(REGISTRATION, 7),
-    "move": ask.Move(REGISTRATION, 7, "dinner"),
-    "transfer": ask.Transfer(REGISTRATION, BOB, BOX, 7),
-    "change_answers": ask.ChangeAnswers(REGISTRATION, ANN, BOX, 2),
-    "check_in": ask.CheckIn(7, 2, "scan-1", MS, False),
-    "erase_person": ask.ErasePerson(ANN),
-    "continue_promotions": ask.ContinuePromotions(),
-    "adopt_rules": ask.AdoptRules(1),
-    "remind": ask.Remind(),
-    "remove_attendee": ask.RemoveAttendee(REGISTRATION, ANN, BOX),
-    "attribute_key": ask.AttributeKey(BOB, "key_" + "0c" * 16, REGISTRATION),
-    "choose_addon": ask.ChooseAddOn(REGISTRATION, 7, "workshop"),
-    "record_payment": ask.RecordPayment(REGISTRATION, ANN, 12_000, "RF18 5390 0754 7034"),
-    "correct_time": ask.CorrectTime(MS + 17),
-    "correct_hold": ask.CorrectHold(REGISTRATION, 2, 86_400_000),
-    "question_payment": ask.QuestionPayment(REGISTRATION, "pay_" + "0d" * 16),
-    "open_payment": ask.OpenPayment(REGISTRATION, "pay_" + "0e" * 16),
-    "close_payment": ask.ClosePayment(REGISTRATION, "pay_" + "0e" * 16),
-    "approve": ask.Approve(REGISTRATION),
-    "decline": ask.Decline(REGISTRATION, ANN, BOX),
-    "verify_entry": ask.VerifyEntry(REGISTRATION, ANN, "3b" * 16),
-    "close_draw": ask.CloseDraw(),
-    "fix_round": ask.FixRound(35_732_211),
-    "change_spots": ask.ChangeSeats(REGISTRATION, (1,), ("Stalls/C/1",)),
-    "confirm_publication": ask.ConfirmPublication(),
-    "give_up_beacon": ask.GiveUpBeacon(),
-    "reveal_draw": ask.RevealDraw("5e" * 32, "51" * 48),
-    "add_ticket": ask.AddTicket(REGISTRATION, "dinner"),
-    "delete_event": ask.DeleteEvent(),
-    "return_money": ask.ReturnMoney(REGISTRATION),
-    "issue_invoice": ask.IssueInvoice(REGISTRATION, "HC27-", "en", BOX),
-    "end_practice": ask.EndTestMode(REGISTRATION),
-    "use_card": ask.UsePass(REGISTRATION, "vis_" + "0f" * 16, EVENT, 1_800_000_000_000),
-    "return_visit": ask.ReturnVisit(REGISTRATION, "vis_" + "0f" * 16),
-    "correct_card": ask.CorrectPass(REGISTRATION, 2),
-    "withdraw": ask.Withdraw(REGISTRATION),
-    "reverse_payment": ask.ReversePayment(REGISTRATION, ANN, 12_000, MoneySource.AT_DOOR),
-    "record_refund": ask.RecordRefund(REGISTRATION, ANN, 12_000, MoneySource.BY_HAND, day="2027-01-14"),
-    "begin_refund": ask.BeginRefund(
-        REGISTRATION, ANN, f"{PAYMENT}-1", 12_000, MoneySource.PROVIDER, PAYMENT, (PAYMENT,)
+    "create_event": commands.CreateEvent(SPEC, "key_" + "0b" * 16),
+    "change_event": commands.ChangeEvent(replace(SPEC, waitlist=None, holds=None), if_version=3),
+    "open_event": commands.OpenEvent(),
+    "close_event": commands.CloseEvent(),
+    "cancel_event": commands.CancelEvent(),
+    "end_event": commands.EndEvent(),
+    "register": commands.Register(
+        ANN, BOX, ("std", "dinner"), form_version=2, access_code="c0" * 16, source=Source.PUBLIC
     ),
-    "end_refund": ask.EndRefund(
-        REGISTRATION, ANN, f"{PAYMENT}-1", RefundStatus.SENT, 12_000, MoneySource.PROVIDER, PAYMENT
+    "confirm_hold": commands.ConfirmHold(REGISTRATION, "invoice 17/2027"),
+    "extend_hold": commands.ExtendHold(REGISTRATION, ttl_s=600),
+    "release_hold": commands.ReleaseHold(REGISTRATION),
+    "expire_hold": commands.ExpireHold(REGISTRATION, hold_number=2),
+    "cancel": commands.Cancel(REGISTRATION, seat=7),
+    "move": commands.Move(REGISTRATION, seat=7, category="dinner"),
+    "transfer": commands.Transfer(REGISTRATION, BOB, BOX, seat=7),
+    "change_answers": commands.ChangeAnswers(REGISTRATION, ANN, BOX, form_version=2),
+    "check_in": commands.CheckIn(seat=7, holder=2, scan_id="scan-1", scanned_at_ms=MS, undo=False),
+    "erase_person": commands.ErasePerson(ANN),
+    "continue_promotions": commands.ContinuePromotions(),
+    "adopt_rules": commands.AdoptRules(1),
+    "remind": commands.Remind(),
+    "remove_attendee": commands.RemoveAttendee(REGISTRATION, ANN, BOX),
+    "attribute_key": commands.AttributeKey(BOB, "key_" + "0c" * 16, REGISTRATION),
+    "choose_addon": commands.ChooseAddOn(REGISTRATION, seat=7, category="workshop"),
+    "record_payment": commands.RecordPayment(
+        REGISTRATION, ANN, amount_minor=12_000, reference="RF18 5390 0754 7034"
     ),
-    "record_dispute": ask.RecordDispute(REGISTRATION, "pay_1", 2500, 2000, is_lost=True),
-    "settle_account": ask.SettleAccount(REGISTRATION),
-    "leave_occurrence": ask.LeaveOccurrence(REGISTRATION, ANN, "reg_" + "0c" * 16, (7,)),
-    "join_occurrence": ask.JoinOccurrence(REGISTRATION, ANN, (7,), HANDOVER, confirm=True),
-    "mark_restored": ask.MarkRestored(MS, 10_000),
-    "follow_event": ask.FollowEvent(REGISTRATION, 3),
-    "move_day": ask.MoveDay("day-2", "2027-05-09T10:00", "2027-05-09T12:00"),
-    "cancel_day": ask.CancelDay("day-2", refund=True),
-    "refund_day": ask.RefundDay(REGISTRATION, "day-2"),
+    "correct_time": commands.CorrectTime(MS + 17),
+    "correct_hold": commands.CorrectHold(REGISTRATION, hold_number=2, ahead_ms=86_400_000),
+    "question_payment": commands.QuestionPayment(REGISTRATION, "pay_" + "0d" * 16),
+    "open_payment": commands.OpenPayment(REGISTRATION, "pay_" + "0e" * 16),
+    "close_payment": commands.ClosePayment(REGISTRATION, "pay_" + "0e" * 16),
+    "approve": commands.Approve(REGISTRATION),
+    "decline": commands.Decline(REGISTRATION, ANN, BOX),
+    "verify_entry": commands.VerifyEntry(REGISTRATION, ANN, "3b" * 16),
+    "close_draw": commands.CloseDraw(),
+    "fix_round": commands.FixRound(35_732_211),
+    "change_spots": commands.ChangeSeats(REGISTRATION, (1,), ("Stalls/C/1",)),
+    "confirm_publication": commands.ConfirmPublication(),
+    "give_up_beacon": commands.GiveUpBeacon(),
+    "reveal_draw": commands.RevealDraw("5e" * 32, "51" * 48),
+    "add_ticket": commands.AddTicket(REGISTRATION, "dinner"),
+    "delete_event": commands.DeleteEvent(),
+    "return_money": commands.ReturnMoney(REGISTRATION),
+    "issue_invoice": commands.IssueInvoice(REGISTRATION, "HC27-", "en", BOX),
+    "end_practice": commands.EndTestMode(REGISTRATION),
+    "use_card": commands.UsePass(REGISTRATION, "vis_" + "0f" * 16, EVENT, starts_ms=1_800_000_000_000),
+    "return_visit": commands.ReturnVisit(REGISTRATION, "vis_" + "0f" * 16),
+    "correct_card": commands.CorrectPass(REGISTRATION, more=2),
+    "withdraw": commands.Withdraw(REGISTRATION),
+    "reverse_payment": commands.ReversePayment(
+        REGISTRATION, ANN, amount_minor=12_000, source=MoneySource.AT_DOOR
+    ),
+    "record_refund": commands.RecordRefund(
+        REGISTRATION, ANN, amount_minor=12_000, source=MoneySource.BY_HAND, day="2027-01-14"
+    ),
+    "begin_refund": commands.BeginRefund(
+        REGISTRATION,
+        ANN,
+        f"{PAYMENT}-1",
+        amount_minor=12_000,
+        source=MoneySource.PROVIDER,
+        reference=PAYMENT,
+        payments=(PAYMENT,),
+    ),
+    "end_refund": commands.EndRefund(
+        REGISTRATION,
+        ANN,
+        f"{PAYMENT}-1",
+        RefundStatus.SENT,
+        amount_minor=12_000,
+        source=MoneySource.PROVIDER,
+        reference=PAYMENT,
+    ),
+    "record_dispute": commands.RecordDispute(
+        REGISTRATION, "pay_1", withdrawn_minor=2500, offset_minor=2000, is_lost=True
+    ),
+    "settle_account": commands.SettleAccount(REGISTRATION),
+    "leave_occurrence": commands.LeaveOccurrence(REGISTRATION, ANN, "reg_" + "0c" * 16, (7,)),
+    "join_occurrence": commands.JoinOccurrence(REGISTRATION, ANN, (7,), HANDOVER, confirm=True),
+    "mark_restored": commands.MarkRestored(MS, skip_seats=10_000),
+    "follow_event": commands.FollowEvent(REGISTRATION, event_version=3),
+    "move_day": commands.MoveDay("day-2", "2027-05-09T10:00", "2027-05-09T12:00"),
+    "cancel_day": commands.CancelDay("day-2", refund=True),
+    "refund_day": commands.RefundDay(REGISTRATION, "day-2"),
 }
 BY_REGISTRANT = {
     "register",
@@ -223,7 +249,10 @@ def envelope(kind: str) -> Envelope:
 
 ENVELOPES = {kind: envelope(kind) for kind in KINDS}
 
-SEATS = (Ticket(7, "std", 12_000, "CHF"), Ticket(8, "dinner", 19_500, "CHF"))
+SEATS = (
+    Ticket(number=7, category="std", price_minor=12_000, currency="CHF"),
+    Ticket(number=8, category="dinner", price_minor=19_500, currency="CHF"),
+)
 STATUSES = {
     FactKind.REGISTRATION_HELD: RegistrationStatus.HELD,
     FactKind.REGISTRATION_HOLD_EXTENDED: RegistrationStatus.HELD,
@@ -258,9 +287,11 @@ ENTRIES = {
     FactKind.REGISTRATION_UNVERIFIED: Entry("", (1 << 48) | 1042),
     FactKind.REGISTRATION_ENTERED: Entry("3b" * 16, (1 << 48) | 1050, listed=True),
 }
-_CLOSED = DrawProgress(MS, 2, "11" * 32, round=35_732_222)
+_CLOSED = DrawProgress(MS, entries=2, list_hash="11" * 32, round=35_732_222)
 _REVEALED = replace(_CLOSED, secret="5e" * 32, signature="51" * 48, revealed_ms=MS)
-_FIXED = replace(_CLOSED, pools=(DrawnPool("main", 9, 1),), latest_round=35_732_211, round_fixed_ms=MS)
+_FIXED = replace(
+    _CLOSED, pools=(DrawnPool("main", seats=9, outside=1),), latest_round=35_732_211, round_fixed_ms=MS
+)
 DRAWS = {
     FactKind.DRAW_ROUND_FIXED: _FIXED,
     FactKind.DRAW_PUBLISHED: replace(_FIXED, published_ms=MS),
@@ -285,7 +316,13 @@ def registration(kind: FactKind) -> Registration:
     if kind in ADDONS:
         tickets = (
             *SEATS,
-            Ticket(9, "workshop", 5_000, "CHF", addon=AddOn(7, (1 << 48) | 1042, ADDONS[kind])),
+            Ticket(
+                number=9,
+                category="workshop",
+                price_minor=5_000,
+                currency="CHF",
+                addon=AddOn(ticket=7, arrival=(1 << 48) | 1042, status=ADDONS[kind]),
+            ),
         )
     return Registration(
         id=REGISTRATION,
@@ -302,7 +339,7 @@ def registration(kind: FactKind) -> Registration:
         hold_number=1,
         hold_deadline_ms=MS + 900_000 if held else None,
         external_ref="invoice 17/2027" if kind is FactKind.REGISTRATION_CONFIRMED else None,
-        payment=Payment(PaymentMethod.TRANSFER, 36_500)
+        payment=Payment(PaymentMethod.TRANSFER, paid_minor=36_500)
         if kind is FactKind.REGISTRATION_PAYMENT_RECORDED
         else UNSET,
         entry=ENTRIES.get(kind, UNSET),
@@ -333,7 +370,9 @@ def fact(kind: FactKind) -> Fact:
     extras: dict[FactKind, dict[str, Any]] = {
         FactKind.EVENT_CHANGED: {"reason": "starts_local,venue"},
         FactKind.REGISTRATION_REFUSED: {"reason": Refusal.WAITLIST_FULL},
-        FactKind.REGISTRATION_PROMOTED: {"skipped": (Skipped("reg_" + "0c" * 16, "dinner", 2, 1),)},
+        FactKind.REGISTRATION_PROMOTED: {
+            "skipped": (Skipped("reg_" + "0c" * 16, "dinner", needs=2, free=1),)
+        },
         FactKind.REGISTRATION_SEAT_CANCELLED: {"seat": 7},
         FactKind.REGISTRATION_MOVED: {"seat": 8},
         FactKind.ADDON_CHOSEN: {"seat": 9},
@@ -366,5 +405,14 @@ def fact(kind: FactKind) -> Fact:
 
 
 FACTS = {
-    kind: NumberedFact(3, 2_147_483_700, 2_147_483_648, COMMAND, MS, TRACE, fact(kind)) for kind in FactKind
+    kind: NumberedFact(
+        partition=3,
+        seq=2_147_483_700,
+        offset=2_147_483_648,
+        command=COMMAND,
+        log_time_ms=MS,
+        trace=TRACE,
+        fact=fact(kind),
+    )
+    for kind in FactKind
 }

@@ -89,7 +89,7 @@ async def create_managed_topics(settings, log_retention_ms):
     log = common | {"message.timestamp.type": "LogAppendTime", "retention.ms": log_retention_ms}
     for topic in topics:
         await admin.create(topic, 1, 1, log if topic == settings.commands else common)
-    await admin.settled(topics)
+    await admin.wait_for_leaders(topics)
     resource = kafka.ResourceType.TOPIC, settings.topic_prefix, kafka.ResourcePatternType.PREFIXED
     rights = [
         kafka.AclBinding(*resource, "User:*", "*", kafka.AclOperation[name], kafka.AclPermissionType.ALLOW)

@@ -146,7 +146,7 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
     await selling.on(cluster.restart, *SERVICES)
 
     await shop.until_all("confirmed", [links["open"]])
-    assert (await shop.decided("POST", f"/v1/events/{event}/refund-files")).status_code == 409
+    assert (await shop.send_until_decided("POST", f"/v1/events/{event}/refund-files")).status_code == 409
     await shop.call("POST", "/v1/restore/resolve", {"resume_sales": [event]})
     await buy("later")
     for name in ("partly", "leaving"):

@@ -19,7 +19,7 @@ from tests.support.cluster.console import Console
 from tests.support.e2e.running import EVENT, key_of, person
 from tests.support.engines import answers_http, unavailable
 from tests.support.observability.prometheus_server import Prometheus, until
-from veltrix.lab.cluster.monitoring import SCRAPE_S, WATCHERS
+from veltrix.lab.cluster.monitoring import MONITORS, SCRAPE_S
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.observability import catalogue
 
@@ -102,7 +102,7 @@ def test_prometheus_answers_dashboard_queries_and_alerts_on_killed_processes(
     if engine_tools.prometheus() is None:
         unavailable(EngineMissing("Prometheus", "prometheus in PATH"))
     up = console.run_json("up", "--profile", profile, timeout_s=START_TIMEOUT_S)
-    assert set(watchers(up)) == set(WATCHERS)
+    assert set(watchers(up)) == set(MONITORS)
     assert watchers(up)["prometheus"]["state"] == "ready"
     prometheus = Prometheus(watchers(up)["prometheus"]["url"])
     services = {

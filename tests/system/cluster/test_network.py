@@ -73,11 +73,13 @@ def can_reach(network: Network, source: str, target: str) -> bool:
     """Return whether a UDP packet from `source` reaches `target`."""
     address = next(host.address for host in network.plan.hosts if host.name == target)
     receiver = subprocess.Popen(
-        network.inside(target, [sys.executable, "-c", UDP_RECEIVER]), stdout=subprocess.PIPE, text=True
+        network.command_on_host(target, [sys.executable, "-c", UDP_RECEIVER]),
+        stdout=subprocess.PIPE,
+        text=True,
     )
     assert receiver.stdout is not None
     assert receiver.stdout.readline() == "listening\n"
-    subprocess.run(network.inside(source, [sys.executable, "-c", UDP_SENDER, address]), check=True)
+    subprocess.run(network.command_on_host(source, [sys.executable, "-c", UDP_SENDER, address]), check=True)
     output, _ = receiver.communicate(timeout=10)
     return output == "hello\n"
 
@@ -114,7 +116,7 @@ def test_delay_slows_both_directions_without_losing_data(tmp_path: Path):
         cluster.delay("host-1", 150)
         assert cluster.network.state("host-1") == "delayed"
         address = plan.hosts[0].address
-        command = cluster.network.inside("host-1", [sys.executable, "-c", BYTE_COUNTER])
+        command = cluster.network.command_on_host("host-1", [sys.executable, "-c", BYTE_COUNTER])
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as echo:
             assert echo.stdout is not None
             assert echo.stdout.readline() == "listening\n"

@@ -11,7 +11,7 @@ import httpx
 import pytest
 
 from tests.support.cluster.running import open_event
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 from veltrix.domain import limits
 from veltrix.lab.browsers.pages import Result, read_page
 from veltrix.lab.cluster.local import LocalCluster
@@ -80,7 +80,7 @@ async def test_visitors_order_and_wait_while_postgres_is_down(console, engine_to
             queue = await order(client, event, name)
             assert queue.startswith("/d/")
             assert "veltrix-waiting" in (await client.get(earlier)).headers
-            fields = {"key": strong_key(), "sure": "yes"}
+            fields = {"key": new_idempotency_key(), "sure": "yes"}
             cancellation = asyncio.create_task(client.post(f"{earlier}/cancel", data=fields))
             assert (await client.get(queue)).status_code == 200
             end(postgres)

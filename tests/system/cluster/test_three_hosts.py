@@ -81,7 +81,7 @@ class Sale:
         await self.shop.until(lambda: asyncio.to_thread(condition), failure)
 
     async def read(self, order):
-        return await self.shop.decided("GET", f"/v1/registrations/{order.link}", public=True)
+        return await self.shop.send_until_decided("GET", f"/v1/registrations/{order.link}", public=True)
 
     async def is_complete(self, order):
         response = await self.read(order)
@@ -97,7 +97,7 @@ class Sale:
         await self.buy()
         newest = self.orders[-1]
         for page in ("/e/acme/concert", f"/r/{newest.link}"):
-            assert (await self.shop.decided("GET", page, public=True)).status_code == 200
+            assert (await self.shop.send_until_decided("GET", page, public=True)).status_code == 200
         await self.until(lambda: newest.email in self.site.mailbox.recipients, "no ticket was mailed")
         await self.erase(self.orders.pop(0))
         assert "VERDICT PASS" in await self.site.shell("on_one veltrix audit")

@@ -59,7 +59,7 @@ async def test_stripe_mock_accepts_account_check_and_pagination_requests(mock):
     """
     provider, check, refusals = Stripe(mock), make_check(), set()
     stored = StoredProviderAccount("stripe", "sk_test_1", "whsec_1", ["card", "paypal"], test=True)
-    account, send = stored.opened, provider._http._transport.send
+    account, send = stored.credentials, provider._http._transport.send
     paid = {"currency": "eur", "status": "complete", "payment_status": "paid"}
     paid["payment_intent"] = {"id": "pi_1", "latest_charge": {"disputed": True}}
 

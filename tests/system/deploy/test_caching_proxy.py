@@ -10,7 +10,7 @@ from tests.support.browser import browser
 from tests.support.deploy.nginx import nginx
 from tests.support.draws import open_draw
 from tests.support.engines import free_port, running
-from tests.support.platform import EVENT, quick, running_platform, until
+from tests.support.platform import EVENT, fast_settings, running_platform, until
 from tests.support.serving import served_app
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import registrations
@@ -29,7 +29,7 @@ async def behind_nginx(directory, monkeypatch):
         await platform.service.app(scope, receive, send)
 
     url = f"http://127.0.0.1:{port}"
-    async with running_platform(quick(base_url=url)) as platform, served_app(app) as backend:
+    async with running_platform(fast_settings(base_url=url)) as platform, served_app(app) as backend:
         with running(nginx(directory, port, backend.removeprefix("http://")), directory / "log") as proxy:
             async with httpx.AsyncClient(base_url=url, trust_env=False, timeout=60) as client:
                 await asyncio.to_thread(proxy.wait_until, lambda: _is_ready(url), "nginx")
@@ -146,7 +146,7 @@ async def test_a_restart_loses_no_order_and_doubles_none(tmp_path):
     port, backend = free_port(), free_port()
     url, settings = (
         f"http://127.0.0.1:{port}",
-        quick(base_url=f"http://127.0.0.1:{port}", line_shown_after_s=60),
+        fast_settings(base_url=f"http://127.0.0.1:{port}", line_shown_after_s=60),
     )
     async with (
         running_platform(settings) as platform,
@@ -162,10 +162,10 @@ async def test_a_restart_loses_no_order_and_doubles_none(tmp_path):
                 await tab.emulate(width=390, dark=False, language="en")
                 await tab.open(f"{url}/e/{event}?step=details")
                 await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
-                await platform.pause()
+                await platform.stop_processing()
                 await tab.click("Buy now")
                 await until(lambda: platform.service.base.submitter.gateway.progress[0].undecided == 1)
-            await platform.decide()
+            await platform.start_processing()
             page, form = await client.get("/r/any"), await client.post(f"/e/{event}", data={"name": "Eve"})
             assert (page.status_code, page.headers["refresh"]) == (502, "5")
             assert (form.status_code, form.headers.get("refresh")) == (502, None)

@@ -28,7 +28,7 @@ async def test_buyer_gets_a_ticket_after_abandoning_payment_and_a_declined_card(
     shared_platform: ServerProcess, tmp_path, language
 ):
     labels = texts(language, "pages")
-    price = Formatter(language, 0).money(2500, "EUR")
+    price = Formatter(language, now_ms=0).money(2500, "EUR")
     async with shared_platform.organizer(await shared_platform.key()) as organizer:
         await organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = (await organizer.post("/v1/events", json=EVENT)).json()["id"]

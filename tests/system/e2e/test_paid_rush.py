@@ -38,7 +38,7 @@ class Browsers:
         async with self._turns:
             client = self._free.pop()
             try:
-                return await client.ask(method, path, body, headers)
+                return await client.request(method, path, body, headers)
             finally:
                 self._free.append(client)
 
@@ -51,7 +51,7 @@ async def timed_register(client, event, number):
     """Register one person, and return the link and the duration in seconds."""
     began_s, body = time.monotonic(), json.dumps(person(number)).encode()
     headers = {"idempotency-key": key_of(number)}
-    response = await client.ask("POST", f"/v1/events/{event}/registrations", body, headers)
+    response = await client.request("POST", f"/v1/events/{event}/registrations", body, headers)
     assert response.status == 201, response.body
     return json.loads(response.body)["link"], time.monotonic() - began_s
 

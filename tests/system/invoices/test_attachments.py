@@ -18,8 +18,8 @@ from tests.support.invoices.business import (
     request_invoice,
     text_of_pdf,
 )
+from tests.support.notification.harness import SENDER, SIGNER, TEXTS
 from tests.support.notification.mails import notice_data, parse_mail
-from tests.support.notification.stage import SENDER, SIGNER, TEXTS
 from tests.support.payments.shop import online_shop
 from tests.support.series.date_changes import link_of
 from tests.support.series.priced_series import accepted, change_event

@@ -11,10 +11,10 @@ from msgspec import structs
 from tests.support.engines import unavailable
 from tests.support.invoices.business import text_of_pdf
 from tests.support.invoices.random_invoices import NAMES, SELLER, any_invoice
-from veltrix.invoices.branding import shown_of
+from veltrix.invoices.branding import branding_template_data
 from veltrix.invoices.content import InvoiceParty
 from veltrix.invoices.layout import sheet_of
-from veltrix.invoices.pdf import draw_one, template
+from veltrix.invoices.pdf import render_pdf, template
 from veltrix.printing.typesetting import FONTS, font_folders, typst_compiler
 
 
@@ -23,7 +23,7 @@ def render_invoice(buyer, *, fonts=True):
     invoice, texts = any_invoice(Random(3))
     texts = structs.replace(texts, seller=SELLER, buyer=InvoiceParty(buyer, city="X", country="DE"))
     compiler = typst_compiler() if fonts else typst.Compiler(font_paths=[FONTS], ignore_system_fonts=True)
-    return draw_one(compiler, template(), shown_of(), sheet_of(invoice, texts))
+    return render_pdf(compiler, template(), branding_template_data(), sheet_of(invoice, texts))
 
 
 @pytest.mark.parametrize("script", NAMES)

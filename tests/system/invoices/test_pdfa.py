@@ -14,10 +14,10 @@ from tests.support.invoices.maven import jars_of
 from tests.support.invoices.random_invoices import NAMES, any_invoice
 from tests.support.paths import SUPPORT
 from veltrix.formatting.formats import STANDARD_LANGUAGES
-from veltrix.invoices.branding import shown_of
+from veltrix.invoices.branding import branding_template_data
 from veltrix.invoices.content import InvoiceParty
 from veltrix.invoices.layout import sheet_of
-from veltrix.invoices.pdf import draw_one, template
+from veltrix.invoices.pdf import render_pdf, template
 
 VERAPDF_DIR = SUPPORT / "invoices" / "verapdf"
 INVOICES_PER_LANGUAGE = 4
@@ -44,7 +44,7 @@ def test_invoices_with_non_latin_names_and_emoji_are_valid_pdfa(tmp_path):
             texts = structs.replace(texts, buyer=InvoiceParty(name, city="Wien", country="AT"))
             sheet = sheet_of(replace(invoice, language=language), texts)
             files.append(tmp_path / f"{language}-{len(files)}.pdf")
-            files[-1].write_bytes(draw_one(compiler, template(), shown_of(), sheet))
+            files[-1].write_bytes(render_pdf(compiler, template(), branding_template_data(), sheet))
     corrupted = tmp_path / "wrong.pdf"
     corrupted.write_bytes(files[0].read_bytes().replace(b"fx:ConformanceLevel", b"fx:ConformanceLevle"))
     violations = broken_rules([*files, corrupted])

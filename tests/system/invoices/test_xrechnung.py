@@ -21,10 +21,10 @@ from tests.support.invoices.electronic import (
 from tests.support.invoices.maven import jars_of
 from tests.support.invoices.random_invoices import any_invoice
 from tests.support.paths import SUPPORT
-from veltrix.invoices.branding import shown_of
+from veltrix.invoices.branding import branding_template_data
 from veltrix.invoices.content import InvoiceParty, Profile
 from veltrix.invoices.layout import electronic_of, sheet_of
-from veltrix.invoices.pdf import draw_one, template
+from veltrix.invoices.pdf import render_pdf, template
 
 STYLESHEET = "external/schematron/3.0.2/XRechnung-CII-validation.xslt"
 SPECIFICATION = b"#compliant#urn:xeinkauf.de:kosit:xrechnung_3.0"
@@ -66,7 +66,12 @@ async def test_documents_obey_the_official_rules(tmp_path):
 
 def test_pdf_embeds_the_xml_with_the_xrechnung_file_name_and_level():
     invoice, texts = random_xrechnung(Random(7))
-    pdf = draw_one(typst.Compiler(), template(), shown_of(), sheet_of(replace(invoice, language="en"), texts))
+    pdf = render_pdf(
+        typst.Compiler(),
+        template(),
+        branding_template_data(),
+        sheet_of(replace(invoice, language="en"), texts),
+    )
     assert pypdfium2.PdfDocument(pdf).get_attachment(0).get_name() == "xrechnung.xml"
     assert b"<fx:DocumentFileName>xrechnung.xml<" in pdf
     assert b"<fx:ConformanceLevel>XRECHNUNG<" in pdf

@@ -10,9 +10,9 @@ from email import message_from_bytes
 
 import pytest
 
+from tests.support.notification.harness import NotificationHarness, event_spec
 from tests.support.notification.mail_faults import mailing, run_retries
 from tests.support.notification.mail_server import MailServer
-from tests.support.notification.stage import NotificationHarness, event_spec
 from veltrix.domain.events.event import PoolSpec
 from veltrix.ports.notification.notices import NoticeStatus
 
@@ -22,13 +22,13 @@ def arrival_counts(server: MailServer) -> Counter[str]:
     return Counter(str(message_from_bytes(mail[2])["Message-ID"]) for mail in server.accepted)
 
 
-async def notice_statuses(stage: NotificationHarness) -> list[NoticeStatus]:
+async def notice_statuses(harness: NotificationHarness) -> list[NoticeStatus]:
     """Return the status of every notice of the ledger's registrations."""
-    ids = {fact.fact.registration.id: None for fact in stage.facts if fact.fact.registration is not None}
+    ids = {fact.fact.registration.id: None for fact in harness.facts if fact.fact.registration is not None}
     return [
         status
         for registration in ids
-        for _, status, _, _ in await stage.notices.of_registration(registration)
+        for _, status, _, _ in await harness.notices.of_registration(registration)
     ]
 
 
@@ -45,16 +45,16 @@ async def notice_statuses(stage: NotificationHarness) -> list[NoticeStatus]:
 )
 async def test_mails_arrive_once_after_a_temporary_smtp_refusal(stores, step, reply):
     server = MailServer(answers={step: reply})
-    async with mailing(server, stores) as (stage, parts, _):
-        event = await stage.event()
+    async with mailing(server, stores) as (harness, parts, _):
+        event = await harness.event()
         for name in ("Ada", "Bob", "Cyd"):
-            await stage.register(event, name)
-        await stage.publish()
+            await harness.register(event, name)
+        await harness.publish()
         await parts.run()
-        assert set(await notice_statuses(stage)) == {NoticeStatus.PENDING}
+        assert set(await notice_statuses(harness)) == {NoticeStatus.PENDING}
         server.answers.clear()
-        await run_retries(stage, parts)
-        assert await notice_statuses(stage) == [NoticeStatus.ACCEPTED] * 3
+        await run_retries(harness, parts)
+        assert await notice_statuses(harness) == [NoticeStatus.ACCEPTED] * 3
         assert list(arrival_counts(server).values()) == [1, 1, 1]
 
 
@@ -62,18 +62,18 @@ async def test_mails_arrive_once_after_a_temporary_smtp_refusal(stores, step, re
 async def test_mail_with_an_unknown_outcome_is_retried_with_the_same_message_id(stores, fault, times):
     """A server that drops the connection has stored the mail, so it arrives twice. One that hangs has not."""
     server = MailServer()
-    async with mailing(server, stores, timeout_s=0.3) as (stage, parts, _):
-        event = await stage.event()
+    async with mailing(server, stores, timeout_s=0.3) as (harness, parts, _):
+        event = await harness.event()
         for name in ("Ada", "Bob"):
-            await stage.register(event, name)
-        await stage.publish()
+            await harness.register(event, name)
+        await harness.publish()
         setattr(server, fault, "DATA")
         await parts.run()
-        assert await notice_statuses(stage) == [NoticeStatus.UNKNOWN] * 2
+        assert await notice_statuses(harness) == [NoticeStatus.UNKNOWN] * 2
         setattr(server, fault, "")
         server.release.set()
-        await run_retries(stage, parts)
-        assert await notice_statuses(stage) == [NoticeStatus.ACCEPTED] * 2
+        await run_retries(harness, parts)
+        assert await notice_statuses(harness) == [NoticeStatus.ACCEPTED] * 2
         assert list(arrival_counts(server).values()) == [times, times]
         assert len({mail[2] for mail in server.accepted}) == 2
 
@@ -92,14 +92,14 @@ async def test_all_mails_are_accepted_despite_intermittent_faults(stores):
         return await real_reply(step, smtp)
 
     server._reply_to = failing  # type: ignore[method-assign]  # injects the faults
-    async with mailing(server, stores, connections=3) as (stage, parts, _):
-        event = await stage.event(event_with_capacity(60))
+    async with mailing(server, stores, connections=3) as (harness, parts, _):
+        event = await harness.event(event_with_capacity(60))
         for number in range(60):
-            await stage.register(event, f"P{number}")
-        await stage.publish()
+            await harness.register(event, f"P{number}")
+        await harness.publish()
         await parts.run()
-        await run_retries(stage, parts)
-        assert Counter(await notice_statuses(stage)) == {NoticeStatus.ACCEPTED: 60}
+        await run_retries(harness, parts)
+        assert Counter(await notice_statuses(harness)) == {NoticeStatus.ACCEPTED: 60}
         assert len(arrival_counts(server)) == 60
 
 

@@ -27,9 +27,9 @@ def _short_waits(monkeypatch):
     monkeypatch.setattr("veltrix.notification.retry.delay_ms", lambda *_: 300)
 
 
-async def save_account(office, mailbox: str, port: int, **overrides):
+async def save_account(harness, mailbox: str, port: int, **overrides):
     address = f"{mailbox}@{DOMAIN}"
-    return await office.save(port=port, sender=address, username=address, password=PASSWORD, **overrides)
+    return await harness.save(port=port, sender=address, username=address, password=PASSWORD, **overrides)
 
 
 def test_the_server_cannot_relay(host):
@@ -46,11 +46,11 @@ def test_the_server_cannot_relay(host):
 async def test_rate_limited_mails_are_delayed_and_arrive_once(host, tmp_path, port, first):
     mailboxes = [f"box{first + number}" for number in range(2 * MAILS_PER_PERIOD)]
     refusals = host.logs().count("rate limit exceeded")
-    async with mail_account_harness(tmp_path, tls=host.tls) as office:
-        event = await office.platform.open_event()
-        (await save_account(office, "box0", getattr(host, port))).raise_for_status()
-        await office.invite(event, *(f"{name}@{DOMAIN}" for name in mailboxes))
-        await office.until_invitations(event, sent=len(mailboxes))
+    async with mail_account_harness(tmp_path, tls=host.tls) as harness:
+        event = await harness.platform.open_event()
+        (await save_account(harness, "box0", getattr(host, port))).raise_for_status()
+        await harness.invite(event, *(f"{name}@{DOMAIN}" for name in mailboxes))
+        await harness.until_invitations(event, sent=len(mailboxes))
         await until(lambda: all(len(host.unread(name)) == 1 for name in mailboxes))
     assert host.logs().count("rate limit exceeded") > refusals
 
@@ -62,17 +62,17 @@ async def test_refusals_and_late_bounces_reach_the_organizer(host, tmp_path, mai
     An address with a full mailbox is not blocked, and the organizer's inbox stays unread.
     """
     imap = {"host": "127.0.0.1", "port": host.imaps if security == "tls" else host.imap, "security": security}
-    async with mail_account_harness(tmp_path, tls=host.tls) as office:
-        platform, event = office.platform, await office.platform.open_event()
-        misnamed = await save_account(office, mailbox, host.smtp, imap=imap | {"host": "alias.test"})
+    async with mail_account_harness(tmp_path, tls=host.tls) as harness:
+        platform, event = harness.platform, await harness.platform.open_event()
+        misnamed = await save_account(harness, mailbox, host.smtp, imap=imap | {"host": "alias.test"})
         assert [error["field"] for error in misnamed.json()["errors"]] == ["/imap/host"]
-        (await save_account(office, mailbox, host.smtp)).raise_for_status()
+        (await save_account(harness, mailbox, host.smtp)).raise_for_status()
         await platform.register(event, person() | {"contact": {"name": "Ada", "email": f"left@{DOMAIN}"}})
-        await office.invite(event, *(f"{name}@{DOMAIN}" for name in (mailbox, "unknown", "full", "gone")))
+        await harness.invite(event, *(f"{name}@{DOMAIN}" for name in (mailbox, "unknown", "full", "gone")))
         await until(lambda: len(host.unread(mailbox)) == 4)
-        await office.until_invitations(event, sent=3, undeliverable=1)
-        (await save_account(office, mailbox, host.smtp, imap=imap)).raise_for_status()
-        await office.until_invitations(event, sent=1, undeliverable=3)
+        await harness.until_invitations(event, sent=3, undeliverable=1)
+        (await save_account(harness, mailbox, host.smtp, imap=imap)).raise_for_status()
+        await harness.until_invitations(event, sent=1, undeliverable=3)
 
         async def is_ticket_refused():
             return len((await platform.organizer.get("/v1/notices?status=refused")).json()["items"]) == 4
@@ -85,5 +85,5 @@ async def test_refusals_and_late_bounces_reach_the_organizer(host, tmp_path, mai
             "full": "",
         }.items():
             assert await platform.service.base.mail_reach.mail_trouble("acme", f"{name}@{DOMAIN}") == trouble
-        assert await office.status() == {"state": "working", "waiting": 0}
+        assert await harness.status() == {"state": "working", "waiting": 0}
     assert [b"Message-ID: <replaced@" in mail for mail in host.unread(mailbox)] == [True] * 4

@@ -64,7 +64,7 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
         ),
         (lambda m: m.call_failed(True), {"postgres_calls_failed_total": (1, {"why": "unknown"})}),
         (
-            lambda m: m.pool("vault", lambda: PoolFigures(3, 1, 5, 2), 8),
+            lambda m: m.pool("vault", lambda: PoolFigures(in_use=3, idle=1, waiting=5, failovers=2), 8),
             {
                 "postgres_connections": (3, {"database": "vault", "state": "in_use"}),
                 "postgres_pool_waiting": (5, {"database": "vault"}),

@@ -33,7 +33,7 @@ from tests.support.filling.served import (
 )
 from tests.support.moving.prepared import Cluster
 from tests.support.notification.mail_server import MailServer, serving
-from tests.support.platform import EVENT, person, strong_key
+from tests.support.platform import EVENT, new_idempotency_key, person
 from tests.support.released.stored import (
     DATABASES,
     INCIDENTS,
@@ -96,7 +96,7 @@ async def assert_can_register(organizer: httpx.AsyncClient) -> None:
     assert created.status_code == 201, created.text
     event = f"/v1/events/{created.json()['id']}"
     assert (await organizer.post(f"{event}/open")).status_code == 200
-    key = {"idempotency-key": strong_key()}
+    key = {"idempotency-key": new_idempotency_key()}
     registered = await organizer.post(f"{event}/registrations", json=person(), headers=key)
     assert registered.status_code == 201, registered.text
 

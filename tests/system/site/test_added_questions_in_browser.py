@@ -18,7 +18,7 @@ async def test_the_dialog_asks_a_dependent_question_after_its_answer(tmp_path):
     """The script for questions also runs in a dialog."""
     with browser(tmp_path) as tab:
         async with running_console() as (platform, _, _), served(platform) as url:
-            await platform.adopted()
+            await platform.wait_for_rules_adoption()
             event = await platform.open_event(
                 pools=[{"key": key, "capacity": 9} for key in ("main", "table")],
                 categories=[

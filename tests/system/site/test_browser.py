@@ -11,7 +11,7 @@ import pytest
 from tests.support.browser import Browser, browser
 from tests.support.invoices.business import TAXED, invoicing_platform
 from tests.support.payments.shop import eventually
-from tests.support.platform import Platform, person, quick, running_platform
+from tests.support.platform import Platform, fast_settings, person, running_platform
 from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import create_weekly_series
 from tests.support.serving import served, served_app
@@ -63,7 +63,7 @@ async def sample_paths(platform: Platform) -> list[str]:
     offered = await platform.public.post(
         f"/v1{path.replace('/r/', '/registrations/')}/offers", json={"seat": seats[0]["number"]}
     )
-    ticket_link = platform.signer.seat_link(order["registration"]["id"], seats[1]["number"], 1)
+    ticket_link = platform.signer.ticket_link(order["registration"]["id"], seats[1]["number"], 1)
     full = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
     free = await platform.open_event(categories=[{"key": "free"}])
     seated, waiting = [
@@ -337,7 +337,7 @@ async def test_the_order_button_leads_to_the_payment(tmp_path, scripts):
     async def app(scope, receive, send):
         await platform.service.app(scope, receive, send)
 
-    async with served_app(app) as url, running_platform(quick(base_url=url)) as platform:
+    async with served_app(app) as url, running_platform(fast_settings(base_url=url)) as platform:
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(payment={"online": {}})
         with browser(tmp_path) as tab:
@@ -368,7 +368,7 @@ async def test_going_back_from_the_payment_changes_the_order(tmp_path):
         )
 
     reserved = "document.body?.innerText.includes('You have reserved 1 ticket')"
-    async with served_app(app) as url, running_platform(quick(base_url=url)) as platform:
+    async with served_app(app) as url, running_platform(fast_settings(base_url=url)) as platform:
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(
             pools=[{"key": "hall", "capacity": 1}],

@@ -10,7 +10,7 @@ import uvicorn
 
 from tests.support.browser import OPTIONS, chromium
 from tests.support.engines import free_port, running
-from tests.support.platform import person, quick, running_platform
+from tests.support.platform import fast_settings, person, running_platform
 
 FAST_TIMERS = b"const setTimeout = (run, ms, ...more) => window.setTimeout(run, ms / 50, ...more);\n"
 SUBMIT_FORM = b"""
@@ -127,15 +127,15 @@ async def open_in_browser(site, path, directory):
 async def test_queued_order_polls_for_its_decision_when_streams_are_refused(tmp_path):
     async with running_platform() as platform:
         event = await platform.open_event()
-        await platform.pause()
-        platform.service.reconfigure(quick(held_requests_max=0))  # in line at once
+        await platform.stop_processing()
+        platform.service.reconfigure(fast_settings(held_requests_max=0))  # in line at once
         site = FlakyProxy(platform, refusals=1_000, script=SUBMIT_FORM)
         async with open_in_browser(site, f"/e/{event}?lang=en&step=details", tmp_path):
             await site.wait_for_request("GET /v1/decisions/", "/stream")
             await site.wait_for_request(
                 "GET /v1/decisions/", times=5
             )  # refused once, and told to wait after that
-            await platform.decide()
+            await platform.start_processing()
             await site.wait_for_request("GET /r/")
         assert site.request_counts[f"POST /line/{event}"] == 1
         rows = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]

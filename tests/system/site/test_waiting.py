@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.support.browser import browser
 from tests.support.failing_database import FailingDatabase
 from tests.support.payments.shop import create_held_order, online_shop, start_online_payment
-from tests.support.platform import quick, running_platform, until
+from tests.support.platform import fast_settings, running_platform, until
 from tests.support.serving import served
 from tests.support.site.ticket_form import registrations
 from veltrix.domain import limits
@@ -20,10 +20,10 @@ async def test_an_order_a_dialog_and_a_form_continue_after_outages(tmp_path, mon
     database, outcomes, meters = FailingDatabase(monkeypatch), [], NoMeters()
     meters.page_sent = outcomes.append
     async with (
-        running_platform(quick(line_shown_after_s=0.01), meters=meters) as platform,
+        running_platform(fast_settings(line_shown_after_s=0.01), meters=meters) as platform,
         served(platform) as url,
     ):
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event()
         await platform.public.get(f"/e/{event}")
         with browser(tmp_path) as tab:

@@ -11,8 +11,8 @@ import zipfile
 
 import pytest
 
-from tests.support.platform import person, quick, running_platform
-from tests.support.site.wallet_settings import configured, wallet_files
+from tests.support.platform import fast_settings, person, running_platform
+from tests.support.site.wallet_settings import settings_with_wallets, wallet_files
 from veltrix.wallets.google import SAVE_URL
 
 
@@ -30,8 +30,8 @@ def openssl(*command):
 
 
 async def test_passes_are_signed_and_show_the_ticket(files, tmp_path):
-    wallets = configured(files)
-    settings = quick(apple_passes=wallets.apple_passes, google_passes=wallets.google_passes)
+    wallets = settings_with_wallets(files)
+    settings = fast_settings(apple_passes=wallets.apple_passes, google_passes=wallets.google_passes)
     async with running_platform(settings) as platform:
         event = await platform.open_event(venue="Town hall", hall="= Empore Süd\n[main]\nA: 1")
         registered = (await platform.register(event, person("Ada"))).json()

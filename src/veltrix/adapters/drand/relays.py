@@ -42,12 +42,12 @@ class DrandRelays:
         self._tls: ssl.SSLContext | None = None
 
     async def signature(self, round_number: int) -> str:
-        return (await self._verified(round_number)).signature
+        return (await self._fetch_verified(round_number)).signature
 
     async def latest_round(self) -> int:
-        return (await self._verified("latest")).round
+        return (await self._fetch_verified("latest")).round
 
-    async def _verified(self, requested: int | Literal["latest"]) -> _Round:
+    async def _fetch_verified(self, requested: int | Literal["latest"]) -> _Round:
         if not self._urls:
             raise Unavailable("no relay of drand is configured: set draws.beacon_urls")
         failures = []

@@ -88,7 +88,7 @@ def _surplus(
             yield partition
 
 
-def show(partitions: Iterable[int]) -> str:
+def format_ranges(partitions: Iterable[int]) -> str:
     """Format partition numbers as ranges, such as "0-3,7", for a member's key."""
     runs: list[list[int]] = []
     for number in sorted(partitions):
@@ -99,7 +99,7 @@ def show(partitions: Iterable[int]) -> str:
     return ",".join(f"{first}" if first == last else f"{first}-{last}" for first, last in runs)
 
 
-def parse(text: str) -> frozenset[int]:
+def parse_ranges(text: str) -> frozenset[int]:
     """Parse the output of `format_ranges`, ignoring malformed parts."""
     partitions: set[int] = set()
     for run in text.split(","):

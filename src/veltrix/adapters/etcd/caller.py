@@ -14,12 +14,12 @@ from veltrix.adapters.etcd.settings import EtcdSettings
 from veltrix.adapters.etcd.transport import (
     AUTHENTICATE,
     RANGE,
-    Answer,
     Endpoint,
     Metadata,
     Method,
-    Silent,
-    Stale,
+    NoResponse,
+    ResponseT,
+    StaleLogin,
     Stream,
     credentials_of,
 )
@@ -38,31 +38,33 @@ class Caller:
         credentials = credentials_of(settings)
         self._settings = settings
         self._endpoints = [Endpoint(address, credentials) for address in settings.endpoints]
-        self._at = 0
-        self._answered_s = -_FRESH_S
+        self._current_index = 0
+        self._last_response_s = -_FRESH_S
         self._token = ""
-        self._login = threading.Lock()
+        self._login_lock = threading.Lock()
 
-    def anywhere(self, method: Method[Answer], request: Message, timeout_s: float | None = None) -> Answer:
+    def call_idempotent(
+        self, method: Method[ResponseT], request: Message, timeout_s: float | None = None
+    ) -> ResponseT:
         """Make a call that may be repeated. Tries each endpoint once, each with its own deadline."""
-        return self._ask(method, request, timeout_s or self._settings.call_timeout_s, repeatable=True)
+        return self._call(method, request, timeout_s or self._settings.call_timeout_s, repeatable=True)
 
-    def once(self, method: Method[Answer], request: Message) -> Answer:
+    def call_once(self, method: Method[ResponseT], request: Message) -> ResponseT:
         """Make a call that must not be repeated. Raises `OutcomeUnknown` if a server may have received it."""
-        if time.monotonic() - self._answered_s > _FRESH_S:
+        if time.monotonic() - self._last_response_s > _FRESH_S:
             # Find a server that answers with a read first, so that a transaction is not lost on a dead one.
             key = f"{self._settings.prefix}/".encode()
-            self.anywhere(RANGE, rpc.RangeRequest(key=key, count_only=True))
-        return self._ask(method, request, self._settings.call_timeout_s, repeatable=False)
+            self.call_idempotent(RANGE, rpc.RangeRequest(key=key, count_only=True))
+        return self._call(method, request, self._settings.call_timeout_s, repeatable=False)
 
-    def stream(self, method: Method[Answer], requests: Iterator[Message]) -> Stream[Answer]:
+    def stream(self, method: Method[ResponseT], requests: Iterator[Message]) -> Stream[ResponseT]:
         """Start a streaming call at the current endpoint. If it breaks, pass its endpoint to `fail_over`."""
-        return self._endpoints[self._at].stream(method, requests, self._metadata())
+        return self._endpoints[self._current_index].stream(method, requests, self._metadata())
 
-    def leave(self, endpoint: Endpoint) -> None:
+    def fail_over(self, endpoint: Endpoint) -> None:
         """Switch to the next endpoint, if `endpoint` is still the current one."""
-        if self._endpoints[self._at] is endpoint:
-            self._at = (self._at + 1) % len(self._endpoints)
+        if self._endpoints[self._current_index] is endpoint:
+            self._current_index = (self._current_index + 1) % len(self._endpoints)
 
     def forget_login(self) -> None:
         """Log in again before the next call."""
@@ -73,50 +75,54 @@ class Caller:
         for endpoint in self._endpoints:
             endpoint.close()
 
-    def _ask(self, method: Method[Answer], request: Message, timeout_s: float, *, repeatable: bool) -> Answer:
+    def _call(
+        self, method: Method[ResponseT], request: Message, timeout_s: float, *, repeatable: bool
+    ) -> ResponseT:
         failures = []
         for _ in self._endpoints:
-            endpoint = self._endpoints[self._at]
+            endpoint = self._endpoints[self._current_index]
             try:
-                response = self._ask_logged_in(endpoint, method, request, timeout_s, repeatable=repeatable)
-            except Silent as error:
+                response = self._call_authenticated(
+                    endpoint, method, request, timeout_s, repeatable=repeatable
+                )
+            except NoResponse as error:
                 failures.append(str(error))
-                self.leave(endpoint)
+                self.fail_over(endpoint)
             except BaseException:
                 if not repeatable:
-                    self._answered_s = -_FRESH_S
+                    self._last_response_s = -_FRESH_S
                 raise
             else:
-                self._answered_s = time.monotonic()
+                self._last_response_s = time.monotonic()
                 return response
         raise Unavailable(
             f"no etcd endpoint answers ({'; '.join(failures)}); "
             "check that etcd runs and that etcd.endpoints names it"
         )
 
-    def _ask_logged_in(
+    def _call_authenticated(
         self,
         endpoint: Endpoint,
-        method: Method[Answer],
+        method: Method[ResponseT],
         request: Message,
         timeout_s: float,
         *,
         repeatable: bool,
-    ) -> Answer:
+    ) -> ResponseT:
         try:
-            return endpoint.ask(method, request, timeout_s, self._metadata(), repeatable=repeatable)
-        except Stale:
+            return endpoint.call(method, request, timeout_s, self._metadata(), repeatable=repeatable)
+        except StaleLogin:
             self.forget_login()
         try:
-            return endpoint.ask(method, request, timeout_s, self._metadata(), repeatable=repeatable)
-        except Stale as stale:  # a fresh login is refused: this member lags behind the others
-            raise Silent(str(stale)) from stale
+            return endpoint.call(method, request, timeout_s, self._metadata(), repeatable=repeatable)
+        except StaleLogin as stale:  # a fresh login is refused: this member lags behind the others
+            raise NoResponse(str(stale)) from stale
 
     def _metadata(self) -> Metadata:
         settings = self._settings
         if settings.username is None:
             return (_HAS_LEADER,)
-        with self._login:
+        with self._login_lock:
             if not self._token:
                 request = rpc.AuthenticateRequest(name=settings.username, password=settings.password or "")
                 self._token = self._log_in(request)
@@ -125,14 +131,14 @@ class Caller:
     def _log_in(self, request: rpc.AuthenticateRequest) -> str:
         failures = []
         for _ in self._endpoints:
-            endpoint = self._endpoints[self._at]
+            endpoint = self._endpoints[self._current_index]
             try:
-                response = endpoint.ask(
+                response = endpoint.call(
                     AUTHENTICATE, request, self._settings.call_timeout_s, (_HAS_LEADER,), repeatable=True
                 )
-            except (Silent, Stale) as error:
+            except (NoResponse, StaleLogin) as error:
                 failures.append(str(error))
-                self.leave(endpoint)
+                self.fail_over(endpoint)
             else:
                 return response.token
-        raise Silent("; ".join(failures))
+        raise NoResponse("; ".join(failures))

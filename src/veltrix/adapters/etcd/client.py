@@ -75,7 +75,7 @@ class Txn:
     reads: tuple[Entry | None, ...]
 
 
-def after(prefix: str) -> bytes:
+def prefix_end(prefix: str) -> bytes:
     """Return the exclusive end of the range of keys that begin with `prefix`."""
     encoded = prefix.encode()
     return encoded[:-1] + bytes([encoded[-1] + 1])
@@ -141,7 +141,7 @@ class EtcdClient:
             raise Unavailable("the etcd client is closed")
         return await asyncio.get_running_loop().run_in_executor(self._pool, call, *arguments)
 
-    def together(
+    def run_parallel(
         self, call: Callable[..., T], arguments: Sequence[tuple[object, ...]]
     ) -> list[T | PortError]:
         """Call a function with each argument tuple in parallel. A `PortError` is returned as the result."""
@@ -159,14 +159,14 @@ class EtcdClient:
         except RuntimeError:  # the pool is shut down
             return [Unavailable("the etcd client is closed") for _ in arguments]
 
-    def look(self, key: str) -> tuple[Entry | None, int]:
+    def get_with_revision(self, key: str) -> tuple[Entry | None, int]:
         """Read a key linearizably, and return its entry and the store's current revision."""
         listing = self._range(rpc.RangeRequest(key=key.encode()))
         return (listing.entries[0] if listing.entries else None), listing.revision
 
     def list(self, prefix: str) -> Listing:
         """Read all keys that begin with `prefix` linearizably, in sorted order."""
-        return self._range(rpc.RangeRequest(key=prefix.encode(), range_end=after(prefix)))
+        return self._range(rpc.RangeRequest(key=prefix.encode(), range_end=prefix_end(prefix)))
 
     def revision(self) -> Listing:
         """Read the store's current revision linearizably, as a listing without entries."""
@@ -179,7 +179,9 @@ class EtcdClient:
         otherwise: Sequence[rpc.RequestOp] = (),
     ) -> Txn:
         """Run `then` if all conditions hold, else `otherwise`. After `OutcomeUnknown`, read the keys back."""
-        response = self._caller.once(TXN, rpc.TxnRequest(compare=conditions, success=then, failure=otherwise))
+        response = self._caller.call_once(
+            TXN, rpc.TxnRequest(compare=conditions, success=then, failure=otherwise)
+        )
         reads = [
             Entry.of(response.response_range.kvs[0]) if response.response_range.kvs else None
             for response in response.responses
@@ -192,12 +194,12 @@ class EtcdClient:
 
         After `OutcomeUnknown`, retry with another id; the first lease expires by itself.
         """
-        return self._caller.once(LEASE_GRANT, rpc.LeaseGrantRequest(ID=lease, TTL=ttl_s)).TTL
+        return self._caller.call_once(LEASE_GRANT, rpc.LeaseGrantRequest(ID=lease, TTL=ttl_s)).TTL
 
     def lease_keep_alive(self, lease: int, timeout_s: float) -> int:
         """Renew a lease; returns how many seconds it lasts from now on. Raises `LeaseGone`."""
         request = rpc.LeaseKeepAliveRequest(ID=lease)
-        ttl_s = self._caller.anywhere(LEASE_KEEP_ALIVE, request, timeout_s).TTL
+        ttl_s = self._caller.call_idempotent(LEASE_KEEP_ALIVE, request, timeout_s).TTL
         if ttl_s <= 0:
             raise LeaseGone("the lease has ended")
         return ttl_s
@@ -205,26 +207,26 @@ class EtcdClient:
     def lease_revoke(self, lease: int) -> None:
         """End a lease and delete its keys. Does nothing if it has ended. May be repeated."""
         try:
-            self._caller.anywhere(LEASE_REVOKE, rpc.LeaseRevokeRequest(ID=lease))
+            self._caller.call_idempotent(LEASE_REVOKE, rpc.LeaseRevokeRequest(ID=lease))
         except LeaseGone:
             return
 
     def members(self) -> Sequence[rpc.Member]:
         """Return the members of the etcd cluster."""
-        return self._caller.anywhere(MEMBER_LIST, rpc.MemberListRequest()).members
+        return self._caller.call_idempotent(MEMBER_LIST, rpc.MemberListRequest()).members
 
     def watch(self, requests: Iterator[Message]) -> Stream[rpc.WatchResponse]:
         """Start a watch at the current endpoint. Use `Follower`, which also handles interruptions."""
         return self._caller.stream(WATCH, requests)
 
-    def broke(self, stream: Stream[rpc.WatchResponse], *, login: bool) -> None:
+    def report_broken_watch(self, stream: Stream[rpc.WatchResponse], *, login: bool) -> None:
         """Switch endpoints after a broken watch, and with `login` also log in again."""
-        self._caller.leave(stream.endpoint)
+        self._caller.fail_over(stream.endpoint)
         if login:
             self._caller.forget_login()
 
     def _range(self, request: rpc.RangeRequest) -> Listing:
-        response = self._caller.anywhere(RANGE, request)
+        response = self._caller.call_idempotent(RANGE, request)
         return Listing(
             tuple(Entry.of(kv) for kv in response.kvs), response.header.revision, response.header.cluster_id
         )

@@ -28,21 +28,21 @@ class EtcdClusterSettings:
         self._followers: dict[Follower, asyncio.Queue[SettingsDocument | None]] = {}
 
     async def get(self) -> SettingsDocument:
-        return (await self._client.run(self._standing))[0]
+        return (await self._client.run(self._read_current))[0]
 
     async def set(self, document: SettingsDocument) -> None:
         await self._client.run(self._set, document)
 
     async def restore(self, history: Sequence[SettingsDocument]) -> None:
         """Restore a history (newest first), unless etcd's version is at least as new or changes meanwhile."""
-        current, revision = await self._client.run(self._standing)
+        current, revision = await self._client.run(self._read_current)
         if current.version < history[0].version:
             changes = [put(self._history_key(document.version), _encode(document)) for document in history]
             changes.append(put(self._names.settings, _encode(history[0])))
             await self._client.run(self._client.txn, [changed_at(self._names.settings, revision)], changes)
 
     async def version(self, number: int) -> SettingsDocument | None:
-        entry, _ = await self._client.run(self._client.look, self._history_key(number))
+        entry, _ = await self._client.run(self._client.get_with_revision, self._history_key(number))
         return None if entry is None else _decode(entry)
 
     async def history(self) -> list[SettingsDocument]:
@@ -82,13 +82,13 @@ class EtcdClusterSettings:
         for updates in list(self._followers.values()):
             updates.put_nowait(None)
 
-    def _standing(self) -> tuple[SettingsDocument, int]:
+    def _read_current(self) -> tuple[SettingsDocument, int]:
         """Return the current settings and the revision of their key."""
-        entry, _ = self._client.look(self._names.settings)
+        entry, _ = self._client.get_with_revision(self._names.settings)
         return (SettingsDocument(), 0) if entry is None else (_decode(entry), entry.mod_revision)
 
     def _set(self, document: SettingsDocument) -> None:
-        current, revision = self._standing()
+        current, revision = self._read_current()
         if document.version != current.version + 1:
             raise Rejected(f"the current version is {current.version}, so {document.version} is not the next")
         value = _encode(document)
@@ -98,7 +98,7 @@ class EtcdClusterSettings:
         try:
             succeeded = self._client.txn([changed_at(self._names.settings, revision)], changes).succeeded
         except OutcomeUnknown:
-            if self._standing()[0] != document:
+            if self._read_current()[0] != document:
                 raise
             return
         if not succeeded:

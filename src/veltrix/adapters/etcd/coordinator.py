@@ -69,9 +69,11 @@ class EtcdCoordinator:
         self._client = client
         self._member = member
         self._loop = asyncio.get_running_loop()
-        self._follower = Follower(client, Names(client.prefix).coordination, self._listed, self._changed)
-        self._reconciler = Reconciler(client, group, member, self._loop, self._follower.list_anew)
-        self._lease = Lease(client, self._begun, self._reconciler.lease_ended)
+        self._follower = Follower(
+            client, Names(client.prefix).coordination, self._on_listing, self._on_changes
+        )
+        self._reconciler = Reconciler(client, group, member, self._loop, self._follower.relist)
+        self._lease = Lease(client, self._on_lease, self._reconciler.lease_ended)
         self._joined = asyncio.Event()
         self._closed = False
 
@@ -194,21 +196,21 @@ class EtcdCoordinator:
         self._follower.close()
 
     # -- called by the threads of the lease and of the watch -------------------------------------
-    def _begun(self, lease: int) -> None:
+    def _on_lease(self, lease: int) -> None:
         self._reconciler.lease_begun(lease)
         self._maybe_joined()
 
-    def _listed(self, listing: Listing) -> None:
+    def _on_listing(self, listing: Listing) -> None:
         with self._reconciler.lock:
-            self._reconciler.cache.listed(listing)
+            self._reconciler.cache.apply_listing(listing)
             self._reconciler.listed = True
             self._reconciler.wake()
         self._maybe_joined()
 
-    def _changed(self, changes: Sequence[Change]) -> None:
+    def _on_changes(self, changes: Sequence[Change]) -> None:
         with self._reconciler.lock:
             for change in changes:
-                self._reconciler.cache.changed(change)
+                self._reconciler.cache.apply_change(change)
             self._reconciler.wake()
 
     def _maybe_joined(self) -> None:

@@ -29,7 +29,7 @@ def epoch_of(entry: Entry | None) -> int:
 
 def newest_term(client: EtcdClient) -> Term:
     """Return an upper bound of all terms granted so far: the epoch and etcd's current revision."""
-    entry, revision = client.look(Names(client.prefix).epoch)
+    entry, revision = client.get_with_revision(Names(client.prefix).epoch)
     return Term(epoch_of(entry), revision)
 
 
@@ -49,7 +49,7 @@ def raise_epoch(client: EtcdClient, to: int | None = None, ledger_epoch: int = 0
     Raises `Rejected` if `to` is not greater than the current epoch.
     """
     key = Names(client.prefix).epoch
-    entry, _ = client.look(key)
+    entry, _ = client.get_with_revision(key)
     current = epoch_of(entry)
     new_epoch = max(current, ledger_epoch) + 1 if to is None else to
     if new_epoch <= current:
@@ -62,7 +62,10 @@ def prepare_epoch(client: EtcdClient) -> bool:
     """Write the first epoch if there is none; returns whether it was written. Several processes may call it
     at the same time."""
     key = Names(client.prefix).epoch
-    return client.look(key)[0] is None and client.txn([changed_at(key, 0)], [put(key, b"1")]).succeeded
+    return (
+        client.get_with_revision(key)[0] is None
+        and client.txn([changed_at(key, 0)], [put(key, b"1")]).succeeded
+    )
 
 
 def record_log(client: EtcdClient, log: LogIdentity) -> None:
@@ -80,7 +83,7 @@ def _write(client: EtcdClient, key: str, entry: Entry | None, value: bytes) -> N
     try:
         result = client.txn([condition], [put(key, value)], [read(key)])
     except OutcomeUnknown:
-        current, _ = client.look(key)
+        current, _ = client.get_with_revision(key)
         if current is None or current.value != value:
             raise
         return

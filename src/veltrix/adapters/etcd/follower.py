@@ -19,13 +19,13 @@ from contextlib import suppress
 from typing import Final
 
 from veltrix.adapters.etcd import rpc_pb2 as rpc
-from veltrix.adapters.etcd.client import Entry, EtcdClient, Listing, after
-from veltrix.adapters.etcd.transport import Stale, Stream, tells_stale_login
+from veltrix.adapters.etcd.client import Entry, EtcdClient, Listing, prefix_end
+from veltrix.adapters.etcd.transport import StaleLogin, Stream, is_stale_login
 from veltrix.ports.errors import PortError, Unavailable
 
 _log = logging.getLogger(__name__)
 
-_ASK_S: Final = 1.0
+_PROGRESS_INTERVAL_S: Final = 1.0
 _SILENCE_MAX_S: Final = 3.0
 _RETRY_MIN_S: Final = 0.05
 _RETRY_MAX_S: Final = 0.5
@@ -63,14 +63,14 @@ class Follower:
         self._changed = changed
         self._closing = threading.Event()
         self._stream: Stream[rpc.WatchResponse] | None = None
-        self._heard_s = 0.0
+        self._last_response_s = 0.0
         self._thread = threading.Thread(target=self._run, name=f"etcd-follow {prefix}", daemon=True)
 
     def start(self) -> None:
         """Start the thread, which begins by listing the keys."""
         self._thread.start()
 
-    def list_anew(self) -> None:
+    def relist(self) -> None:
         """Interrupt the watch, so that it begins again with a listing."""
         if (stream := self._stream) is not None:
             stream.cancel()
@@ -78,7 +78,7 @@ class Follower:
     def close(self) -> None:
         """Stop and wait for the thread. Safe to call twice."""
         self._closing.set()
-        self.list_anew()
+        self.relist()
         if self._thread.is_alive():
             self._thread.join(_JOIN_S)
 
@@ -102,16 +102,16 @@ class Follower:
         ended = threading.Event()
         stream = self._client.watch(self._requests(ended))
         self._stream = stream
-        self._heard_s = time.monotonic()
+        self._last_response_s = time.monotonic()
         stale = False
         try:
             if self._closing.is_set():
                 return
             for response in stream:
-                self._heard_s = time.monotonic()
-                self._take(response)
+                self._last_response_s = time.monotonic()
+                self._handle_response(response)
             raise Unavailable(f"{stream.endpoint.address}: the watch ended")
-        except Stale:
+        except StaleLogin:
             stale = True
             raise
         finally:
@@ -120,13 +120,13 @@ class Follower:
             with suppress(Exception):  # the stream has ended, so its errors do not matter
                 stream.cancel()
             if not self._closing.is_set():
-                self._client.broke(stream, login=stale)
+                self._client.report_broken_watch(stream, login=stale)
 
-    def _take(self, response: rpc.WatchResponse) -> None:
+    def _handle_response(self, response: rpc.WatchResponse) -> None:
         if response.canceled:
             # Some versions say "permission denied" for a stale login too.
-            if tells_stale_login(response.cancel_reason) or "permission" in response.cancel_reason:
-                raise Stale(response.cancel_reason)
+            if is_stale_login(response.cancel_reason) or "permission" in response.cancel_reason:
+                raise StaleLogin(response.cancel_reason)
             raise Unavailable(f"etcd ended the watch: {response.cancel_reason or 'no reason given'}")
         if response.created:
             self._listed(self._client.list(self._prefix))
@@ -139,9 +139,11 @@ class Follower:
         gRPC iterates this in its own thread, which therefore also detects when etcd stops responding.
         """
         key = self._prefix.encode()
-        yield rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=key, range_end=after(self._prefix)))
-        while not ended.wait(_ASK_S) and not self._closing.is_set():
-            if time.monotonic() - self._heard_s > _SILENCE_MAX_S:
-                self.list_anew()
+        yield rpc.WatchRequest(
+            create_request=rpc.WatchCreateRequest(key=key, range_end=prefix_end(self._prefix))
+        )
+        while not ended.wait(_PROGRESS_INTERVAL_S) and not self._closing.is_set():
+            if time.monotonic() - self._last_response_s > _SILENCE_MAX_S:
+                self.relist()
                 return
             yield rpc.WatchRequest(progress_request=rpc.WatchProgressRequest())

@@ -21,7 +21,7 @@ from veltrix.adapters.etcd.transport import (
     STATUS,
     Endpoint,
     Metadata,
-    Stale,
+    StaleLogin,
     credentials_of,
 )
 from veltrix.ports.errors import Mismatch, PortError
@@ -74,14 +74,14 @@ class Inspection:
 async def inspect_etcd(settings: EtcdSettings, *, patroni: str = "/service/") -> Inspection:
     """Inspect every endpoint and the cluster. An endpoint that does not answer is listed with the reason."""
     servers = await asyncio.gather(
-        *(asyncio.to_thread(_look, settings, address) for address in settings.endpoints)
+        *(asyncio.to_thread(_inspect_endpoint, settings, address) for address in settings.endpoints)
     )
     try:
         client = await EtcdClient.open(settings)
     except PortError as error:
         return Inspection(tuple(servers), error=str(error))
     try:
-        return await client.run(_cluster, client, tuple(servers), patroni)
+        return await client.run(_inspect_cluster, client, tuple(servers), patroni)
     except PortError as error:
         return Inspection(tuple(servers), error=str(error))
     finally:
@@ -99,7 +99,7 @@ async def owned_resources(settings: EtcdSettings) -> frozenset[str]:
     return frozenset(entry.key.removeprefix(owners) for entry in listing.entries)
 
 
-def _cluster(client: EtcdClient, servers: tuple[Server, ...], patroni: str) -> Inspection:
+def _inspect_cluster(client: EtcdClient, servers: tuple[Server, ...], patroni: str) -> Inspection:
     members = tuple(
         Member(member.name, tuple(member.clientURLs), tuple(member.peerURLs), member.isLearner)
         for member in client.members()
@@ -113,7 +113,7 @@ def _cluster(client: EtcdClient, servers: tuple[Server, ...], patroni: str) -> I
     return Inspection(servers, "", members, min_ttl_s, patroni_keys)
 
 
-def _look(settings: EtcdSettings, address: str) -> Server:
+def _inspect_endpoint(settings: EtcdSettings, address: str) -> Server:
     try:
         endpoint = Endpoint(address, credentials_of(settings))
     except PortError as error:
@@ -136,14 +136,16 @@ def _status(endpoint: Endpoint, settings: EtcdSettings) -> rpc.StatusResponse | 
     """Return a member's status, or None if this user may not read it. etcd 3.6 and later require a login."""
     timeout_s = settings.call_timeout_s
     try:
-        return endpoint.ask(STATUS, rpc.StatusRequest(), timeout_s, (), repeatable=True)
-    except Stale:
+        return endpoint.call(STATUS, rpc.StatusRequest(), timeout_s, (), repeatable=True)
+    except StaleLogin:
         if settings.username is None:
             raise
     login = rpc.AuthenticateRequest(name=settings.username, password=settings.password or "")
-    metadata: Metadata = (("token", endpoint.ask(AUTHENTICATE, login, timeout_s, (), repeatable=True).token),)
+    metadata: Metadata = (
+        ("token", endpoint.call(AUTHENTICATE, login, timeout_s, (), repeatable=True).token),
+    )
     try:
-        return endpoint.ask(STATUS, rpc.StatusRequest(), timeout_s, metadata, repeatable=True)
+        return endpoint.call(STATUS, rpc.StatusRequest(), timeout_s, metadata, repeatable=True)
     except Mismatch:
         return None
 

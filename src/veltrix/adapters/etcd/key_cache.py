@@ -17,60 +17,60 @@ class KeyCache:
 
     def __init__(self) -> None:
         self._entries: dict[str, Entry] = {}
-        self._known: dict[str, int] = {}
+        self._key_revisions: dict[str, int] = {}
         self._listed_at = 0
         self._cluster_id = 0
         self.revision = 0
-        self.forgotten = 0
+        self.resets = 0
 
     def get(self, key: str) -> Entry | None:
         return self._entries.get(key)
 
-    def below(self, prefix: str) -> Iterator[tuple[str, Entry]]:
+    def with_prefix(self, prefix: str) -> Iterator[tuple[str, Entry]]:
         """Yield the rest of the key and the entry, for each key that begins with `prefix`."""
         for key, entry in self._entries.items():
             if key.startswith(prefix):
                 yield key.removeprefix(prefix), entry
 
-    def listed(self, listing: Listing) -> None:
+    def apply_listing(self, listing: Listing) -> None:
         """Replace all entries by a listing. If etcd went back in time, everything known before is dropped."""
         if listing.cluster_id != self._cluster_id or listing.revision < self._listed_at:
-            self.forget()
+            self.reset()
         self._cluster_id, self._listed_at = listing.cluster_id, listing.revision
         self.revision = max(self.revision, listing.revision)
         listed = {entry.key: entry for entry in listing.entries}
         for key in [key for key in self._entries if key not in listed]:
-            self.gone(key, listing.revision)
+            self.record_deletion(key, listing.revision)
         for entry in listing.entries:
-            self.stands(entry)
+            self.record_entry(entry)
 
-    def forget(self) -> None:
+    def reset(self) -> None:
         """Drop all entries, because etcd was restored to an older state."""
         self._entries.clear()
-        self._known.clear()
+        self._key_revisions.clear()
         self.revision = 0
-        self.forgotten += 1
+        self.resets += 1
 
-    def changed(self, change: Change) -> None:
+    def apply_change(self, change: Change) -> None:
         """Apply one change from the watch."""
         self._listed_at = max(self._listed_at, change.revision)
         if change.entry is not None:
-            self.stands(change.entry)
+            self.record_entry(change.entry)
         else:
-            self.gone(change.key, change.revision)
+            self.record_deletion(change.key, change.revision)
 
-    def stands(self, entry: Entry) -> None:
+    def record_entry(self, entry: Entry) -> None:
         """Store an entry, unless a newer revision of its key is known."""
         self.revision = max(self.revision, entry.mod_revision)
-        if entry.mod_revision >= self._known.get(entry.key, 0):
-            self._known[entry.key] = entry.mod_revision
+        if entry.mod_revision >= self._key_revisions.get(entry.key, 0):
+            self._key_revisions[entry.key] = entry.mod_revision
             self._entries[entry.key] = entry
 
-    def gone(self, key: str, revision: int) -> None:
+    def record_deletion(self, key: str, revision: int) -> None:
         """Record that a key does not exist, as of a revision."""
         self.revision = max(self.revision, revision)
-        if revision >= self._known.get(key, 0):
-            self._known[key] = revision
+        if revision >= self._key_revisions.get(key, 0):
+            self._key_revisions[key] = revision
             self._entries.pop(key, None)
 
     def lease_ended(self, lease: int) -> None:

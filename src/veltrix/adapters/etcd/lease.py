@@ -64,7 +64,7 @@ class Lease:
     def _run(self) -> None:
         while not self._closing.is_set():
             try:
-                self._begin() if not self.number else self._renew()
+                self._grant() if not self.number else self._renew()
                 wait_s = self._ttl_s / _RENEWALS
             except LeaseGone:
                 number, self.number, self.deadline_s = self.number, 0, 0.0
@@ -81,7 +81,7 @@ class Lease:
                 wait_s = _RETRY_S
             self._closing.wait(wait_s)
 
-    def _begin(self) -> None:
+    def _grant(self) -> None:
         # A new number for each attempt: if the answer is lost, that lease simply expires.
         number = secrets.randbits(62) + 1
         sent_s = time.monotonic()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from veltrix.adapters.etcd.assignment import parse
+from veltrix.adapters.etcd.assignment import parse_ranges
 
 
 class Membership(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -33,4 +33,4 @@ class Membership(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def partitions(self) -> frozenset[int]:
-        return parse(self.wants)
+        return parse_ranges(self.wants)

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from veltrix.adapters.etcd import rpc_pb2 as rpc
-from veltrix.adapters.etcd.assignment import Member, show, spread
+from veltrix.adapters.etcd.assignment import Member, format_ranges, spread
 from veltrix.adapters.etcd.client import Entry, EtcdClient, Txn, created_at, delete, put, read
 from veltrix.adapters.etcd.epoch import epoch_of
 from veltrix.adapters.etcd.key_cache import KeyCache
@@ -195,27 +195,27 @@ class Reconciler:
                 if self._closing:
                     return
                 self._woken = False
-                work = self._work()
+                work = self._plan_round()
                 wait_s = _HEALTH_CHECK_S if self._wanted() else _IDLE_S
             try:
-                self._do(work)
+                self._execute(work)
             except PortError as error:
                 _log.info("etcd could not be asked: %s", error)
-                wait_s = self._again()
+                wait_s = self._schedule_retry()
             except Exception:  # a bug must not end the only thread that acquires and releases
                 _log.exception("a round failed")
-                wait_s = self._again()
+                wait_s = self._schedule_retry()
 
-    def _again(self) -> float:
+    def _schedule_retry(self) -> float:
         time.sleep(_RETRY_S)
         with self.lock:
             self.wake()
         return _IDLE_S
 
-    def _work(self) -> _Work:
+    def _plan_round(self) -> _Work:
         """Return the requests of the next round."""
         ceded = self._ceded()
-        self._lose(ceded)
+        self._end_lost_grants(ceded)
         work = _Work(self.lease)
         if not self.lease or not self.listed:
             return work
@@ -224,16 +224,16 @@ class Reconciler:
         if cached is None or cached.value != membership or cached.lease != self.lease:
             work.membership = membership
         member_name = self._member.encode()
-        for resource, entry in self.cache.below(self._names.owners):
+        for resource, entry in self.cache.with_prefix(self._names.owners):
             if entry.value == member_name and resource not in self._owned:
                 work.delete.append(entry)
         self._forget_released()
-        work.take = [resource for resource in self._plan() if resource not in ceded]
+        work.take = [resource for resource in self._resources_to_take() if resource not in ceded]
         return work
 
     def _others(self, prefix: str) -> list[Membership]:
         """Return the announcements of the other members whose keys begin with `prefix`."""
-        entries = (entry for _, entry in self.cache.below(prefix) if entry.key != self._membership_key)
+        entries = (entry for _, entry in self.cache.with_prefix(prefix) if entry.key != self._membership_key)
         return [Membership.decode(entry.value) for entry in entries]
 
     def _ceded(self) -> set[str]:
@@ -253,7 +253,7 @@ class Reconciler:
             return set()
         return {f"{PARTITION}{number}" for other in healthy for number in other.partitions}
 
-    def _lose(self, ceded: set[str]) -> None:
+    def _end_lost_grants(self, ceded: set[str]) -> None:
         """End grants that are ceded, whose key is gone or replaced, or whose hand-over is overdue."""
         now_s = time.monotonic()
         for resource, owned in list(self._owned.items()):
@@ -262,7 +262,7 @@ class Reconciler:
             is_overdue = owned.leaving_s and now_s - owned.leaving_s > _HAND_OVER_MAX_S
             if gone or is_overdue or resource in ceded:
                 del self._owned[resource]
-                self._tell(owned.grant.lost.set)
+                self._call_on_loop(owned.grant.lost.set)
 
     def _wanted(self) -> set[str]:
         """Return the partitions that this member owns or waits for."""
@@ -270,7 +270,7 @@ class Reconciler:
         return {resource for resource in (*self._owned, *claimed) if resource.startswith(PARTITION)}
 
     def _membership(self, ceded: set[str]) -> bytes:
-        wants = show(int(resource.removeprefix(PARTITION)) for resource in self._wanted() - ceded)
+        wants = format_ranges(int(resource.removeprefix(PARTITION)) for resource in self._wanted() - ceded)
         return Membership(wants, NEWEST_RULES, self._clock_s, slow=self._is_slow).encode()
 
     def _forget_released(self) -> None:
@@ -279,11 +279,11 @@ class Reconciler:
             entry = self.cache.get(key)
             if entry is None or entry.value != self._member.encode():
                 for recorded in self._released.pop(key):
-                    self._tell(_settle, recorded)
+                    self._call_on_loop(_settle, recorded)
 
-    def _plan(self) -> list[str]:
+    def _resources_to_take(self) -> list[str]:
         """Return the resources to campaign for, in the order of the claims."""
-        partitions = self._partitions()
+        partitions = self._rebalance()
         taking: list[str] = []
         for claim in self._claims:
             for resource in claim.resources:
@@ -295,15 +295,15 @@ class Reconciler:
                 break
         return taking
 
-    def _partitions(self) -> set[str]:
+    def _rebalance(self) -> set[str]:
         """Return the partitions that this member should take, and start handing over its surplus."""
         members = {
             name: Member(entry.create_revision, Membership.decode(entry.value).partitions)
-            for name, entry in self.cache.below(f"{self._names.members}{self._group}/")
+            for name, entry in self.cache.with_prefix(f"{self._names.members}{self._group}/")
         }
         owners = {
             int(number): entry.value.decode()
-            for number, entry in self.cache.below(self._names.owners + PARTITION)
+            for number, entry in self.cache.with_prefix(self._names.owners + PARTITION)
             if number.isdecimal()
         }
         leaving = [
@@ -314,25 +314,27 @@ class Reconciler:
             owned = self._owned.get(f"{PARTITION}{number}")
             if owned is not None:
                 owned.leaving_s = time.monotonic()
-                self._tell(owned.grant.lost.set)
+                self._call_on_loop(owned.grant.lost.set)
         if plan.give:
-            _log.info("handing over partitions %s", show(plan.give))
+            _log.info("handing over partitions %s", format_ranges(plan.give))
         return {f"{PARTITION}{number}" for number in plan.take}
 
-    def _do(self, work: _Work) -> None:
+    def _execute(self, work: _Work) -> None:
         """Send a round's requests, apply those that succeed, and then raise the first error."""
         if work.membership is not None:
             self._announce(work.membership, work.lease)
         results: list[Any] = []
         if work.delete:
-            results += self._client.together(self._delete, [(entry,) for entry in work.delete])
+            results += self._client.run_parallel(self._delete, [(entry,) for entry in work.delete])
         if work.take:
-            results += self._client.together(self._take, [(resource, work.lease) for resource in work.take])
+            results += self._client.run_parallel(
+                self._take, [(resource, work.lease) for resource in work.take]
+            )
         for result in results:
             if isinstance(result, PortError):
                 raise result
 
-    def _ask(
+    def _transact(
         self,
         conditions: Sequence[rpc.Compare],
         then: Sequence[rpc.RequestOp],
@@ -341,49 +343,49 @@ class Reconciler:
         """Run a transaction. If its revision is lower than one seen before it was sent, etcd was restored to
         an older state, perhaps before the watch has noticed. Then all keys must be listed again first."""
         with self.lock:
-            known_revision, resets = self.cache.revision, self.cache.forgotten
+            known_revision, resets = self.cache.revision, self.cache.resets
         result = self._client.txn(conditions, then, otherwise)
         with self.lock:
-            if result.revision >= known_revision or self.cache.forgotten != resets:
+            if result.revision >= known_revision or self.cache.resets != resets:
                 return result
-            self.cache.forget()
+            self.cache.reset()
             self.listed = False
         self._list_anew()
         raise Unavailable(f"etcd went back from revision {known_revision} to {result.revision}")
 
     def _announce(self, membership: bytes, lease: int) -> None:
         key = self._membership_key
-        result = self._ask([], [put(key, membership, lease), read(key)])
-        self._see(key, result)
+        result = self._transact([], [put(key, membership, lease), read(key)])
+        self._cache_read(key, result)
 
     def _delete(self, entry: Entry) -> None:
         """Delete one of our keys, unless it was created again meanwhile."""
-        result = self._ask(
+        result = self._transact(
             [created_at(entry.key, entry.create_revision)], [delete(entry.key)], [read(entry.key)]
         )
         with self.lock:
             if result.succeeded:
-                self.cache.gone(entry.key, result.revision)
+                self.cache.record_deletion(entry.key, result.revision)
             self.wake()
         if not result.succeeded:
-            self._see(entry.key, result)
+            self._cache_read(entry.key, result)
 
     def _take(self, resource: str, lease: int) -> None:
         """Try once to create the resource's key. If another process owns the resource, cache that key."""
         key = self._names.owners + resource
-        result = self._ask(
+        result = self._transact(
             [created_at(key, 0)],
             [put(key, self._member.encode(), lease), read(key), read(self._names.epoch)],
             [read(key)],
         )
         if not result.succeeded:
-            self._see(key, result)
+            self._cache_read(key, result)
             return
         entry, epoch = result.reads
         assert entry is not None, "it was put in the same transaction"
         term = Term(epoch_of(epoch), entry.create_revision)
         with self.lock:
-            self.cache.stands(entry)
+            self.cache.record_entry(entry)
             self.wake()
             claim = next((claim for claim in self._claims if resource in claim.resources), None)
             if claim is None or self._closing:
@@ -391,16 +393,16 @@ class Reconciler:
             self._claims.remove(claim)
             grant = Grant(resource, term, self._member)
             self._owned[resource] = _Owned(grant, entry)
-        self._tell(self._deliver, claim, grant)
+        self._call_on_loop(self._deliver, claim, grant)
 
-    def _see(self, key: str, result: Txn) -> None:
+    def _cache_read(self, key: str, result: Txn) -> None:
         """Update the known keys from a transaction's read."""
         [entry] = result.reads
         with self.lock:
             if entry is None:
-                self.cache.gone(key, result.revision)
+                self.cache.record_deletion(key, result.revision)
             else:
-                self.cache.stands(entry)
+                self.cache.record_entry(entry)
             self.wake()
 
     def _deliver(self, claim: Claim, grant: Grant) -> None:
@@ -410,7 +412,7 @@ class Reconciler:
         else:
             claim.future.set_result(grant)
 
-    def _tell(self, callback: Callable[..., object], *arguments: object) -> None:
+    def _call_on_loop(self, callback: Callable[..., object], *arguments: object) -> None:
         try:
             self._loop.call_soon_threadsafe(callback, *arguments)
         except RuntimeError:  # the event loop is closed, so nobody waits

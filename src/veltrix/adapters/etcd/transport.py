@@ -12,7 +12,7 @@ from veltrix.adapters.etcd import rpc_pb2 as rpc
 from veltrix.adapters.etcd.settings import EtcdSettings
 from veltrix.ports.errors import Mismatch, OutcomeUnknown, PortError, Rejected, Unavailable
 
-Answer = TypeVar("Answer", bound=Message)
+ResponseT = TypeVar("ResponseT", bound=Message)
 
 _MESSAGE_MAX_BYTES: Final = 64 * 1024 * 1024
 _OPTIONS: Final = [
@@ -30,18 +30,18 @@ class LeaseGone(PortError):
     """The lease has ended, and etcd has deleted all its keys."""
 
 
-class Silent(Unavailable):
+class NoResponse(Unavailable):
     """This endpoint did not answer and did not execute the call, so it may be sent to the next one."""
 
 
-class Stale(PortError):
+class StaleLogin(PortError):
     """The login is no longer valid; nothing was executed."""
 
 
-class Method(Generic[Answer]):
+class Method(Generic[ResponseT]):
     """One method of etcd's API: its path, its response parser, and whether it streams."""
 
-    def __init__(self, path: str, parse: Callable[[bytes], Answer], *, streams: bool = False) -> None:
+    def __init__(self, path: str, parse: Callable[[bytes], ResponseT], *, streams: bool = False) -> None:
         self.path = f"/etcdserverpb.{path}"
         self.parse = parse
         self.streams = streams
@@ -72,38 +72,38 @@ class Endpoint:
         )
         self._callables: dict[str, Any] = {}
 
-    def ask(
+    def call(
         self,
-        method: Method[Answer],
+        method: Method[ResponseT],
         request: Message,
         timeout_s: float,
         metadata: Metadata,
         *,
         repeatable: bool,
-    ) -> Answer:
+    ) -> ResponseT:
         """Make a unary call. Raises the errors of `translate`."""
         try:
             if method.streams:
                 call = self._callable(method)(iter([request]), timeout=timeout_s, metadata=metadata)
-                return cast(Answer, next(call))
-            return cast(Answer, self._callable(method)(request, timeout=timeout_s, metadata=metadata))
+                return cast(ResponseT, next(call))
+            return cast(ResponseT, self._callable(method)(request, timeout=timeout_s, metadata=metadata))
         except grpc.RpcError as error:
             translate(error, self.address, repeatable=repeatable)
         except StopIteration:
-            raise Silent(f"{self.address}: the stream ended without an answer") from None
+            raise NoResponse(f"{self.address}: the stream ended without an answer") from None
         except ValueError as error:  # gRPC raises this once the channel is closed
-            raise Silent(f"{self.address}: {error}") from error
+            raise NoResponse(f"{self.address}: {error}") from error
 
     def stream(
-        self, method: Method[Answer], requests: Iterator[Message], metadata: Metadata
-    ) -> Stream[Answer]:
+        self, method: Method[ResponseT], requests: Iterator[Message], metadata: Metadata
+    ) -> Stream[ResponseT]:
         """Start a streaming call, without a deadline."""
         try:
             return Stream(self, self._callable(method)(requests, metadata=metadata))
         except ValueError as error:
-            raise Silent(f"{self.address}: {error}") from error
+            raise NoResponse(f"{self.address}: {error}") from error
 
-    def _callable(self, method: Method[Answer]) -> Any:
+    def _callable(self, method: Method[ResponseT]) -> Any:
         stub = self._callables.get(method.path)
         if stub is None:
             create_stub = self._channel.stream_stream if method.streams else self._channel.unary_unary
@@ -116,14 +116,14 @@ class Endpoint:
         self._channel.close()
 
 
-class Stream(Generic[Answer]):
+class Stream(Generic[ResponseT]):
     """The responses of a streaming call. Iteration raises a `PortError` when the stream breaks."""
 
     def __init__(self, endpoint: Endpoint, call: Any) -> None:
         self.endpoint = endpoint
         self._call = call
 
-    def __iter__(self) -> Iterator[Answer]:
+    def __iter__(self) -> Iterator[ResponseT]:
         try:
             yield from self._call
         except grpc.RpcError as error:
@@ -172,7 +172,7 @@ _STALE: Final = (
 )
 
 
-def tells_stale_login(message: str) -> bool:
+def is_stale_login(message: str) -> bool:
     """Whether a message of etcd says that the login is no longer valid."""
     return any(marker in message for marker in _STALE)
 
@@ -181,8 +181,8 @@ def translate(error: grpc.RpcError, address: str, *, repeatable: bool) -> NoRetu
     """Raise the `PortError` for a gRPC error. `repeatable` says whether the call is idempotent."""
     code, details = cast(grpc.Call, error).code(), cast(grpc.Call, error).details() or ""
     message = f"{address}: {details or code.name}"
-    if tells_stale_login(details):
-        raise Stale(message) from error
+    if is_stale_login(details):
+        raise StaleLogin(message) from error
     if code is grpc.StatusCode.NOT_FOUND and "lease" in details:
         raise LeaseGone(message) from error
     if code in (grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAUTHENTICATED):
@@ -207,5 +207,5 @@ def translate(error: grpc.RpcError, address: str, *, repeatable: bool) -> NoRetu
     if repeatable or (
         code is grpc.StatusCode.UNAVAILABLE and any(marker in details for marker in _NOT_TRIED)
     ):
-        raise Silent(message) from error
+        raise NoResponse(message) from error
     raise OutcomeUnknown(message) from error

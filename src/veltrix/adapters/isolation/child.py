@@ -22,14 +22,14 @@ USAGE: Final = struct.Struct("dq")
 _NAME_MAX_BYTES: Final = 1_000
 _NICENESS: Final = 10
 """Workers have a lower priority than the service, so that registrations come first."""
-_BACKGROUND: Final = 19
+_BACKGROUND_NICENESS: Final = 19
 """The lowest priority, for tasks that no user is waiting for."""
 
 
 def main(folder: str, channel_fd: str, *limits: str) -> int:
     """Run tasks until one fails; returns the exit code."""
     memory_bytes, file_bytes, cpu_s = map(int, limits[:3])
-    os.nice(_BACKGROUND if limits[3:] else _NICENESS)
+    os.nice(_BACKGROUND_NICENESS if limits[3:] else _NICENESS)
     for kind, soft_limit, margin in (
         (resource.RLIMIT_AS, memory_bytes, 0),
         (resource.RLIMIT_FSIZE, file_bytes, 0),

@@ -36,12 +36,12 @@ class Processes:
     """Runs at most `at_once` tasks at the same time; others wait."""
 
     def __init__(self, at_once: int) -> None:
-        self._turns = asyncio.Semaphore(at_once)
+        self._semaphore = asyncio.Semaphore(at_once)
         self._idle: dict[_Worker, asyncio.Task[None]] = {}
 
     async def run(self, task: Task, content: AsyncIterable[bytes], limits: Limits) -> BinaryIO:
         """Run a task; returns its output. Its other files are in a folder that is removed."""
-        async with self._turns, AsyncExitStack() as on_failure:
+        async with self._semaphore, AsyncExitStack() as on_failure:
             # A file without a name, so that nothing can remain of it.
             output = on_failure.enter_context(tempfile.TemporaryFile())  # noqa: SIM115 - in a stack
             worker = self._take_idle(limits) or await _start_worker(limits)
@@ -106,7 +106,7 @@ class _Worker:
                 is_spent = cpu_s >= WARM_WORKER_CPU_S or grown_bytes >= WARM_WORKER_MAX_BYTES
                 return not (is_spent or self._has_files())
         code = await self.process.wait()
-        raise TaskFailed(_FAILURES.get(code, Limit.CRASHED), _last_words(self.errors, code))
+        raise TaskFailed(_FAILURES.get(code, Limit.CRASHED), _describe_exit(self.errors, code))
 
     def _has_files(self) -> bool:
         return any(Path(self.folder).iterdir())
@@ -145,7 +145,7 @@ async def _start_worker(limits: Limits) -> _Worker:
         return _Worker(limits, process, channel, folder, errors, resources.pop_all())
 
 
-def _last_words(errors: BinaryIO, code: int) -> str:
+def _describe_exit(errors: BinaryIO, code: int) -> str:
     """Return the exit code and exception type. The message is omitted, because it may quote the input."""
     size = errors.seek(0, os.SEEK_END)
     errors.seek(max(0, size - _ERROR_MAX_BYTES))

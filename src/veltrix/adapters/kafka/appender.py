@@ -16,9 +16,9 @@ from typing import Final
 
 from confluent_kafka import KafkaError, KafkaException, Message
 
-from veltrix.adapters.kafka.errors import error_of, of_delivery
+from veltrix.adapters.kafka.errors import delivery_error, error_of
 from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer
-from veltrix.adapters.kafka.statistics import tell_of
+from veltrix.adapters.kafka.statistics import statistics_callback
 from veltrix.adapters.kafka.threads import PolledProducer
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
@@ -29,7 +29,7 @@ REPLY_TO: Final = "reply-to"
 QUEUE_MAX_RECORDS: Final = 100_000
 QUEUE_MAX_BYTES: Final = 64 * 1024 * 1024
 _SWEEP_S: Final = 0.1
-_FULL_S: Final = 0.005
+_QUEUE_FULL_RETRY_S: Final = 0.005
 
 Headers = list[tuple[str, str | bytes | None]]
 
@@ -66,19 +66,19 @@ class _Append:
             self.append_ms = message.timestamp()[1]
         else:
             self.error = error
-            self.client.failed(error)
+            self.client.report_failure(error)
         self.client.delivered.append(self)
 
 
 class _Lane:
     """The appends of one partition: the queued ones, and the number in flight."""
 
-    __slots__ = ("last_offset", "partition", "under_way", "waiting")
+    __slots__ = ("in_flight", "last_offset", "partition", "waiting")
 
     def __init__(self, partition: int) -> None:
         self.partition = partition
         self.waiting: deque[_Append] = deque()
-        self.under_way = 0
+        self.in_flight = 0
         self.last_offset = -1
 
 
@@ -87,7 +87,7 @@ class Appender:
 
     def __init__(self, settings: KafkaSettings, topic: str, partitions: int) -> None:
         self._config = durable_producer(settings)
-        self._tell = tell_of(settings.meters, "log-append")
+        self._report_statistics = statistics_callback(settings.meters, "log-append")
         self._timeout_s = settings.delivery_timeout_s
         self._topic = topic
         self._lanes = [_Lane(partition) for partition in range(partitions)]
@@ -117,8 +117,8 @@ class Appender:
         if self._sweeping is None:
             self._idle.clear()
             self._sweeping = self._loop.call_later(_SWEEP_S, self._sweep)
-        if not lane.under_way:
-            self._later(lane)
+        if not lane.in_flight:
+            self._schedule_send(lane)
         return await done
 
     @property
@@ -156,7 +156,7 @@ class Appender:
             raise Rejected(f"the record's trace or reply address is not valid text: {error}") from error
         return self._lanes[partition], headers
 
-    def _later(self, lane: _Lane) -> None:
+    def _schedule_send(self, lane: _Lane) -> None:
         """Send the lane's records after this event loop iteration, so that its appends are batched."""
         if not self._dirty:
             self._loop.call_soon(self._flush)
@@ -169,13 +169,13 @@ class Appender:
 
     def _send(self, lane: _Lane) -> None:
         """Hand a burst to librdkafka unless one is in flight."""
-        if lane.under_way:
+        if lane.in_flight:
             return
         client, now_s = self._client, self._loop.time()
-        while lane.waiting and lane.under_way < limits.APPEND_BATCH_MAX:
+        while lane.waiting and lane.in_flight < limits.APPEND_BATCH_MAX:
             append = lane.waiting[0]
             if append.deadline_s <= now_s:  # the previous burst may finish before the next sweep
-                self._end(append)
+                self._time_out(append)
             if append.done.done():  # cancelled or timed out
                 self._forget(lane.waiting.popleft())
                 continue
@@ -190,50 +190,50 @@ class Appender:
                 )
             except BufferError:  # records of other partitions fill librdkafka's queue
                 append.client = None
-                self._loop.call_later(_FULL_S, self._later, lane)
+                self._loop.call_later(_QUEUE_FULL_RETRY_S, self._schedule_send, lane)
                 return
             except KafkaException as exception:
                 lane.waiting.popleft()
-                self._refused(append, client, error_of(exception))
+                self._fail_unsent(append, client, error_of(exception))
                 return
             lane.waiting.popleft()
-            lane.under_way += 1
+            lane.in_flight += 1
 
-    def _refused(self, append: _Append, client: PolledProducer[_Append], error: KafkaError) -> None:
+    def _fail_unsent(self, append: _Append, client: PolledProducer[_Append], error: KafkaError) -> None:
         """Fail an append that the client did not accept, and so certainly did not send."""
-        problem = of_delivery(error)
+        problem = delivery_error(error)
         if not isinstance(problem, Rejected):
             problem = Unavailable(f"Kafka's client does not accept the record: {error.str()}")
-        self._resolve(append, problem)
+        self._fail(append, problem)
         self._forget(append)
         if error.fatal() or error.code() == KafkaError._FATAL:
             self._replace(client)
-        self._later(append.lane)
+        self._schedule_send(append.lane)
 
     def _settle(self, delivered: list[_Append]) -> None:
         """Process the outcomes of a burst, after sending the records that waited for them."""
         for append in delivered:
-            append.lane.under_way -= 1
+            append.lane.in_flight -= 1
         for lane in {append.lane for append in delivered}:
             if lane.waiting:
                 self._send(lane)
         for append in delivered:
             self._forget(append)
             if append.error is not None:
-                self._resolve(append, of_delivery(append.error))
+                self._fail(append, delivery_error(append.error))
                 continue
             if append.offset < 0:  # librdkafka learned of it only from the answer to a later request
-                self._resolve(append, OutcomeUnknown("Kafka has the record but did not report its offset"))
+                self._fail(append, OutcomeUnknown("Kafka has the record but did not report its offset"))
                 continue
             lane = append.lane
             if append.offset <= lane.last_offset:
-                self._resolve(append, self._restarted(append))
+                self._fail(append, self._handle_offset_reset(append))
                 continue
             lane.last_offset = append.offset
             if not append.done.done():
                 append.done.set_result(Appended(lane.partition, append.offset, append.append_ms))
 
-    def _restarted(self, append: _Append) -> PortError:
+    def _handle_offset_reset(self, append: _Append) -> PortError:
         """Refuse further appends because the topic was recreated, and return the error for this one."""
         self.refuse(
             f"partition {append.lane.partition} of {self._topic} gave the offset {append.offset} after "
@@ -242,7 +242,7 @@ class Appender:
         assert self._refusal is not None
         return OutcomeUnknown(self._refusal)
 
-    def _resolve(self, append: _Append, error: PortError) -> None:
+    def _fail(self, append: _Append, error: PortError) -> None:
         if not append.done.done():
             append.done.set_exception(error)
 
@@ -250,20 +250,20 @@ class Appender:
         self._records -= 1
         self._bytes -= len(append.value)
 
-    def _end(self, append: _Append) -> None:
+    def _time_out(self, append: _Append) -> None:
         """End an overdue append: `Unavailable` if the record was never sent, else `OutcomeUnknown`."""
         within = f"within {self._timeout_s:g} s"
         if append.client is None:
-            self._resolve(append, Unavailable(f"Kafka accepted no record of the partition {within}"))
+            self._fail(append, Unavailable(f"Kafka accepted no record of the partition {within}"))
         else:
-            self._resolve(append, OutcomeUnknown(f"Kafka has not acknowledged the record {within}"))
+            self._fail(append, OutcomeUnknown(f"Kafka has not acknowledged the record {within}"))
 
     def _sweep(self) -> None:
         """End overdue appends."""
         now_s = self._loop.time()
         unsettled = self._unsettled
         while unsettled and (unsettled[0].done.done() or unsettled[0].deadline_s <= now_s):
-            self._end(unsettled.popleft())
+            self._time_out(unsettled.popleft())
         for lane in self._lanes:
             while lane.waiting and lane.waiting[0].done.done():
                 self._forget(lane.waiting.popleft())
@@ -274,7 +274,7 @@ class Appender:
             self._idle.set()
 
     def _new_client(self) -> PolledProducer[_Append]:
-        return PolledProducer(self._config, self._settle, self._replace, self._tell)
+        return PolledProducer(self._config, self._settle, self._replace, self._report_statistics)
 
     def _replace(self, client: PolledProducer[_Append]) -> None:
         """Replace a failed client. Its records have an unknown outcome; waiting ones use the next client."""

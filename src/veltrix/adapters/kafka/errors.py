@@ -8,7 +8,7 @@ from confluent_kafka import KafkaError, KafkaException
 
 from veltrix.ports.errors import Mismatch, OutcomeUnknown, PortError, Rejected, Unavailable
 
-_NEVER: Final = frozenset(
+_PERMANENT: Final = frozenset(
     {
         KafkaError.MSG_SIZE_TOO_LARGE,
         KafkaError.RECORD_LIST_TOO_LARGE,
@@ -18,7 +18,7 @@ _NEVER: Final = frozenset(
 )
 """Errors that the client or broker raises before writing anything, and would raise on every retry."""
 
-_SURELY_NOT: Final = frozenset(
+_NOT_WRITTEN: Final = frozenset(
     {
         KafkaError._QUEUE_FULL,
         KafkaError._UNKNOWN_TOPIC,  # there is no log that could contain it
@@ -31,10 +31,10 @@ retry.
 """
 
 
-START: Final = "start Kafka's brokers: two of three must run"
+START_BROKERS_HINT: Final = "start Kafka's brokers: two of three must run"
 """The advice in error messages when too few brokers respond."""
 
-SILENT: Final = frozenset(
+NO_RESPONSE_CODES: Final = frozenset(
     {
         KafkaError._ALL_BROKERS_DOWN,
         KafkaError._TIMED_OUT,
@@ -49,7 +49,7 @@ SILENT: Final = frozenset(
 )
 
 
-def of_delivery(error: KafkaError) -> PortError:
+def delivery_error(error: KafkaError) -> PortError:
     """Return the `PortError` for a record that was not acknowledged.
 
     librdkafka knows whether a failed message was ever sent (NOT_PERSISTED or POSSIBLY_PERSISTED), but its
@@ -58,9 +58,9 @@ def of_delivery(error: KafkaError) -> PortError:
     "Unknown partition" is ambiguous too: a fenced broker reports no partitions, and the record may have been
     sent before.
     """
-    if error.code() in _NEVER:
+    if error.code() in _PERMANENT:
         return Rejected(f"Kafka refuses the record: {error.str()}")
-    if error.code() in _SURELY_NOT:
+    if error.code() in _NOT_WRITTEN:
         return Unavailable(f"Kafka does not accept the record: {error.str()}")
     return OutcomeUnknown(f"Kafka did not acknowledge the record: {error.str()}")
 
@@ -84,11 +84,11 @@ def error_of(exception: KafkaException) -> KafkaError:
 def unavailable(context: str, exception: KafkaException) -> Unavailable:
     """Return the `Unavailable` error for a failed read or query."""
     error = error_of(exception)
-    remedy = f"; {START}" if error.code() in SILENT else ""
+    remedy = f"; {START_BROKERS_HINT}" if error.code() in NO_RESPONSE_CODES else ""
     return Unavailable(f"{context}: {error.str()}{remedy}")
 
 
-def of_topic_change(context: str, exception: KafkaException) -> PortError:
+def topic_change_error(context: str, exception: KafkaException) -> PortError:
     """Return the error for a failed topic creation or change: `Mismatch` if a retry cannot help."""
     error = error_of(exception)
     if error.code() in (

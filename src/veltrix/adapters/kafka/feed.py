@@ -18,7 +18,7 @@ from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 from veltrix.adapters.kafka.errors import is_about_group
 from veltrix.adapters.kafka.published_facts import Tail
 from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer, tailing_consumer
-from veltrix.adapters.kafka.statistics import tell_of
+from veltrix.adapters.kafka.statistics import statistics_callback
 from veltrix.adapters.kafka.threads import PolledConsumer, PolledProducer
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.domain import limits
@@ -31,7 +31,7 @@ _log = logging.getLogger(__name__)
 
 NEXT_OFFSET: Final = "veltrix-next-offset"
 _CONTENT_TYPE: Final = ("content-type", b"application/cloudevents+json; charset=UTF-8")
-_GROWN_S: Final = 10.0
+_PARTITION_CHECK_S: Final = 10.0
 
 _Part = tuple[int, int, NumberedFact | None, int | None]
 """The content of one message: (partition, the message's offset, a fact, the next offset to be decided)."""
@@ -68,7 +68,7 @@ class _Publishing:
         self.left -= 1
         if error is not None:
             self.error = error
-            self.client.failed(error)
+            self.client.report_failure(error)
         else:
             self.offset = max(self.offset, message.offset() or 0)
         if self.left == 0:
@@ -87,9 +87,9 @@ class KafkaFeed:
         self._closed = False
         self._client: PolledProducer[_Publishing] | None = None
         self._consumer: PolledConsumer[list[_Part]] | None = None
-        self._growing: asyncio.Task[None] | None = None
+        self._partition_watch: asyncio.Task[None] | None = None
         self._subscribers: WeakSet[_Subscription] = WeakSet()
-        self._begun: dict[int, list[NumberedFact]] = {}
+        self._partial_batches: dict[int, list[NumberedFact]] = {}
         self._published: dict[int, int] = {}
 
     @classmethod
@@ -102,7 +102,7 @@ class KafkaFeed:
         `Unavailable` when the brokers cannot be reached.
         """
         admin = Admin.shared(settings)
-        topic = await admin.made(settings.facts, partitions)
+        topic = await admin.require_topic(settings.facts, partitions)
         feed = cls(settings, admin, topic.partitions)
         if listen:
             await feed._listen()
@@ -113,7 +113,7 @@ class KafkaFeed:
         if self._closed:
             raise Unavailable("the feed is closed")
         if self._client is None:
-            report_statistics = tell_of(self._settings.meters, "facts-publish")
+            report_statistics = statistics_callback(self._settings.meters, "facts-publish")
             self._client = PolledProducer(
                 durable_producer(self._settings), _settle, self._replace, report_statistics
             )
@@ -161,9 +161,9 @@ class KafkaFeed:
         """End the subscriptions and close the clients; safe to call twice."""
         self._closed = True
         self._tail.close()
-        if self._growing is not None:
-            self._growing.cancel()
-            await asyncio.gather(self._growing, return_exceptions=True)
+        if self._partition_watch is not None:
+            self._partition_watch.cancel()
+            await asyncio.gather(self._partition_watch, return_exceptions=True)
         for subscriber in list(self._subscribers):
             await subscriber.aclose()
         if self._consumer is not None:
@@ -178,11 +178,11 @@ class KafkaFeed:
             _convert,
             self._receive,
             lambda error: None,
-            tell_of(self._settings.meters, "facts-follow"),
+            statistics_callback(self._settings.meters, "facts-follow"),
         )
         self._consumer = consumer
         await self._assign(consumer, ends)
-        self._growing = asyncio.create_task(self._follow_growth(consumer), name="kafka-feed-growth")
+        self._partition_watch = asyncio.create_task(self._follow_growth(consumer), name="kafka-feed-growth")
 
     async def _assign(self, consumer: PolledConsumer[list[_Part]], starts: dict[int, int]) -> None:
         positions = [TopicPartition(self._topic, partition, offset) for partition, offset in starts.items()]
@@ -191,7 +191,7 @@ class KafkaFeed:
     async def _follow_growth(self, consumer: PolledConsumer[list[_Part]]) -> None:
         """Read partitions that are added later too, from their start."""
         while True:
-            await asyncio.sleep(_GROWN_S)
+            await asyncio.sleep(_PARTITION_CHECK_S)
             try:
                 topic = await self._admin.shape(self._topic)
                 if topic.partitions > self._partitions:
@@ -204,15 +204,15 @@ class KafkaFeed:
     def _receive(self, parts: list[_Part]) -> None:
         """Assemble batches and deliver them to the subscribers."""
         for partition, offset, fact, next_offset in parts:
-            facts = self._begun.get(partition)
+            facts = self._partial_batches.get(partition)
             if fact is not None:
                 if facts is None:
-                    facts = self._begun[partition] = []
+                    facts = self._partial_batches[partition] = []
                 if len(facts) >= limits.RELAY_BUFFER_MAX:  # more than any valid batch has
                     facts.clear()
                 facts.append(fact)
             if next_offset is not None:
-                self._begun.pop(partition, None)
+                self._partial_batches.pop(partition, None)
                 batch = Published(partition, facts or (), next_offset)
                 for subscriber in list(self._subscribers):
                     subscriber.take(batch, offset)

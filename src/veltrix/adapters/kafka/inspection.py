@@ -11,7 +11,7 @@ from typing import Final
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
-from veltrix.adapters.kafka.errors import SILENT, error_of
+from veltrix.adapters.kafka.errors import NO_RESPONSE_CODES, error_of
 from veltrix.adapters.kafka.settings import KafkaSettings, client
 from veltrix.adapters.kafka.topics import Inspection, inspect_topics
 from veltrix.ports.errors import Mismatch, PortError
@@ -44,9 +44,9 @@ class Cluster:
 
 async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
     """Inspect the cluster, its topics and each broker. Both steps have the same time limit."""
-    connect_errors = await _reached(settings.bootstrap_servers, timeout_s / 2)
+    connect_errors = await _connect_errors(settings.bootstrap_servers, timeout_s / 2)
     request_errors = await asyncio.gather(
-        *(_unanswered(settings, address, reason, timeout_s / 2) for address, reason in connect_errors)
+        *(_request_error(settings, address, reason, timeout_s / 2) for address, reason in connect_errors)
     )
     silent = tuple(
         (address, reason)
@@ -64,18 +64,18 @@ async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
         return Cluster(error=str(error), silent=silent)
     ids = [broker.id for broker in topics.brokers]
     addresses = [f"{broker.host}:{broker.port}" for broker in topics.brokers]
-    connect_errors = await _reached(addresses, timeout_s / 2)
+    connect_errors = await _connect_errors(addresses, timeout_s / 2)
     admin = AdminClient(client(settings) | {"log_level": _CRITICAL})
     nodes = await asyncio.gather(
         *(
-            _node(admin, id_, address, reason, timeout_s)
+            _inspect_node(admin, id_, address, reason, timeout_s)
             for id_, (address, reason) in zip(ids, connect_errors, strict=True)
         )
     )
     return Cluster("", topics, tuple(nodes), silent)
 
 
-async def _node(admin: AdminClient, id_: int, address: str, reason: str, timeout_s: float) -> Node:
+async def _inspect_node(admin: AdminClient, id_: int, address: str, reason: str, timeout_s: float) -> Node:
     if reason:
         return Node(id_, address, reason)
     resource = ConfigResource(ResourceType.BROKER, str(id_))
@@ -90,7 +90,7 @@ async def _node(admin: AdminClient, id_: int, address: str, reason: str, timeout
     return Node(id_, address, "", {name: str(entry.value) for name, entry in config.items()})
 
 
-async def _unanswered(settings: KafkaSettings, address: str, reason: str, timeout_s: float) -> str:
+async def _request_error(settings: KafkaSettings, address: str, reason: str, timeout_s: float) -> str:
     """Return why a broker is unusable, or "" if it responds. A hung broker still accepts connections."""
     if reason:
         return reason
@@ -99,23 +99,25 @@ async def _unanswered(settings: KafkaSettings, address: str, reason: str, timeou
         await asyncio.to_thread(admin.list_topics, settings.commands, timeout=timeout_s)
     except KafkaException as exception:
         error = error_of(exception)
-        return "accepts connections, but does not answer" if error.code() in SILENT else error.str()
+        return (
+            "accepts connections, but does not answer" if error.code() in NO_RESPONSE_CODES else error.str()
+        )
     return ""
 
 
-async def _reached(addresses: Iterable[str], timeout_s: float) -> list[tuple[str, str]]:
+async def _connect_errors(addresses: Iterable[str], timeout_s: float) -> list[tuple[str, str]]:
     """Return each address with the error of a connection attempt, which is empty on success."""
     address_list = list(addresses)
     return list(
         zip(
             address_list,
-            await asyncio.gather(*(_knock(address, timeout_s) for address in address_list)),
+            await asyncio.gather(*(_try_connect(address, timeout_s) for address in address_list)),
             strict=True,
         )
     )
 
 
-async def _knock(address: str, timeout_s: float) -> str:
+async def _try_connect(address: str, timeout_s: float) -> str:
     host, _, port = address.rpartition(":")
     try:
         async with asyncio.timeout(timeout_s):

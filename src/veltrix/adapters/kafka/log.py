@@ -18,7 +18,7 @@ _log = logging.getLogger(__name__)
 
 _CHECK_S: Final = 5.0
 """How often to check that the topic is still the same, and to handle idle or stuck partitions."""
-_UNSEEN_MAX: Final = 3
+_TOPIC_MISSING_MAX: Final = 3
 
 
 class KafkaLog:
@@ -49,9 +49,9 @@ class KafkaLog:
         self._closed = False
         self._failed: Mismatch | None = None
         self._grown = False
-        self._unseen = 0
-        self._checked = 0
-        self._suspected = asyncio.Event()
+        self._topic_missing_count = 0
+        self._next_to_check = 0
+        self._check_requested = asyncio.Event()
         self._watching = asyncio.create_task(self._watch(), name="kafka-log-watch")
 
     @classmethod
@@ -71,7 +71,7 @@ class KafkaLog:
         """
         admin = Admin.shared(settings)
         cluster_id, brokers = await admin.cluster()
-        topic = await admin.made(settings.commands, partitions)
+        topic = await admin.require_topic(settings.commands, partitions)
         if topic_id is not None and topic.topic_id != topic_id:
             raise Mismatch(
                 f"{settings.commands} has the id {topic.topic_id}, but {topic_id} was expected: the topic "
@@ -101,11 +101,11 @@ class KafkaLog:
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
         """Read records from `offset` up to the high watermark, waiting up to `wait_s` for the first."""
-        return await self._reading(partition).read(partition, offset, max_records, wait_s)
+        return await self._reader_for(partition).read(partition, offset, max_records, wait_s)
 
     async def bounds(self, partition: int) -> tuple[int, int]:
         """Return the (first, next) offsets. For a partition being read, they are those of the last fetch."""
-        return await self._reading(partition).bounds(partition)
+        return await self._reader_for(partition).bounds(partition)
 
     async def check(self) -> None:
         """Raise `Unavailable` unless a partition's leader answers. (`bounds` may use cached offsets.)
@@ -113,9 +113,9 @@ class KafkaLog:
         Each call asks about the next partition, as some leaders may answer while others are gone. A partition
         without an answer is asked about again.
         """
-        partition = self._checked
-        await self._reading(partition).ask_bounds(partition)
-        self._checked = (partition + 1) % self._identity.partitions
+        partition = self._next_to_check
+        await self._reader_for(partition).fetch_bounds(partition)
+        self._next_to_check = (partition + 1) % self._identity.partitions
 
     async def shortage(self) -> str:
         """Return an error message if too few brokers respond for appends to succeed, and otherwise "".
@@ -141,7 +141,7 @@ class KafkaLog:
         if self._reader is not None:
             await self._reader.close()
 
-    def _reading(self, partition: int) -> Reader:
+    def _reader_for(self, partition: int) -> Reader:
         if self._closed:
             raise Unavailable("the log is closed")
         if self._failed is not None:
@@ -150,7 +150,7 @@ class KafkaLog:
             raise Rejected(f"there is no partition {partition}; the log has {self._identity.partitions}")
         if self._reader is None:
             self._reader = Reader(
-                self._settings, self._admin, self._topic, self._identity.partitions, self._suspected.set
+                self._settings, self._admin, self._topic, self._identity.partitions, self._check_requested.set
             )
         return self._reader
 
@@ -159,10 +159,10 @@ class KafkaLog:
         while self._failed is None:
             try:
                 async with asyncio.timeout(_CHECK_S):
-                    await self._suspected.wait()
+                    await self._check_requested.wait()
             except TimeoutError:
                 pass
-            self._suspected.clear()
+            self._check_requested.clear()
             try:
                 await self._check_identity()
                 if self._reader is not None:
@@ -184,8 +184,8 @@ class KafkaLog:
         if cluster_id != self._cluster_id:
             problem = f"the brokers now belong to cluster {cluster_id}, not to {self._cluster_id}"
         elif not topic.exists:
-            self._unseen += 1  # a broker that is starting may not know it yet
-            if self._unseen < _UNSEEN_MAX:
+            self._topic_missing_count += 1  # a broker that is starting may not know it yet
+            if self._topic_missing_count < _TOPIC_MISSING_MAX:
                 return
             problem = f"the topic {self._topic} no longer exists"
         elif topic.topic_id != expected.topic_id:
@@ -203,7 +203,7 @@ class KafkaLog:
                 expected.partitions,
             )
         if problem is None:
-            self._unseen = 0
+            self._topic_missing_count = 0
             return
         self._failed = Mismatch(
             f"{problem}. Stop, restore log and ledger from the same time, and start again; "

@@ -20,7 +20,7 @@ from veltrix.ports.log import LogRecord
 
 _TYPE: Final = "message.timestamp.type"
 _AHEAD: Final = "message.timestamp.after.max.ms"
-_ANY_MS: Final = str((1 << 63) - 1)
+_UNLIMITED_MS: Final = str((1 << 63) - 1)
 _AHEAD_MS: Final = str(3600 * 1000)  # Kafka's default
 _APPLIED_S: Final = 10.0
 _POLL_S: Final = 0.1
@@ -39,7 +39,7 @@ class LogCopy:
             durable_producer(settings)
             | {"linger.ms": 20, "message.timeout.ms": round(_SEND_S * 1000), "log_level": 2}
         )
-        self._spoiled: str = ""
+        self._failure: str = ""
 
     async def ends(self) -> tuple[dict[int, int], dict[int, int]]:
         """Return the next offset of each partition, for the command topic and the fact topic."""
@@ -53,7 +53,7 @@ class LogCopy:
 
     async def begin(self) -> None:
         """Make the topic accept the sender's timestamps."""
-        await self._set({_TYPE: "CreateTime", _AHEAD: _ANY_MS})
+        await self._configure({_TYPE: "CreateTime", _AHEAD: _UNLIMITED_MS})
 
     async def append(self, partition: int, records: Sequence[LogRecord]) -> None:
         """Append records. Raises `Mismatch` if Kafka assigns other offsets or timestamps than they have."""
@@ -61,19 +61,19 @@ class LogCopy:
 
     async def end(self) -> None:
         """Make the brokers set timestamps again."""
-        await self._set({_TYPE: "LogAppendTime", _AHEAD: _AHEAD_MS})
+        await self._configure({_TYPE: "LogAppendTime", _AHEAD: _AHEAD_MS})
 
-    async def _set(self, config: dict[str, str]) -> None:
+    async def _configure(self, config: dict[str, str]) -> None:
         await self._admin.alter(self._topic, config)
         try:
             async with asyncio.timeout(_APPLIED_S):
-                while not await self._stands(config):  # noqa: ASYNC110 - Kafka has no notification for this
+                while not await self._is_applied(config):  # noqa: ASYNC110 - Kafka has no notification for this
                     await asyncio.sleep(_POLL_S)
         except TimeoutError:
             raise Unavailable(f"Kafka did not apply the settings of {self._topic} in time") from None
         await asyncio.sleep(_MARGIN_S)  # brokers report settings a moment before they apply them
 
-    async def _stands(self, config: dict[str, str]) -> bool:
+    async def _is_applied(self, config: dict[str, str]) -> bool:
         current = (await self._admin.topics([self._topic]))[self._topic].settings
         return all(current.get(key) == value for key, value in config.items())
 
@@ -82,12 +82,12 @@ class LogCopy:
 
         def delivered(error: KafkaError | None, message: Message) -> None:
             if error is not None:
-                self._spoiled = self._spoiled or f"a record was not appended: {error.str()}"
+                self._failure = self._failure or f"a record was not appended: {error.str()}"
                 return
             record = waiting.pop(message.offset() if message.offset() is not None else -1, None)  # type: ignore[arg-type]  # typed too narrowly
             kind, at_ms = message.timestamp()
             if record is None or kind != TIMESTAMP_CREATE_TIME or at_ms != record.append_ms:
-                self._spoiled = self._spoiled or (
+                self._failure = self._failure or (
                     f"partition {partition} of {self._topic} stored a record at offset {message.offset()} or "
                     f"with a different timestamp; delete the topic, run `veltrix cluster prepare` and "
                     "move again"
@@ -101,8 +101,8 @@ class LogCopy:
                 headers.append((REPLY_TO, record.reply_to.encode()))
             self._produce(partition, record, headers, delivered)
         unsent = self._producer.flush(_SEND_S)
-        if self._spoiled:
-            raise Mismatch(self._spoiled)
+        if self._failure:
+            raise Mismatch(self._failure)
         if unsent or waiting:
             raise Unavailable(f"Kafka did not acknowledge {len(waiting)} records in time; move again")
 

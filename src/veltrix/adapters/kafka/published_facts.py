@@ -16,7 +16,7 @@ from veltrix.adapters.kafka.topics import Admin
 from veltrix.encoding.wire import WireError, decode_fact
 from veltrix.ports.errors import Unavailable
 
-_BACK: Final = 64
+_INITIAL_LOOKBACK: Final = 64
 """How many messages at the end are read first: the last one may contain no fact."""
 _WAIT_S: Final = 2.0
 _CRITICAL: Final = 2
@@ -34,14 +34,14 @@ class Tail:
         self._admin = admin
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="kafka-tail")
         self._client: Consumer | None = None
-        self._asking = 0
+        self._active_requests = 0
 
     async def last_seq(self, partition: int) -> int:
         """Return the greatest sequence number in a partition of the fact topic, or 0 if it has no facts."""
         low, high = await self._admin.bounds(self._settings.facts, partition)
-        lookback = _BACK
+        lookback = _INITIAL_LOOKBACK
         loop = asyncio.get_running_loop()
-        self._asking += 1
+        self._active_requests += 1
         try:
             while high > low:
                 start = max(low, high - lookback)
@@ -51,19 +51,19 @@ class Tail:
                 lookback *= 16
             return 0
         finally:  # also after a cancellation, when the thread may never handle the request
-            self._asking -= 1
-            if not self._asking:
-                self._end_later()
+            self._active_requests -= 1
+            if not self._active_requests:
+                self._schedule_client_close()
 
     def close(self) -> None:
         """Accept no more requests; safe to call twice."""
-        self._end_later()
+        self._schedule_client_close()
         self._thread.shutdown(wait=False)
 
-    def _end_later(self) -> None:
+    def _schedule_client_close(self) -> None:
         """Let the thread close the client after the requests that are already queued."""
         with suppress(RuntimeError):  # the executor is shut down
-            self._thread.submit(self._end)
+            self._thread.submit(self._close_client)
 
     def _last_of(self, partition: int, start: int, end: int) -> int:
         if self._client is None:
@@ -72,12 +72,12 @@ class Tail:
             facts = _facts(self._client, self._settings.facts, partition, start, end)
             last = max((seq for seq, _ in facts), default=0)
         except BaseException:
-            self._end()
+            self._close_client()
             raise
         self._client.unassign()
         return last
 
-    def _end(self) -> None:
+    def _close_client(self) -> None:
         if self._client is not None:
             self._client.close()
             self._client = None

@@ -46,7 +46,7 @@ class Window:
         """Whether this window can serve a read at `offset`."""
         return not self.dropped and self.start <= offset <= self.next_offset
 
-    def take(self, records: list[LogRecord]) -> bool:
+    def add(self, records: list[LogRecord]) -> bool:
         """Add fetched records, skipping duplicates. Return False if there is a gap."""
         if records[0].offset != self.next_offset:
             records = [record for record in records if record.offset >= self.next_offset]
@@ -87,7 +87,7 @@ class Window:
                 return records[:position], True
         return records, len(records) == max_records
 
-    def passed(self, offset: int) -> None:
+    def mark_read(self, offset: int) -> None:
         """Record that everything before `offset` was read, and evict old records."""
         if offset > self._read_offset:
             newly_read = islice(self._records, self._read_offset - self.start, offset - self.start)
@@ -109,7 +109,7 @@ class Window:
         return ahead > AHEAD_MAX_RECORDS or self._bytes_ahead > AHEAD_MAX_BYTES
 
     @property
-    def roomy(self) -> bool:
+    def can_resume(self) -> bool:
         """Whether fetching may resume after a pause."""
         ahead = self.next_offset - self._read_offset
         return ahead < AHEAD_MAX_RECORDS // 2 and self._bytes_ahead < AHEAD_MAX_BYTES // 2

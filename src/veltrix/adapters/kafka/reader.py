@@ -18,7 +18,7 @@ from veltrix.adapters.kafka.appender import REPLY_TO, TRACE
 from veltrix.adapters.kafka.gaps import next_message
 from veltrix.adapters.kafka.read_window import Window
 from veltrix.adapters.kafka.settings import KafkaSettings, consumer
-from veltrix.adapters.kafka.statistics import tell_of
+from veltrix.adapters.kafka.statistics import statistics_callback
 from veltrix.adapters.kafka.threads import PolledConsumer
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.ports.errors import LogBehind, Mismatch, PortError, Unavailable
@@ -31,7 +31,7 @@ _FETCH_S: Final = 5.0
 _GAP_S: Final = 1.0
 """How long to wait for records before checking whether their offsets have messages at all."""
 _FRESH_S: Final = 2.0
-_FORGOTTEN_S: Final = 60.0
+_IDLE_TIMEOUT_S: Final = 60.0
 _GAPS_MAX: Final = 3
 
 _Burst = tuple[dict[int, list[LogRecord]], list[tuple[int, KafkaError]]]
@@ -54,15 +54,20 @@ class Reader:
         self._topic = topic
         self._partitions = partitions
         self._loop = asyncio.get_running_loop()
-        report_statistics = tell_of(settings.meters, "log-read")
+        report_statistics = statistics_callback(settings.meters, "log-read")
         self._client = PolledConsumer(
-            consumer(settings), _convert, self._receive, self._went_down, report_statistics, self._begin_anew
+            consumer(settings),
+            _convert,
+            self._receive,
+            self._on_brokers_down,
+            report_statistics,
+            self._on_client_replaced,
         )
         self._windows: dict[int, Window] = {}
         self._assigned: set[int] = set()
         self._paused: set[int] = set()
         self._assigning = [asyncio.Lock() for _ in range(partitions)]
-        self._repairs: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[None]] = set()
         self._down: str | None = None
         self._ended: PortError | None = None
         self._on_suspicion = on_suspicion
@@ -77,8 +82,8 @@ class Reader:
             if not is_full and offset + len(records) < window.known_end and not window.paused:
                 records = await self._fill(window, offset, max_records)
             if records:
-                window.passed(records[-1].offset + 1)
-                if window.paused and window.roomy:
+                window.mark_read(records[-1].offset + 1)
+                if window.paused and window.can_resume:
                     self._pause(window, paused=False)
                 return records
             if window.dropped:
@@ -87,11 +92,11 @@ class Reader:
             if (
                 wait_s <= 0 and not has_bounds
             ):  # without waiting, return at least what was acknowledged before this call
-                _, window.known_end = await self.ask_bounds(partition)
+                _, window.known_end = await self.fetch_bounds(partition)
                 has_bounds = True
             elif remaining_s <= 0:
                 if self._down is not None:  # an empty partition, or unreachable brokers?
-                    await self.ask_bounds(partition)
+                    await self.fetch_bounds(partition)
                 return []
             else:
                 await window.wait(remaining_s)
@@ -101,11 +106,11 @@ class Reader:
         window = self._windows.get(partition)
         now_s = self._loop.time()
         if window is None or window.dropped or window.paused or now_s - window.read_s > _FRESH_S:
-            return await self.ask_bounds(partition)
+            return await self.fetch_bounds(partition)
         self._check(partition)
         return window.first, max(window.next_offset, window.known_end)
 
-    async def ask_bounds(self, partition: int) -> tuple[int, int]:
+    async def fetch_bounds(self, partition: int) -> tuple[int, int]:
         """Request the (first, next) offsets from the partition's leader."""
         self._check(partition)
         first, end = await self._admin.bounds(self._topic, partition)
@@ -125,7 +130,7 @@ class Reader:
         """Stop fetching partitions that were not read for a while, or whose window was dropped."""
         now_s = self._loop.time()
         for window in list(self._windows.values()):
-            if now_s - window.read_s > _FORGOTTEN_S:
+            if now_s - window.read_s > _IDLE_TIMEOUT_S:
                 self._drop(window)
         for partition in tuple(self._assigned):  # a copy, because the consumer's thread changes it
             if partition not in self._windows:
@@ -135,7 +140,7 @@ class Reader:
         """Reassign partitions that have further records but deliver none."""
         before = {window: window.next_offset for window in self._windows.values() if not window.paused}
         for window in before:
-            _, window.known_end = await self.ask_bounds(window.partition)
+            _, window.known_end = await self.fetch_bounds(window.partition)
         await asyncio.sleep(_STUCK_S)
         for window, offset in before.items():
             if not window.dropped and not window.paused and window.next_offset == offset < window.known_end:
@@ -151,9 +156,9 @@ class Reader:
     async def close(self) -> None:
         """End waiting reads and close the consumer; safe to call twice."""
         self.end(Unavailable("the log is closed"))
-        for repair in list(self._repairs):
+        for repair in list(self._tasks):
             repair.cancel()
-        await asyncio.gather(*self._repairs, return_exceptions=True)
+        await asyncio.gather(*self._tasks, return_exceptions=True)
         await self._client.close()
 
     def _check(self, partition: int) -> None:
@@ -177,7 +182,7 @@ class Reader:
                     await self._assign(partition, offset)
 
     async def _assign(self, partition: int, offset: int, gaps: int = 0) -> None:
-        first, end = await self.ask_bounds(partition)
+        first, end = await self.fetch_bounds(partition)
         if not first <= offset <= end:
             self._on_suspicion()
             # A leader that was cut off may lag for a while.
@@ -254,12 +259,12 @@ class Reader:
             window = self._windows.get(partition)
             if window is None or window.dropped:
                 continue
-            if not window.take(records):
+            if not window.add(records):
                 self._spawn(self._repair(window))
             elif window.full and not window.paused:
                 self._pause(window, paused=True)
         for partition, error in errors:
-            self._failed(partition, error)
+            self._on_error(partition, error)
 
     async def _repair(self, window: Window) -> None:
         """Handle a gap: either messages from before an assignment, or offsets without a message."""
@@ -289,7 +294,7 @@ class Reader:
         window.fill(next_offset)
         return True
 
-    def _failed(self, partition: int, error: KafkaError) -> None:
+    def _on_error(self, partition: int, error: KafkaError) -> None:
         window = self._windows.get(partition)
         if window is None or window.dropped:
             return
@@ -330,7 +335,7 @@ class Reader:
         except (KafkaException, RuntimeError) as error:  # RuntimeError: closed meanwhile
             raise Unavailable(f"the log cannot be read: {error}") from error
 
-    def _begin_anew(self) -> None:
+    def _on_client_replaced(self) -> None:
         """Drop all windows and assignments, because a new client does not know which were paused."""
         for window in list(self._windows.values()):
             self._drop(window)
@@ -338,13 +343,13 @@ class Reader:
         for partition in tuple(self._assigned):  # a copy, because the consumer's thread changes it
             self._spawn(self._unassign(partition))
 
-    def _went_down(self, error: KafkaError) -> None:
+    def _on_brokers_down(self, error: KafkaError) -> None:
         self._down = f"no Kafka broker can be reached: {error.str()}"
 
     def _spawn(self, coroutine: Coroutine[None, None, None]) -> None:
         task = self._loop.create_task(coroutine)
-        self._repairs.add(task)
-        task.add_done_callback(self._repairs.discard)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
 
 def _convert(messages: list[Message]) -> _Burst:

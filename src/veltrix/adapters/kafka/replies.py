@@ -14,8 +14,8 @@ from typing import Final
 import msgspec
 from confluent_kafka import KafkaException, Message, TopicPartition
 
-from veltrix.adapters.kafka.settings import KafkaSettings, hasty_producer, tailing_consumer
-from veltrix.adapters.kafka.statistics import tell_of
+from veltrix.adapters.kafka.settings import KafkaSettings, best_effort_producer, tailing_consumer
+from veltrix.adapters.kafka.statistics import statistics_callback
 from veltrix.adapters.kafka.threads import PolledConsumer, PolledProducer
 from veltrix.adapters.kafka.topics import Admin
 from veltrix.ports.errors import Mismatch, Unavailable
@@ -28,7 +28,7 @@ VERSION: Final = b"\x01"
 _PROBE: Final = b"\x00"
 _PROBE_S: Final = 10.0
 _PROBE_AGAIN_S: Final = 0.5
-_PLACES_KEPT: Final = 4_096
+_DESTINATION_CACHE_MAX: Final = 4_096
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(list[Reply])
@@ -45,7 +45,7 @@ class KafkaReplies:
         self._incarnation = os.urandom(8).hex().encode()
         self._receive: Callable[[Sequence[Reply]], None] | None = None
         self._closed = False
-        self._places: dict[str, tuple[int, bytes] | None] = {}
+        self._destinations: dict[str, tuple[int, bytes] | None] = {}
         self._probed = asyncio.Event()
         self._client = self._new_client()
         self._consumer: PolledConsumer[list[bytes]] | None = None
@@ -58,7 +58,7 @@ class KafkaReplies:
         exist, and `Unavailable` if the brokers cannot be reached or do not deliver the test reply.
         """
         admin = Admin.shared(settings)
-        topic = await admin.made(settings.replies)
+        topic = await admin.require_topic(settings.replies)
         if slot is not None and not 0 <= slot < topic.partitions:
             raise Mismatch(
                 f"{settings.replies} has {topic.partitions} partitions and none for slot {slot}; raise "
@@ -81,7 +81,7 @@ class KafkaReplies:
         return f"{self._slot}.{self._incarnation.decode()}"
 
     def send(self, reply_to: str, replies: Sequence[Reply]) -> None:
-        destination = self._place(reply_to)
+        destination = self._destination(reply_to)
         if destination is not None:
             self._produce(*destination, VERSION + _encoder.encode(replies))
 
@@ -99,9 +99,9 @@ class KafkaReplies:
         consumer = PolledConsumer(
             tailing_consumer(self._settings),
             self._convert,
-            self._hand_out,
+            self._dispatch,
             lambda error: None,
-            tell_of(self._settings.meters, "replies-listen"),
+            statistics_callback(self._settings.meters, "replies-listen"),
         )
         self._consumer = consumer
         positions = [TopicPartition(self._topic, slot, offset)]
@@ -121,20 +121,22 @@ class KafkaReplies:
                 "check that its brokers are up"
             ) from None
 
-    def _place(self, reply_to: str) -> tuple[int, bytes] | None:
+    def _destination(self, reply_to: str) -> tuple[int, bytes] | None:
         """Parse an address into (partition, incarnation), or return None if it is invalid."""
-        if reply_to not in self._places:
-            if len(self._places) >= _PLACES_KEPT:
-                self._places.clear()
+        if reply_to not in self._destinations:
+            if len(self._destinations) >= _DESTINATION_CACHE_MAX:
+                self._destinations.clear()
             slot, _, incarnation = reply_to.partition(".")
             is_valid = slot.isascii() and slot.isdecimal() and len(slot) < 8 and int(slot) < self._partitions
-            self._places[reply_to] = (int(slot), incarnation.encode(errors="replace")) if is_valid else None
-        return self._places[reply_to]
+            self._destinations[reply_to] = (
+                (int(slot), incarnation.encode(errors="replace")) if is_valid else None
+            )
+        return self._destinations[reply_to]
 
     def _produce(self, partition: int, incarnation: bytes, value: bytes) -> None:
         client = self._client
         try:
-            client.produce(self._topic, value, incarnation, partition, on_delivery=client.told)
+            client.produce(self._topic, value, incarnation, partition, on_delivery=client.on_delivery)
         except (BufferError, KafkaException, AttributeError) as error:  # AttributeError: closed
             _log.debug("a reply is dropped: %s", error)
 
@@ -147,7 +149,7 @@ class KafkaReplies:
             if message.error() is None and message.key() == incarnation
         ]
 
-    def _hand_out(self, values: list[bytes]) -> None:
+    def _dispatch(self, values: list[bytes]) -> None:
         for value in values:
             if value == _PROBE:
                 self._probed.set()
@@ -161,9 +163,9 @@ class KafkaReplies:
                 _log.exception("a receiver of replies raised")
 
     def _new_client(self) -> PolledProducer[object]:
-        report_statistics = tell_of(self._settings.meters, "replies-send")
+        report_statistics = statistics_callback(self._settings.meters, "replies-send")
         return PolledProducer(
-            hasty_producer(self._settings), lambda delivered: None, self._replace, report_statistics
+            best_effort_producer(self._settings), lambda delivered: None, self._replace, report_statistics
         )
 
     def _replace(self, client: PolledProducer[object]) -> None:

@@ -57,8 +57,8 @@ class KafkaSettings:
 
 
 _PROTOCOLS: Final = {"plaintext": "PLAINTEXT", "tls": "SSL", "sasl": "SASL_PLAINTEXT", "sasl+tls": "SASL_SSL"}
-_NOTICED_MS: Final = 3_000
-_TOGETHER_MS: Final = 0.2
+_SOCKET_TIMEOUT_MS: Final = 3_000
+_LINGER_MS: Final = 0.2
 """Just long enough that records produced together share a request, instead of each waking librdkafka.
 
 `Appender` does the longer batching, because it knows what is in flight.
@@ -73,7 +73,7 @@ def client(settings: KafkaSettings) -> Config:
         "security.protocol": _PROTOCOLS[settings.security],
         "socket.keepalive.enable": True,
         "socket.nagle.disable": True,
-        "socket.timeout.ms": _NOTICED_MS,
+        "socket.timeout.ms": _SOCKET_TIMEOUT_MS,
         "socket.connection.setup.timeout.ms": 2_000,
         "reconnect.backoff.ms": 50,
         "reconnect.backoff.max.ms": 500,
@@ -108,19 +108,19 @@ def durable_producer(settings: KafkaSettings) -> Config:
         "enable.idempotence": True,
         "message.timeout.ms": max(1, round(settings.delivery_timeout_s * 1000)),
         "message.max.bytes": MESSAGE_MAX_BYTES,
-        "linger.ms": _TOGETHER_MS,
+        "linger.ms": _LINGER_MS,
         "queue.buffering.max.messages": 200_000,
         "queue.buffering.max.kbytes": 128 * 1024,
     }
 
 
-def hasty_producer(settings: KafkaSettings) -> Config:
+def best_effort_producer(settings: KafkaSettings) -> Config:
     """Configure a producer for which one replica is enough, and which drops delayed messages."""
     return client(settings) | {
         "acks": 1,
         "message.timeout.ms": 2_000,
         "message.max.bytes": MESSAGE_MAX_BYTES,
-        "linger.ms": _TOGETHER_MS,
+        "linger.ms": _LINGER_MS,
         "queue.buffering.max.messages": 20_000,
         "queue.buffering.max.kbytes": 64 * 1024,
     }

@@ -14,7 +14,7 @@ import msgspec
 from veltrix.ports.client_statistics import BrokerFigures, ClientFigures
 
 INTERVAL_MS: Final = 5_000
-Tell = Callable[[ClientFigures], None]
+StatisticsCallback = Callable[[ClientFigures], None]
 
 
 class KafkaMeters(Protocol):
@@ -57,7 +57,7 @@ _decode = msgspec.json.Decoder(_Statistics).decode
 _US: Final = 1_000_000
 
 
-def figures_of(text: str) -> ClientFigures:
+def parse_statistics(text: str) -> ClientFigures:
     """Read a report of librdkafka. Brokers are identified by number; bootstrap addresses are left out.
     librdkafka itself soon leaves out a broker that died."""
     report = _decode(text)
@@ -84,6 +84,6 @@ def figures_of(text: str) -> ClientFigures:
     )
 
 
-def tell_of(meters: KafkaMeters | None, client: str) -> Tell | None:
+def statistics_callback(meters: KafkaMeters | None, client: str) -> StatisticsCallback | None:
     """Return the callback that passes this client's statistics to `meters`, or None without meters."""
     return None if meters is None else partial(meters.kafka_client, client)

@@ -17,16 +17,16 @@ from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, Me
 
 from veltrix.adapters.kafka.errors import error_of
 from veltrix.adapters.kafka.settings import Config
-from veltrix.adapters.kafka.statistics import INTERVAL_MS, Tell, figures_of
+from veltrix.adapters.kafka.statistics import INTERVAL_MS, StatisticsCallback, parse_statistics
 from veltrix.ports.client_statistics import ClientFigures
 
 _log = logging.getLogger(__name__)
 _librdkafka = logging.getLogger("veltrix.adapters.kafka.librdkafka")
 
-_SAID_AGAIN_S: Final = 10.0
+_LOG_REPEAT_S: Final = 10.0
 
 
-class _Seldom(logging.Filter):
+class _RateLimitFilter(logging.Filter):
     """Limits how often librdkafka logs each kind of line; a reconnecting client writes many per second.
 
     librdkafka recovers from its errors, such as a missing broker, so they are lowered to warnings. Messages
@@ -35,22 +35,22 @@ class _Seldom(logging.Filter):
 
     def __init__(self) -> None:
         super().__init__()
-        self._said_s: dict[str, float] = {}
+        self._logged_s: dict[str, float] = {}
 
     def filter(self, record: logging.LogRecord) -> bool:
         """Whether no line with the same first word was logged recently."""
         kind = record.getMessage().partition(" ")[0]
-        logged_s = self._said_s.get(kind)
-        if logged_s is not None and record.created - logged_s < _SAID_AGAIN_S:
+        logged_s = self._logged_s.get(kind)
+        if logged_s is not None and record.created - logged_s < _LOG_REPEAT_S:
             return False
-        self._said_s[kind] = record.created
+        self._logged_s[kind] = record.created
         max_level = logging.INFO if record.getMessage().endswith("retrying") else logging.WARNING
         if record.levelno > max_level:
             record.levelno, record.levelname = max_level, logging.getLevelName(max_level)
         return True
 
 
-_librdkafka.addFilter(_Seldom())
+_librdkafka.addFilter(_RateLimitFilter())
 
 POLL_S: Final = 0.1
 """Longest wait of a producer's thread in C, and so the time that closing takes."""
@@ -61,7 +61,7 @@ BURST_MAX: Final = 5_000
 _BURSTS_PENDING: Final = 4
 _OLD_S: Final = 10.0
 """A producer of this age has had time to find all partition leaders."""
-_DEAF_MAX: Final = 2
+_DISCONNECTED_REPORTS_MAX: Final = 2
 """After so many reports without a connection a consumer is replaced."""
 
 T = TypeVar("T")
@@ -80,7 +80,7 @@ class PolledProducer(Generic[T]):
         config: Config,
         settle: Callable[[list[T]], None],
         fatal: Callable[[PolledProducer[T]], None],
-        report: Tell | None = None,
+        report: StatisticsCallback | None = None,
     ) -> None:
         self.delivered: list[T] = []
         self._loop = asyncio.get_running_loop()
@@ -123,7 +123,7 @@ class PolledProducer(Generic[T]):
                 producer,
                 self.produce,
             )  # the last references: the client is destroyed here, not in the event loop
-            _call(self._loop, _resolve, self._ended)
+            _call_on_loop(self._loop, _resolve, self._ended)
 
     def _poll(self, producer: Producer) -> None:
         """Run callbacks. A fatal error is raised here once; callbacks continue after it."""
@@ -131,22 +131,22 @@ class PolledProducer(Generic[T]):
             producer.poll(POLL_S)
         except KafkaException as exception:
             _log.error("the Kafka producer failed and is replaced: %s", error_of(exception).str())
-            _call(self._loop, self._fatal, self)
+            _call_on_loop(self._loop, self._fatal, self)
 
     def _hand_over(self) -> None:
         if self.delivered:
             burst, self.delivered = self.delivered, []
-            _call(self._loop, self._settle, burst)
+            _call_on_loop(self._loop, self._settle, burst)
 
-    def told(self, error: KafkaError | None, _: Message) -> None:
+    def on_delivery(self, error: KafkaError | None, _: Message) -> None:
         """Handle the delivery report of a message whose sender does not wait for the outcome."""
         if error is not None:
-            self.failed(error)
+            self.report_failure(error)
 
-    def failed(self, error: KafkaError) -> None:
+    def report_failure(self, error: KafkaError) -> None:
         """Request a new producer if a message timed out although the leaders should be known by now."""
         if error.code() == KafkaError._MSG_TIMED_OUT and self._loop.time() - self._began_s > _OLD_S:
-            _call(self._loop, self._fatal, self)
+            _call_on_loop(self._loop, self._fatal, self)
 
 
 class PolledConsumer(Generic[T]):
@@ -168,18 +168,18 @@ class PolledConsumer(Generic[T]):
         convert: Callable[[list[Message]], T],
         receive: Callable[[T], None],
         down: Callable[[KafkaError], None],
-        report: Tell | None = None,
+        report: StatisticsCallback | None = None,
         renewed: Callable[[], None] = lambda: None,
     ) -> None:
         self._loop = asyncio.get_running_loop()
         self._renewed = renewed
-        self._deaf = 0
+        self._disconnected_reports = 0
         self._convert = convert
         self._receive = receive
         self._down = down
         self._stopping = False
         self._pending = threading.Semaphore(_BURSTS_PENDING)
-        self._todo: SimpleQueue[Callable[[Consumer], None] | None] = SimpleQueue()
+        self._actions: SimpleQueue[Callable[[Consumer], None] | None] = SimpleQueue()
         self._assigned = False
         self._ended = self._loop.create_future()
         self._config = (
@@ -197,19 +197,19 @@ class PolledConsumer(Generic[T]):
             try:
                 action(consumer)
             except Exception as error:  # raised again where `do` was called
-                _call(self._loop, _fail, done, error)
+                _call_on_loop(self._loop, _fail, done, error)
             else:
-                _call(self._loop, _resolve, done)
+                _call_on_loop(self._loop, _resolve, done)
 
         if self._stopping:
             raise RuntimeError("the consumer is closed")
-        self._todo.put(act)
+        self._actions.put(act)
         await done
 
     async def close(self) -> None:
         """Stop polling and close the consumer; safe to call twice."""
         self._stopping = True
-        self._todo.put(None)
+        self._actions.put(None)
         self._pending.release()
         await asyncio.shield(self._ended)
 
@@ -218,33 +218,33 @@ class PolledConsumer(Generic[T]):
         assert consumer is not None
         try:
             while not self._stopping:
-                if not self._assigned or not self._todo.empty():
+                if not self._assigned or not self._actions.empty():
                     self._act(consumer)
                     continue
-                if self._deaf >= _DEAF_MAX:
+                if self._disconnected_reports >= _DISCONNECTED_REPORTS_MAX:
                     consumer = self._renew(consumer)
                 first = consumer.poll(CONSUMER_POLL_S)
                 if first is None:
                     continue
                 burst = [first, *consumer.consume(BURST_MAX, 0)]
                 self._pending.acquire()
-                _call(self._loop, self._take, self._convert(burst))
+                _call_on_loop(self._loop, self._take, self._convert(burst))
         except Exception:  # a bug; readers notice that no messages arrive
             _log.exception("the thread of a Kafka consumer ended")
         finally:
-            while not self._todo.empty():
+            while not self._actions.empty():
                 self._act(consumer)  # so that no caller waits for ever
             consumer.close()
-            _call(self._loop, _resolve, self._ended)
+            _call_on_loop(self._loop, _resolve, self._ended)
 
     def _look(self, figures: ClientFigures) -> None:
         """Count consecutive reports in which a consumer with partitions has no broker connection."""
         connected = any(broker.up for broker in figures.brokers.values())
-        self._deaf = 0 if connected or not self._assigned else self._deaf + 1
+        self._disconnected_reports = 0 if connected or not self._assigned else self._disconnected_reports + 1
 
     def _renew(self, old: Consumer) -> Consumer:
         """Replace the client by a new one with the same partitions."""
-        self._deaf = 0
+        self._disconnected_reports = 0
         assigned = old.assignment()
         for partition, position in zip(assigned, old.position(assigned), strict=True):
             if position.offset >= 0:
@@ -254,14 +254,14 @@ class PolledConsumer(Generic[T]):
         consumer = Consumer(self._config, logger=_librdkafka)
         consumer.incremental_assign(assigned)
         old.close()
-        _call(self._loop, self._renewed)
+        _call_on_loop(self._loop, self._renewed)
         return consumer
 
     def _act(self, consumer: Consumer) -> None:
         """Run the next action. A consumer without partitions mostly waits for actions. It is still polled now
         and then, because librdkafka's reports would pile up."""
         try:
-            action = self._todo.get(timeout=_IDLE_POLL_S)
+            action = self._actions.get(timeout=_IDLE_POLL_S)
         except Empty:
             consumer.poll(0)
             return
@@ -275,26 +275,28 @@ class PolledConsumer(Generic[T]):
 
     def _on_error(self, error: KafkaError) -> None:
         if error.code() == KafkaError._ALL_BROKERS_DOWN:
-            _call(self._loop, self._down, error)
+            _call_on_loop(self._loop, self._down, error)
 
 
 def _statistics_config(
-    loop: asyncio.AbstractEventLoop, report: Tell | None, look: Tell | None = None
+    loop: asyncio.AbstractEventLoop,
+    report: StatisticsCallback | None,
+    inspect: StatisticsCallback | None = None,
 ) -> Config:
     """Return the config for statistics: `inspect` runs in the client's thread, `report` on the event loop."""
-    if report is None and look is None:
+    if report is None and inspect is None:
         return {}
 
     def on_statistics(text: str) -> None:
         try:
-            figures = figures_of(text)
+            figures = parse_statistics(text)
         except Exception:  # a newer librdkafka may change the format; the client must go on
             _log.debug("the client's figures could not be read", exc_info=True)
             return
-        if look is not None:
-            look(figures)
+        if inspect is not None:
+            inspect(figures)
         if report is not None:
-            _call(loop, report, figures)
+            _call_on_loop(loop, report, figures)
 
     return {"stats_cb": on_statistics, "statistics.interval.ms": INTERVAL_MS}
 
@@ -309,7 +311,7 @@ def _fail(future: asyncio.Future[None], error: Exception) -> None:
         future.set_exception(error)
 
 
-def _call(loop: asyncio.AbstractEventLoop, function: Callable[..., Any], *args: Any) -> None:
+def _call_on_loop(loop: asyncio.AbstractEventLoop, function: Callable[..., Any], *args: Any) -> None:
     """Schedule a call on the event loop, unless the loop is closed."""
     try:
         loop.call_soon_threadsafe(function, *args)

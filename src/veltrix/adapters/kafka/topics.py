@@ -25,16 +25,22 @@ from confluent_kafka.admin import (
     TopicDescription,
 )
 
-from veltrix.adapters.kafka.errors import SILENT, START, error_of, of_topic_change, unavailable
+from veltrix.adapters.kafka.errors import (
+    NO_RESPONSE_CODES,
+    START_BROKERS_HINT,
+    error_of,
+    topic_change_error,
+    unavailable,
+)
 from veltrix.adapters.kafka.settings import MESSAGE_MAX_BYTES, KafkaSettings, client, consumer
 from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 
-_ASK_S: Final = 10.0
-_SOON_S: Final = 1.0
+_REQUEST_TIMEOUT_S: Final = 10.0
+_SHORT_TIMEOUT_S: Final = 1.0
 _OFFSETS_S: Final = 3.0
-_REPLACED_S: Final = 5.0
-_SILENT: Final = (KafkaError._TIMED_OUT, KafkaError._TIMED_OUT_QUEUE, KafkaError._ALL_BROKERS_DOWN)
+_REPLACE_INTERVAL_S: Final = 5.0
+_TIMEOUT_CODES: Final = (KafkaError._TIMED_OUT, KafkaError._TIMED_OUT_QUEUE, KafkaError._ALL_BROKERS_DOWN)
 _OUTDATED: Final = (KafkaError._UNKNOWN_PARTITION, KafkaError._UNKNOWN_TOPIC)
 _CRITICAL: Final = 2  # the admin client's log is never polled, and failures are raised
 _SETTLED_POLL_S: Final = 0.05
@@ -147,7 +153,7 @@ async def prepare_topics(
             changes.append(f"raised {name} from {topic.partitions} to {count} partitions")
         changes += await _configure(admin, topic, wanted[name])
     if changes:
-        await admin.settled(counts)
+        await admin.wait_for_leaders(counts)
     return changes
 
 
@@ -160,12 +166,12 @@ async def _configure(admin: Admin, topic: Topic, wanted: dict[str, str]) -> list
         await admin.alter(topic.name, different)
     except Mismatch as error:
         if unsafe := unsafe_settings(topic, wanted):
-            raise Mismatch(f"{error} to set {_listed(unsafe)}") from None
+            raise Mismatch(f"{error} to set {_format_settings(unsafe)}") from None
         return [f"kept the settings of {topic.name}: they are safe, and may not be changed"]
-    return [f"set {_listed(different)} on {topic.name}"]
+    return [f"set {_format_settings(different)} on {topic.name}"]
 
 
-def _listed(settings: dict[str, str]) -> str:
+def _format_settings(settings: dict[str, str]) -> str:
     return ", ".join(f"{key}={value}" for key, value in settings.items())
 
 
@@ -196,14 +202,14 @@ class Admin:
 
     def __init__(self, settings: KafkaSettings) -> None:
         self._settings = settings
-        self._heard = last_error = deque[str](
+        self._last_error = last_error = deque[str](
             maxlen=1
         )  # not a method: a reference to self would delay the collection
-        overrides = {"log_level": _CRITICAL, "error_cb": lambda error: _keep(last_error, error)}
+        overrides = {"log_level": _CRITICAL, "error_cb": lambda error: _remember_error(last_error, error)}
         self._admin = AdminClient(client(settings) | overrides)
-        self._asking: Consumer | None = None
-        self._turns = asyncio.Lock()
-        self._replaced_s = -_REPLACED_S
+        self._offset_client: Consumer | None = None
+        self._offset_lock = asyncio.Lock()
+        self._replaced_s = -_REPLACE_INTERVAL_S
 
     @staticmethod
     def shared(settings: KafkaSettings) -> Admin:
@@ -215,7 +221,7 @@ class Admin:
             admin = _admins[settings] = Admin(settings)
         return admin
 
-    async def _see_controller(self) -> ClusterMetadata:
+    async def _check_controller(self) -> ClusterMetadata:
         """Find the broker that answers everything except offsets, and check that it is reachable.
 
         The metadata calls it the controller. With KRaft it is any living broker, which asks the controller.
@@ -225,23 +231,23 @@ class Admin:
         answering.
         """
         self._admin.poll(0)
-        self._heard.clear()
+        self._last_error.clear()
         try:
             metadata = await asyncio.to_thread(
-                self._admin.list_topics, self._settings.commands, timeout=_SOON_S
+                self._admin.list_topics, self._settings.commands, timeout=_SHORT_TIMEOUT_S
             )
         except KafkaException as exception:
             self._admin.poll(0)  # the exception only says that nobody answered; a callback gets the reason
-            reason = next(iter(self._heard), error_of(exception).str())
+            reason = next(iter(self._last_error), error_of(exception).str())
             raise Unavailable(
                 f"no broker answers ({reason}); check that Kafka runs, kafka.bootstrap_servers, and "
                 "kafka.security with what it needs"
             ) from None
         controller = metadata.brokers.get(metadata.controller_id)
         if controller is None:
-            raise Unavailable(f"Kafka has no controller at the moment; {START}")
+            raise Unavailable(f"Kafka has no controller at the moment; {START_BROKERS_HINT}")
         try:
-            async with asyncio.timeout(_SOON_S):
+            async with asyncio.timeout(_SHORT_TIMEOUT_S):
                 _, writer = await asyncio.open_connection(controller.host, controller.port)
         except OSError as error:  # includes timeouts
             raise Unavailable(
@@ -257,9 +263,9 @@ class Admin:
         The library's `describe_cluster` aborts the process (an assertion in rdkafka_admin.c) when the
         response lists no broker, as while all are fenced after missed heartbeats.
         """
-        metadata: Any = await self._see_controller()  # the library types `cluster_id` as None
+        metadata: Any = await self._check_controller()  # the library types `cluster_id` as None
         if metadata.cluster_id is None:
-            raise Unavailable(f"Kafka does not name its cluster at the moment; {START}")
+            raise Unavailable(f"Kafka does not name its cluster at the moment; {START_BROKERS_HINT}")
         brokers = [Broker(node.id, node.host, node.port) for node in metadata.brokers.values()]
         return metadata.cluster_id, tuple(sorted(brokers, key=lambda broker: broker.id))
 
@@ -271,16 +277,16 @@ class Admin:
         resource = ConfigResource(ResourceType.BROKER, str(broker.id))  # is sent to this broker
         try:
             await asyncio.wrap_future(
-                self._admin.describe_configs([resource], request_timeout=_SOON_S)[resource]
+                self._admin.describe_configs([resource], request_timeout=_SHORT_TIMEOUT_S)[resource]
             )
         except KafkaException as exception:
-            return error_of(exception).code() not in SILENT
+            return error_of(exception).code() not in NO_RESPONSE_CODES
         return True
 
     async def shape(self, name: str) -> Topic:
         """Return a topic's id, partitions and replicas, without its settings."""
-        await self._see_controller()
-        futures = self._admin.describe_topics(TopicCollection([name]), request_timeout=_ASK_S)
+        await self._check_controller()
+        futures = self._admin.describe_topics(TopicCollection([name]), request_timeout=_REQUEST_TIMEOUT_S)
         try:
             description: TopicDescription = await asyncio.wrap_future(futures[name])
         except KafkaException as exception:
@@ -296,7 +302,7 @@ class Admin:
             min((len(partition.isr) for partition in description.partitions), default=0),
         )
 
-    async def made(self, name: str, partitions: int | None = None) -> Topic:
+    async def require_topic(self, name: str, partitions: int | None = None) -> Topic:
         """Describe a topic. Raises `Mismatch` if it is missing or has another number of partitions."""
         topic = await self.shape(name)
         if not topic.exists:
@@ -332,31 +338,34 @@ class Admin:
         """
         partition = TopicPartition(name, number)
         failure = Unavailable(
-            f"no leader of partition {number} of {name} answers; {START}, and the topic must exist"
+            f"no leader of partition {number} of {name} answers; {START_BROKERS_HINT}, and "
+            "the topic must exist"
         )
-        async with self._turns:
-            for timeout_s in (_SOON_S, _OFFSETS_S):
-                if self._asking is None:
-                    self._asking = Consumer(consumer(self._settings) | {"log_level": _CRITICAL})
+        async with self._offset_lock:
+            for timeout_s in (_SHORT_TIMEOUT_S, _OFFSETS_S):
+                if self._offset_client is None:
+                    self._offset_client = Consumer(consumer(self._settings) | {"log_level": _CRITICAL})
                 try:
                     bounds: tuple[int, int] | None = await asyncio.to_thread(
-                        self._asking.get_watermark_offsets, partition, timeout=timeout_s
+                        self._offset_client.get_watermark_offsets, partition, timeout=timeout_s
                     )
                 except KafkaException as exception:
                     code = error_of(exception).code()
                     if code not in _OUTDATED:  # a client without brokers reports these for every partition
                         failure = unavailable(f"{partition.topic} cannot be read", exception)
-                    if code in _OUTDATED and timeout_s == _SOON_S:
+                    if code in _OUTDATED and timeout_s == _SHORT_TIMEOUT_S:
                         with suppress(KafkaException):
-                            await asyncio.to_thread(self._asking.list_topics, name, timeout=_SOON_S)
+                            await asyncio.to_thread(
+                                self._offset_client.list_topics, name, timeout=_SHORT_TIMEOUT_S
+                            )
                         continue
-                    if code not in _SILENT + _OUTDATED:
+                    if code not in _TIMEOUT_CODES + _OUTDATED:
                         break
                 else:
                     if bounds is not None and bounds[1] >= 0:  # None: no answer in time
                         return bounds
-                if monotonic() - self._replaced_s > _REPLACED_S:
-                    self._asking, self._replaced_s = None, monotonic()
+                if monotonic() - self._replaced_s > _REPLACE_INTERVAL_S:
+                    self._offset_client, self._replaced_s = None, monotonic()
         raise failure
 
     async def topics(self, names: Iterable[str]) -> dict[str, Topic]:
@@ -374,7 +383,9 @@ class Admin:
     async def create(self, name: str, partitions: int, replication: int, config: dict[str, str]) -> None:
         """Create a topic; it may already exist, because another process created it."""
         new = NewTopic(name, partitions, replication, config=config)
-        futures = self._admin.create_topics([new], operation_timeout=_ASK_S, request_timeout=_ASK_S)
+        futures = self._admin.create_topics(
+            [new], operation_timeout=_REQUEST_TIMEOUT_S, request_timeout=_REQUEST_TIMEOUT_S
+        )
         try:
             await asyncio.wrap_future(futures[name])
         except KafkaException as exception:
@@ -385,12 +396,14 @@ class Admin:
                     "for fewer"
                 ) from None
             if error.code() != KafkaError.TOPIC_ALREADY_EXISTS:
-                raise of_topic_change(f"{name} cannot be created", exception) from None
+                raise topic_change_error(f"{name} cannot be created", exception) from None
 
     async def add_partitions(self, name: str, count: int) -> None:
         """Raise a topic's number of partitions to `count`."""
-        added = self._admin.create_partitions([NewPartitions(name, count)], request_timeout=_ASK_S)
-        await self._answer(f"{name} cannot be given more partitions", added[name], of_topic_change)
+        added = self._admin.create_partitions(
+            [NewPartitions(name, count)], request_timeout=_REQUEST_TIMEOUT_S
+        )
+        await self._await_result(f"{name} cannot be given more partitions", added[name], topic_change_error)
 
     async def alter(self, name: str, config: dict[str, str]) -> None:
         """Change these settings and keep the others."""
@@ -399,18 +412,20 @@ class Admin:
             for key, value in config.items()
         ]
         resource = ConfigResource(ResourceType.TOPIC, name, incremental_configs=entries)
-        altered = self._admin.incremental_alter_configs([resource], request_timeout=_ASK_S)
-        await self._answer(f"{name} cannot be given its settings", altered[resource], of_topic_change)
+        altered = self._admin.incremental_alter_configs([resource], request_timeout=_REQUEST_TIMEOUT_S)
+        await self._await_result(
+            f"{name} cannot be given its settings", altered[resource], topic_change_error
+        )
 
-    async def settled(self, counts: dict[str, int]) -> None:
+    async def wait_for_leaders(self, counts: dict[str, int]) -> None:
         """Return once every partition has a leader; new ones take a moment."""
-        async with asyncio.timeout(_ASK_S):
+        async with asyncio.timeout(_REQUEST_TIMEOUT_S):
             for name, count in counts.items():
-                while not await self._led(name, count):  # noqa: ASYNC110 - Kafka has no notification for this
+                while not await self._has_leaders(name, count):  # noqa: ASYNC110 - Kafka has no notification for this
                     await asyncio.sleep(_SETTLED_POLL_S)
 
-    async def _led(self, name: str, count: int) -> bool:
-        futures = self._admin.describe_topics(TopicCollection([name]), request_timeout=_ASK_S)
+    async def _has_leaders(self, name: str, count: int) -> bool:
+        futures = self._admin.describe_topics(TopicCollection([name]), request_timeout=_REQUEST_TIMEOUT_S)
         try:
             description: TopicDescription = await asyncio.wrap_future(futures[name])
         except KafkaException:
@@ -421,11 +436,11 @@ class Admin:
 
     async def _settings_of(self, name: str) -> dict[str, str]:
         resource = ConfigResource(ResourceType.TOPIC, name)
-        futures = self._admin.describe_configs([resource], request_timeout=_ASK_S)
-        config = await self._answer(f"the settings of {name}", futures[resource])
+        futures = self._admin.describe_configs([resource], request_timeout=_REQUEST_TIMEOUT_S)
+        config = await self._await_result(f"the settings of {name}", futures[resource])
         return {key: str(entry.value) for key, entry in config.items()}
 
-    async def _answer(
+    async def _await_result(
         self,
         context: str,
         future: Future[Any],
@@ -437,7 +452,7 @@ class Admin:
             raise translate(context, exception) from None
 
 
-def _keep(last_error: deque[str], error: KafkaError) -> None:
+def _remember_error(last_error: deque[str], error: KafkaError) -> None:
     """Store a client's error message without its durations, which differ for each attempt."""
     if error.code() != KafkaError._ALL_BROKERS_DOWN:
         last_error.append(error.str().partition(" (after ")[0])

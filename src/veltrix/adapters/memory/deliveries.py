@@ -132,7 +132,7 @@ class MemoryDeliveries(NoticeRows):
             self._add(notice)
         place = 0
         if action.kind in (AdminActionKind.REPLAY, AdminActionKind.RELEASE, AdminActionKind.DROP):
-            place = self._page(action, at.place, now_ms)
+            place = self._apply_page(action, at.place, now_ms)
         elif action.kind is AdminActionKind.ENABLE and action.target in self._targets:
             stored = self._targets[action.target]
             self._targets[action.target] = replace(enabled(stored, now_ms), version=stored.version + 1)
@@ -195,7 +195,7 @@ class MemoryDeliveries(NoticeRows):
         self._targets[target.name] = replace(target, version=target.version + 1)
         return True
 
-    def _page(self, action: AdminAction, after: int, now_ms: int) -> int:
+    def _apply_page(self, action: AdminAction, after: int, now_ms: int) -> int:
         """Apply an action to the next page of notices.
 
         Return the position to resume after, or 0 when done.
@@ -209,11 +209,11 @@ class MemoryDeliveries(NoticeRows):
         ]
         page = matches[: limits.ACTION_PAGE]
         for entry in page:
-            self._carry(action.kind, wanted, entry, now_ms)
-        self._advance_lines(now_ms)
+            self._apply_action(action.kind, wanted, entry, now_ms)
+        self._advance_queues(now_ms)
         return page[-1].place if len(matches) > len(page) else 0
 
-    def _carry(self, kind: AdminActionKind, wanted: Wanted, entry: Entry, now_ms: int) -> None:
+    def _apply_action(self, kind: AdminActionKind, wanted: Wanted, entry: Entry, now_ms: int) -> None:
         if kind is AdminActionKind.REPLAY:
             if entry.status not in (wanted.statuses or REPLAYED) or entry.status is NoticeStatus.SUPPRESSED:
                 return

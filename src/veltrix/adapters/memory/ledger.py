@@ -227,8 +227,10 @@ class MemoryLedger(MemoryQueries):
         state = EventState(row.event, pools, row.next_seat, dict(row.code_uses))
         state.occupy(self._tables.spots.get(event_id, ()))
         registrations = self._tables.registrations
-        state.line_up([registrations[waiting] for _, waiting in self._tables.waiting.get(event_id, ())])
-        state.line_up_addons(
+        state.load_waitlisted(
+            [registrations[waiting] for _, waiting in self._tables.waiting.get(event_id, ())]
+        )
+        state.load_waiting_addons(
             [registrations[id_] for id_ in self._tables.waiting_for_addons.get(event_id, ())]
         )
         if row.event.has_pending_draw:

@@ -37,7 +37,7 @@ class MemoryLog:
         if self._closed:
             raise Unavailable("the log is closed")
         check_record(record)
-        records = self._of(partition)
+        records = self._records_of(partition)
         offset, append_ms = len(records), self._clock.now_ms()
         records.append(LogRecord(offset, append_ms, record.value, record.trace, record.reply_to))
         for waiter in self._waiting[partition]:
@@ -61,7 +61,7 @@ class MemoryLog:
         return self._slice(partition, offset, max_records)
 
     async def bounds(self, partition: int) -> tuple[int, int]:
-        return 0, len(self._of(partition))
+        return 0, len(self._records_of(partition))
 
     async def close(self) -> None:
         """Close the log, so that waiting readers get `Unavailable`."""
@@ -71,7 +71,7 @@ class MemoryLog:
                 if not waiter.done():
                     waiter.set_exception(Unavailable("the log was closed"))
 
-    def _of(self, partition: int) -> list[LogRecord]:
+    def _records_of(self, partition: int) -> list[LogRecord]:
         if not 0 <= partition < self._identity.partitions:
             raise Rejected(f"there is no partition {partition}; the log has {self._identity.partitions}")
         return self._records[partition]
@@ -79,7 +79,7 @@ class MemoryLog:
     def _slice(self, partition: int, offset: int, max_records: int) -> list[LogRecord]:
         if self._closed:
             raise Unavailable("the log is closed")
-        records = self._of(partition)
+        records = self._records_of(partition)
         if not 0 <= offset <= len(records):
             error_type = LogBehind if offset > len(records) else Mismatch
             raise error_type(

@@ -147,7 +147,7 @@ class NoticeRows:
                 entry.end(NoticeStatus.SUPPRESSED)
         return notice_ids
 
-    def _lose(self, entry: Entry, now_ms: int, *, hold: bool) -> None:
+    def _expire_lease(self, entry: Entry, now_ms: int, *, hold: bool) -> None:
         """Record an attempt with unknown outcome, because the lease's holder may have sent the notice.
 
         The notice is then claimed again or held; see `notification/retry.py`.
@@ -158,7 +158,7 @@ class NoticeRows:
         if hold:
             entry.hold(HELD_UNKNOWN)
 
-    def _behind(self, entry: Entry) -> bool:
+    def _has_open_predecessor(self, entry: Entry) -> bool:
         """Whether an earlier notice of the same event and endpoint is open."""
         notice = entry.notice
         return notice.ordered and any(
@@ -170,14 +170,14 @@ class NoticeRows:
             for other in self._entries.values()
         )
 
-    def _advance_lines(self, now_ms: int) -> None:
+    def _advance_queues(self, now_ms: int) -> None:
         """Make ordered notices due that have no open notice before them."""
         for entry in self._entries.values():
             if (
                 entry.notice.ordered
                 and entry.status is NoticeStatus.PENDING
                 and entry.due_ms is None
-                and not self._behind(entry)
+                and not self._has_open_predecessor(entry)
             ):
                 entry.due_ms = now_ms
 

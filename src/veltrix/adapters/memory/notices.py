@@ -12,7 +12,14 @@ from itertools import islice
 from veltrix.adapters.memory.deliveries import MemoryDeliveries
 from veltrix.adapters.memory.notice_rows import WAITING, Entry
 from veltrix.domain import limits
-from veltrix.domain.circuit_breakers import Target, TargetState, disabled_detail, paced, probing, room
+from veltrix.domain.circuit_breakers import (
+    Target,
+    TargetState,
+    disabled_detail,
+    paced,
+    probing,
+    send_allowance,
+)
 from veltrix.ports.errors import Fenced
 from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
 from veltrix.ports.notification.notices import (
@@ -58,17 +65,17 @@ class MemoryNotices(MemoryDeliveries):
     ) -> list[Claimed]:
         self._check_open()
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
-        self._look_after(now_ms, allowed)
+        self._expire(now_ms, allowed)
         due: list[Entry] = []
         for target, entries in self._due(now_ms).items():
             due += self._allowed(target, entries, now_ms, limit, allowed.of(target))
         due.sort(key=lambda entry: (entry.due_ms or 0, entry.place))
-        claimed = [self._take(entry, now_ms, lease_ms) for entry in due[:limit]]
+        claimed = [self._claim_entry(entry, now_ms, lease_ms) for entry in due[:limit]]
         taken: dict[str, int] = {}
         for claim in claimed:
             taken[claim.notice.target] = taken.get(claim.notice.target, 0) + 1
         for target, count in taken.items():
-            self._went(target, count, now_ms, now_ms + lease_ms, allowed.of(target))
+            self._record_claims(target, count, now_ms, now_ms + lease_ms, allowed.of(target))
         return claimed
 
     async def correct_times(self, now_ms: int) -> int:
@@ -124,7 +131,7 @@ class MemoryNotices(MemoryDeliveries):
                 key = (entry.notice.organizer, result.bounced)
                 self._bounces.setdefault(key, Bounce(*key, result.at_ms, result.detail))
             if entry.notice.ordered and result.status not in OPEN:
-                self._advance_lines(result.at_ms)
+                self._advance_queues(result.at_ms)
             recorded += 1
         return recorded
 
@@ -182,7 +189,7 @@ class MemoryNotices(MemoryDeliveries):
             else:
                 entry.end(NoticeStatus.SUPPRESSED)
         if held and not send:
-            self._advance_lines(max(entry.notice.created_ms for entry in held))
+            self._advance_queues(max(entry.notice.created_ms for entry in held))
         return len(held)
 
     async def held(self) -> int:
@@ -199,22 +206,22 @@ class MemoryNotices(MemoryDeliveries):
     async def close(self) -> None:
         self._closed = True
 
-    def _look_after(self, now_ms: int, allowed: ConcurrencyLimits) -> None:
+    def _expire(self, now_ms: int, allowed: ConcurrencyLimits) -> None:
         """End leases that ran out, expired notices, and notices to disabled targets."""
         self._live = {notice: entry for notice, entry in self._live.items() if entry.status in OPEN}
         for entry in self._live.values():
             if entry.status is NoticeStatus.ATTEMPTING and entry.is_due(now_ms):
-                self._lose(entry, now_ms, hold=allowed.of(entry.notice.target).hold)
+                self._expire_lease(entry, now_ms, hold=allowed.of(entry.notice.target).hold)
             expires_ms = entry.notice.expires_ms
             if expires_ms is not None and expires_ms <= now_ms and entry.status in WAITING:
                 entry.end(NoticeStatus.EXPIRED)
-                self._advance_lines(now_ms)
+                self._advance_queues(now_ms)
         for target in self._targets.values():
             if target.state is TargetState.DISABLED:
                 for entry in self._live.values():
                     if entry.notice.target == target.name and entry.status in WAITING and not entry.held:
                         entry.end(NoticeStatus.DEAD, disabled_detail(target.why))
-                self._advance_lines(now_ms)
+                self._advance_queues(now_ms)
 
     def _due(self, now_ms: int) -> dict[str, list[Entry]]:
         """Return the due notices by target."""
@@ -238,11 +245,13 @@ class MemoryNotices(MemoryDeliveries):
         if target_limit.rate_per_s:
             max_count = min(
                 max_count,
-                room(self._paced.get(name, 0.0), now_ms, target_limit.rate_per_s, target_limit.burst),
+                send_allowance(
+                    self._paced.get(name, 0.0), now_ms, target_limit.rate_per_s, target_limit.burst
+                ),
             )
         ready: list[Entry] = []
         for entry in due:
-            if entry.status is NoticeStatus.PENDING and self._behind(entry):
+            if entry.status is NoticeStatus.PENDING and self._has_open_predecessor(entry):
                 entry.due_ms = None
             else:
                 ready.append(entry)
@@ -265,7 +274,7 @@ class MemoryNotices(MemoryDeliveries):
             else:
                 yield entry
 
-    def _take(self, entry: Entry, now_ms: int, lease_ms: int) -> Claimed:
+    def _claim_entry(self, entry: Entry, now_ms: int, lease_ms: int) -> Claimed:
         entry.status = NoticeStatus.ATTEMPTING
         entry.due_ms = now_ms + lease_ms
         entry.tried_ms = now_ms
@@ -273,7 +282,7 @@ class MemoryNotices(MemoryDeliveries):
         entry.fence += 1
         return Claimed(entry.notice, entry.attempts - entry.before, entry.fence)
 
-    def _went(
+    def _record_claims(
         self, name: str, count: int, now_ms: int, until_ms: int, target_limit: ConcurrencyLimit
     ) -> None:
         """Count notices against the target's rate, and note the probe of an open breaker."""

@@ -16,7 +16,7 @@ from veltrix.domain.orders.registration import ACTIVE, Entry, Registration, Regi
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.encoding.wire import encode_fact, encode_stored_spec
 from veltrix.ports.errors import Unavailable
-from veltrix.ports.ledger import ADDON_WAITING, EventRow, Head, seat_status
+from veltrix.ports.ledger import ADDON_WAITING, EventRow, Head, ticket_row_status
 from veltrix.ports.queries import EventView, Filter, pool_views
 
 _canonical = msgspec.json.Encoder(order="deterministic")
@@ -107,7 +107,7 @@ class MemoryQueries:
         registrations = (self._tables.registrations[id_] for _, id_ in self._tables.arrivals.get(event, ()))
         return listed_among(registrations)
 
-    async def taken_spots(self, event: str) -> dict[str, int]:
+    async def taken_seats(self, event: str) -> dict[str, int]:
         self._check_open()
         return dict(self._tables.spots.get(event, {}))
 
@@ -179,7 +179,7 @@ class MemoryQueries:
 
     async def rows(self) -> AsyncGenerator[tuple[str, tuple[object, ...]], None]:
         self._check_open()
-        for row in canonical_rows(self._tables.frozen()):
+        for row in canonical_rows(self._tables.snapshot()):
             yield row
 
     def own_rows(self) -> Iterator[tuple[str, tuple[object, ...]]]:
@@ -225,7 +225,7 @@ class MemoryQueries:
             ticket.category
             for registration_id in self._tables.waiting_for_addons.get(event, ())
             for ticket in registrations[registration_id].seats
-            if seat_status(registrations[registration_id], ticket) == ADDON_WAITING
+            if ticket_row_status(registrations[registration_id], ticket) == ADDON_WAITING
         )
 
 
@@ -254,7 +254,7 @@ def canonical_rows(tables: Tables) -> Iterator[tuple[str, tuple[object, ...]]]:
             "registrations",
             _registration_row(tables.registration_partition[registration.id], registration),
         )
-    yield from _seat_rows(tables)
+    yield from _ticket_rows(tables)
     for event_id, seats in sorted(tables.spots.items()):
         for seat_key, ticket_number in sorted(seats.items()):
             yield "spots", (event_id, seat_key, ticket_number)
@@ -301,9 +301,9 @@ def _registration_row(partition: int, registration: Registration) -> tuple[objec
     )
 
 
-def _seat_rows(tables: Tables) -> Iterator[tuple[str, tuple[object, ...]]]:
+def _ticket_rows(tables: Tables) -> Iterator[tuple[str, tuple[object, ...]]]:
     for (event_id, number), (owner, ticket) in sorted(tables.seats.items(), key=lambda item: item[0]):
-        status = seat_status(tables.registrations[owner], ticket)
+        status = ticket_row_status(tables.registrations[owner], ticket)
         yield (
             "seats",
             (

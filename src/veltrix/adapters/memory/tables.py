@@ -16,11 +16,11 @@ from veltrix.domain.orders.registration import ACTIVE, UNDECIDED, Registration, 
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.ports.errors import Fenced, Rejected
-from veltrix.ports.ledger import Changes, EventRow, Head, guests_of, spots_of
+from veltrix.ports.ledger import Changes, EventRow, Head, guests_of, occupied_seat_rows
 
 _ADMITTED = ACTIVE - UNDECIDED
 """The statuses that the databases' index `one_per_email` covers. The rules also count undecided ones."""
-_MAY_ARRIVE_ANEW = UNDECIDED | {RegistrationStatus.UNVERIFIED, RegistrationStatus.DECLINED}
+_MAY_CHANGE_ARRIVAL = UNDECIDED | {RegistrationStatus.UNVERIFIED, RegistrationStatus.DECLINED}
 
 
 @dataclass(slots=True)
@@ -98,7 +98,7 @@ class Tables:
         self._stage_events(staged, changes)
         self._stage_pools(staged, changes)
         self._stage_registrations(staged, changes)
-        self._stage_spots(staged, changes)
+        self._stage_reserved_seats(staged, changes)
         return staged
 
     def apply(self, changes: Changes, staged: Staged, now_ms: int) -> None:
@@ -138,7 +138,7 @@ class Tables:
         keys = [key for key in pool_capacities(event.spec) if (event.id, key) in self.pools]
         return [(key, self.pools[event.id, key]) for key in keys]
 
-    def frozen(self) -> Tables:
+    def snapshot(self) -> Tables:
         """Return a snapshot. Rows are replaced and never mutated, so copying the containers is enough."""
         return Tables(
             {
@@ -197,13 +197,13 @@ class Tables:
             before = self.registrations.get(registration.id)
             if before is not None and (
                 before.event != registration.event
-                or (before.arrival != registration.arrival and before.status not in _MAY_ARRIVE_ANEW)
+                or (before.arrival != registration.arrival and before.status not in _MAY_CHANGE_ARRIVAL)
             ):
                 raise Rejected(f"registration {registration.id} changed its event or its arrival number")
             if registration.event not in self.events and registration.event not in staged.events:
                 raise Rejected(f"registration {registration.id} is of no event that exists")
             staged.registrations[registration.id] = registration
-            self._stage_seats(staged, registration)
+            self._stage_tickets(staged, registration)
         strict: dict[str, bool] = {}
         holders: dict[tuple[str, str], str] = {}
         for registration in staged.registrations.values():
@@ -228,8 +228,8 @@ class Tables:
                 raise Rejected(f"one person has two registrations of event {registration.event}")
             holders[key] = registration.id
 
-    def _stage_spots(self, staged: Staged, changes: Changes) -> None:
-        for event, seat_key, ticket_number in spots_of(changes):
+    def _stage_reserved_seats(self, staged: Staged, changes: Changes) -> None:
+        for event, seat_key, ticket_number in occupied_seat_rows(changes):
             if event not in staged.spots:
                 stored = self.spots.get(event, {}).items()
                 staged.spots[event] = {
@@ -241,7 +241,7 @@ class Tables:
             ):
                 raise Rejected(f"spot {seat_key!r} of {event} has two tickets")
 
-    def _stage_seats(self, staged: Staged, registration: Registration) -> None:
+    def _stage_tickets(self, staged: Staged, registration: Registration) -> None:
         if len({ticket.number for ticket in registration.seats}) != len(registration.seats):
             raise Rejected(f"registration {registration.id} has a seat number twice")
         for ticket in registration.seats:

@@ -24,15 +24,15 @@ class MemoryVault:
         self._entropy = entropy or _SystemEntropy()
         self._keys: dict[str, bytes] = {}
         self._tag = self._entropy.token(8).hex()
-        self._made = 0
+        self._key_count = 0
         self._closed = False
 
     async def reserve(self, count: int) -> list[tuple[str, bytes]]:
         self._check_open()
         new_keys: list[tuple[str, bytes]] = []
         for _ in range(count):
-            self._made += 1
-            new_keys.append((f"{KEY}{self._tag}{self._made:016x}", self._entropy.token(KEY_BYTES)))
+            self._key_count += 1
+            new_keys.append((f"{KEY}{self._tag}{self._key_count:016x}", self._entropy.token(KEY_BYTES)))
         self._keys.update(new_keys)
         return new_keys
 

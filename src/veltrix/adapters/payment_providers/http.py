@@ -18,7 +18,7 @@ from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import NotPermitted, Opening, RefundOrder, TooManyRequests
 from veltrix.ports.payment_setup import Interceptor
 
-_LATER: Final = frozenset({409, 425})
+_CONFLICT_STATUSES: Final = frozenset({409, 425})
 _DENIED: Final = {401: Rejected, 403: NotPermitted}
 _DETAIL_MAX_CHARS: Final = 300
 _CREDENTIAL: Final = re.compile(r"[\w*]*\*[\w*]*|\b(?:acct|[a-z]k_test|[a-z]k_live)_[\w*]+")
@@ -42,7 +42,7 @@ class ProviderMetrics(Protocol):
         """Count a request with the outcome `ok`, `refused`, `throttled` or `failed`."""
 
 
-class _Explained(msgspec.Struct):
+class _ErrorDetails(msgspec.Struct):
     """The reason for a refusal. `message` is shown only for 401 and 403, since it may quote user input."""
 
     code: str = ""
@@ -52,8 +52,8 @@ class _Explained(msgspec.Struct):
     message: str | None = None
 
 
-class _Refused(_Explained):
-    error: _Explained | None = None
+class _ErrorResponse(_ErrorDetails):
+    error: _ErrorDetails | None = None
 
 
 class ProviderHttp:
@@ -101,7 +101,7 @@ class ProviderHttp:
             raise
         outcome = "failed"
         try:
-            content, outcome = self._content(status, response_body, type_, secret), "ok"
+            content, outcome = self._decode_response(status, response_body, type_, secret), "ok"
         except Rejected:
             outcome = "refused"
             raise
@@ -120,10 +120,10 @@ class ProviderHttp:
         if self._metrics is not None:
             self._metrics.provider_request(self._name.lower(), outcome)
 
-    def _content(self, status: int, response_body: bytes, type_: type[T], secret: str) -> T:
+    def _decode_response(self, status: int, response_body: bytes, type_: type[T], secret: str) -> T:
         if status == HTTPStatus.TOO_MANY_REQUESTS:
             raise TooManyRequests(f"{self._name} takes no more requests for now")
-        if status in _LATER:
+        if status in _CONFLICT_STATUSES:
             raise Conflict(f"{self._name} is busy ({status})")
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             raise OutcomeUnknown(f"{self._name} failed ({status})")
@@ -177,7 +177,7 @@ def refund_key(order: RefundOrder) -> str:
 
 def _reason(status: int, response_body: bytes, secret: str) -> str:
     try:
-        refusal = msgspec.json.decode(response_body, type=_Refused)
+        refusal = msgspec.json.decode(response_body, type=_ErrorResponse)
     except msgspec.DecodeError:
         return "without a reason"
     error = refusal.error or refusal

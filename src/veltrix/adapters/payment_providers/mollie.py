@@ -68,8 +68,8 @@ _PRIVATE_DOMAINS: Final = (".localhost", ".local", ".internal", ".lan", ".home.a
 _EQUAL_REFUND_MS: Final = 61 * 60_000
 """Mollie refuses a second refund of the same amount for an hour. Its clock may differ from ours."""
 _ID_MAX_CHARS: Final = 64
-_LISTED: Final = 250
-_TRANSACTIONS_LISTED: Final = 20
+_PAGE_SIZE: Final = 250
+_TRANSACTIONS_PAGE_SIZE: Final = 20
 """Small, because each transaction needs a further request.
 
 The first page has only one transaction, so that it is as recent as the balance.
@@ -407,7 +407,7 @@ class Mollie(HttpProvider):
     async def transactions(self, account: ProviderAccount, since_ms: int, after: str = "") -> Page[Movement]:
         """List balance transactions. Each deduction other than a fee becomes a separate movement."""
         path, movements = f"{_BALANCE}/transactions", list[Movement]()
-        query = _page_from(after) | {"limit": _TRANSACTIONS_LISTED if after else 1} | _mode(account)
+        query = _page_from(after) | {"limit": _TRANSACTIONS_PAGE_SIZE if after else 1} | _mode(account)
         page = await self._http.ask("GET", path, _books_secret(account), _Transactions, query=query)
         for item in page.embedded.get("balance_transactions", ()):
             if _ms(item.created_at) < since_ms:
@@ -436,7 +436,7 @@ class Mollie(HttpProvider):
         page = await self._http.ask("GET", "/v2/payments", account.secret, _Payments, query=query)
         listed = page.embedded.payments
         known = [
-            _known(payment)
+            _known_payment(payment)
             for payment in listed
             if payment.status == "paid" and since_ms <= _ms(payment.created) <= until_ms
         ]
@@ -524,7 +524,7 @@ def _books_secret(account: ProviderAccount) -> str:
 
 
 def _page_from(start: str) -> dict[str, Any]:
-    return {"limit": _LISTED} | ({"from": start} if start else {})
+    return {"limit": _PAGE_SIZE} | ({"from": start} if start else {})
 
 
 def _ms(at: datetime) -> int:
@@ -547,7 +547,7 @@ def _costs(settlement: _Settlement) -> Iterator[Movement]:
         yield Movement(name, MovementKind.FEE, 0, _minor(cost.gross), currency, _ms(settlement.created))
 
 
-def _known(payment: _Payment) -> KnownPayment:
+def _known_payment(payment: _Payment) -> KnownPayment:
     status = _payment(payment)
     return KnownPayment(
         payment.id,

@@ -73,7 +73,7 @@ _DISPUTE_STATUSES: Final = {
     "won": DisputeStatus.WON,
     "lost": DisputeStatus.LOST,
 }
-_TESTS: Final = ("sk_test_", "rk_test_")
+_TEST_KEY_PREFIXES: Final = ("sk_test_", "rk_test_")
 _READ_PROBES: Final = {
     Permission.CHECKOUTS: ("checkout/sessions",),
     Permission.PAYMENTS: ("payment_intents", "charges"),
@@ -102,7 +102,7 @@ _EVENTS: Final = (
 )
 _RESERVES: Final = ("reserve", "payout_minimum_balance")
 """Substrings of the balance transaction types that withhold or release money."""
-_LISTED: Final = 100
+_PAGE_SIZE: Final = 100
 _PAYOUT_STATES: Final = {
     "paid": PayoutState.DONE,
     "failed": PayoutState.FAILED,
@@ -369,7 +369,7 @@ class Stripe(HttpProvider):
             await self.probe(account, permission)
         owner, secret = await self._owner(account), account.secret
         name = (owner.business_profile or _Profile()).name or ""
-        return AccountFound(name, secret.startswith(_TESTS), secret.startswith("rk_"), owner.id)
+        return AccountFound(name, secret.startswith(_TEST_KEY_PREFIXES), secret.startswith("rk_"), owner.id)
 
     async def _owner(self, account: ProviderAccount) -> _Account:
         try:
@@ -451,7 +451,9 @@ class Stripe(HttpProvider):
         except Rejected:
             page = await self._http.ask("GET", path, account.secret, _Sessions, query=query)
         paid = [
-            _known(session) for session in page.data if session.payment_status == "paid" and session.currency
+            _known_payment(session)
+            for session in page.data
+            if session.payment_status == "paid" and session.currency
         ]
         return Page(paid, page.data[-1].id if page.has_more else "")
 
@@ -473,7 +475,7 @@ class Stripe(HttpProvider):
         self, account: ProviderAccount, payment: ProviderPayment, currency: str
     ) -> ProviderPayment:
         """Return the payment with the cost, the deadline and the most urgent status of its disputes."""
-        query = {"payment_intent": payment.reference, "limit": _LISTED}
+        query = {"payment_intent": payment.reference, "limit": _PAGE_SIZE}
         try:
             disputes = await self._http.ask("GET", "/v1/disputes", account.secret, _Disputes, query=query)
         except Rejected:
@@ -504,7 +506,7 @@ class Stripe(HttpProvider):
 
     async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
         """Return the state of the webhook endpoint for this URL, or None if there is none."""
-        path, query = "/v1/webhook_endpoints", {"limit": _LISTED}
+        path, query = "/v1/webhook_endpoints", {"limit": _PAGE_SIZE}
         listed = await self._http.ask("GET", path, account.secret, _Endpoints, query=query)
         matching = [endpoint for endpoint in listed.data if endpoint.url == url]
         enabled = [endpoint for endpoint in matching if endpoint.status == "enabled"]
@@ -583,7 +585,7 @@ def _withdrawn(dispute: _Dispute, currency: str) -> int:
 
 
 def _page_after(after: str) -> dict[str, Any]:
-    return {"limit": _LISTED} | ({"starting_after": after} if after else {})
+    return {"limit": _PAGE_SIZE} | ({"starting_after": after} if after else {})
 
 
 def _payout(payout: _Payout) -> Payout:
@@ -607,7 +609,7 @@ def _movement(
     return Movement(transaction.id, kind, amount, fee, currency, transaction.created * 1000, payment, detour)
 
 
-def _known(session: _ListedSession) -> KnownPayment:
+def _known_payment(session: _ListedSession) -> KnownPayment:
     currency, intent = (session.currency or "").upper(), session.payment_intent
     if not isinstance(intent, _Intent):
         intent = _Intent(intent or "")
@@ -642,10 +644,10 @@ def _refund(refund: _Refund, currency: str) -> ProviderRefund:
 
 def signature(secret: str, body: bytes, now_s: int) -> str:
     """Return the `Stripe-Signature` header for a webhook body."""
-    return f"t={now_s},v1={_code(secret, b'%d' % now_s, body).decode()}"
+    return f"t={now_s},v1={_hmac_hex(secret, b'%d' % now_s, body).decode()}"
 
 
-def _code(secret: str, time: bytes, body: bytes) -> bytes:
+def _hmac_hex(secret: str, time: bytes, body: bytes) -> bytes:
     return hmac.new(secret.encode(), time + b"." + body, hashlib.sha256).hexdigest().encode()
 
 
@@ -655,5 +657,5 @@ def _is_signed(secret: str, header: bytes, body: bytes, now_s: int) -> bool:
     times = [value for name, _, value in parts if name.strip() == b"t"]
     if not secret or len(times) != 1 or not times[0].isdigit() or abs(now_s - int(times[0])) > _TOLERANCE_S:
         return False
-    expected = _code(secret, times[0], body)
+    expected = _hmac_hex(secret, times[0], body)
     return any(hmac.compare_digest(value, expected) for name, _, value in parts if name.strip() == b"v1")

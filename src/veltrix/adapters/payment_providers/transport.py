@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from veltrix.domain import limits
-from veltrix.outbound.client import HttpClient, NotSent, Unanswered
+from veltrix.outbound.client import HttpClient, NoResponse, NotSent
 from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
@@ -26,9 +26,9 @@ class Transport:
             response = await self._client.request(method, url, headers, body)
         except NotSent as error:
             raise Unavailable(f"{self._name} cannot be reached: {error}") from error
-        except Unanswered as error:
+        except NoResponse as error:
             raise OutcomeUnknown(f"{self._name} gave {error}") from error
-        return response.status, response.beginning
+        return response.status, response.body
 
     async def close(self) -> None:
         await self._client.close()

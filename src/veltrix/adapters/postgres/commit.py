@@ -10,7 +10,7 @@ from veltrix.adapters.postgres.rows import (
     encode_plain,
     event_row,
     registration_row,
-    seat_rows,
+    ticket_rows,
 )
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import Registration
@@ -29,7 +29,7 @@ WITH added AS (
 """`COMMIT` with the columns of `guests_of` as further parameters. A single statement is atomic."""
 
 
-def with_spots(statement: str, parameters: int) -> str:
+def with_reserved_seats(statement: str, parameters: int) -> str:
     """Extend a commit statement to store reserved seats after the fence check. Adds three parameters."""
     columns = ", ".join(f"${parameters + number}" for number in (1, 2, 3))
     return statement.replace(
@@ -59,7 +59,7 @@ def parameters_of(changes: Changes, written: Mapping[str, Event], now_ms: int | 
         changes.rules_version,
         changes.next_seq,
         changes.last_hash,
-        _wrong(changes),
+        _inconsistency(changes),
         now_ms,
         [decision_row(decision) for decision in changes.decisions],
         [
@@ -70,12 +70,12 @@ def parameters_of(changes: Changes, written: Mapping[str, Event], now_ms: int | 
             registration_row(registration, strict[registration.event], snapshots[id(registration)])
             for registration in created
         ],
-        _seats(created),
+        _all_ticket_rows(created),
         [
             registration_row(registration, strict[registration.event], snapshots[id(registration)])
             for registration in changed
         ],
-        _seats(changed),
+        _all_ticket_rows(changed),
         [event for event in strict if event not in written],
         [event_row(row.event) for row in changes.events if written.get(row.event.id) is not row.event],
         [(row.event.id, row.next_seat, encode_plain(row.code_uses)) for row in changes.events],
@@ -84,7 +84,7 @@ def parameters_of(changes: Changes, written: Mapping[str, Event], now_ms: int | 
     ]
 
 
-def _wrong(changes: Changes) -> str | None:
+def _inconsistency(changes: Changes) -> str | None:
     """Return an error message if the batch is inconsistent. The server raises it after checking the fence."""
     partition = changes.partition
     offsets = [decision.offset for decision in changes.decisions if decision.partition == partition]
@@ -117,8 +117,8 @@ def _strict_events(changes: Changes) -> dict[str, bool]:
     return strict
 
 
-def _seats(registrations: Iterable[Registration]) -> list[tuple[Any, ...]]:
+def _all_ticket_rows(registrations: Iterable[Registration]) -> list[tuple[Any, ...]]:
     rows: list[tuple[Any, ...]] = []
     for registration in registrations:
-        rows += seat_rows(registration)
+        rows += ticket_rows(registration)
     return rows

@@ -27,15 +27,15 @@ else:
     Connection = asyncpg.Connection
 
 Address = tuple[str, int]
-TOO_LATE: Final = "did not answer in time"
-_ASK_AGAIN_S: Final = 0.1
+TIMEOUT_MESSAGE: Final = "did not answer in time"
+_RETRY_S: Final = 0.1
 
-_WHO: Final = """
+_SERVER_STATE: Final = """
 SELECT pg_is_in_recovery(), {system}, CASE WHEN pg_is_in_recovery() THEN 0
     ELSE ('x' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8))::bit(32)::bigint END
 """
-_WITH_SYSTEM: Final = _WHO.format(system="(SELECT system_identifier FROM pg_control_system())")
-_WITHOUT_SYSTEM: Final = _WHO.format(system="0")
+_WITH_SYSTEM: Final = _SERVER_STATE.format(system="(SELECT system_identifier FROM pg_control_system())")
+_WITHOUT_SYSTEM: Final = _SERVER_STATE.format(system="0")
 
 
 class Age(NamedTuple):
@@ -58,7 +58,12 @@ class NotPrimary(Exception):
     """The server answers, but is a standby or a former primary."""
 
 
-_PASSING: Final = (NotPrimary, OSError, asyncpg.PostgresConnectionError, asyncpg.CannotConnectNowError)
+_TRANSIENT_ERRORS: Final = (
+    NotPrimary,
+    OSError,
+    asyncpg.PostgresConnectionError,
+    asyncpg.CannotConnectNowError,
+)
 """Errors that a retry may resolve, unlike a wrong password. (A `TimeoutError` is an `OSError`.)"""
 
 
@@ -89,7 +94,7 @@ class Link:
         """Close the socket at once, without asking the server to cancel what it is doing."""
         self.connection.terminate()
 
-    def heard(self, _: object, message: Any) -> None:
+    def on_server_message(self, _: object, message: Any) -> None:
         """Store a warning that the server sent."""
         if (message.sqlstate or "").startswith(("01", "57")):
             self.warned = str(message.message)
@@ -118,8 +123,8 @@ async def open_link(settings: PostgresSettings, session: str, address: Address) 
     connection = await _connection(settings, session, address)
     link = Link(connection, address, ANY_AGE)
     try:
-        _bound_tcp(connection, settings)
-        connection.add_log_listener(link.heard)
+        _set_tcp_timeouts(connection, settings)
+        connection.add_log_listener(link.on_server_message)
         setup = "".join(f"SET {name} = '{value}';" for name, value in settings.session_settings().items())
         is_pooled = f"pg_backend_pid() <> {connection.get_server_pid()}"
         if await _is_true(connection, is_pooled, setup):
@@ -203,7 +208,9 @@ async def find_primary(
     """
     deadline_s = monotonic() + settings.connect_timeout_s
     probes = {
-        asyncio.create_task(_once_leading(settings, session, address, oldest, deadline_s, standbys)): address
+        asyncio.create_task(
+            _wait_until_primary(settings, session, address, oldest, deadline_s, standbys)
+        ): address
         for address in dict.fromkeys(addresses)
     }
     errors: dict[str, BaseException] = {}
@@ -231,7 +238,7 @@ async def find_primary(
     if best is None:
         if refusal := next((error for error in errors.values() if isinstance(error, Mismatch)), None):
             raise refusal
-        details = "; ".join(f"{host}: {_shown(error)}" for host, error in sorted(errors.items()))
+        details = "; ".join(f"{host}: {_describe_error(error)}" for host, error in sorted(errors.items()))
         raise Unavailable(f"no primary among the hosts ({details}); {_remedy(errors.values())}")
     return best
 
@@ -248,7 +255,7 @@ def _remedy(errors: Collection[BaseException]) -> str:
     return "check that PostgreSQL runs and that postgres.hosts names it"
 
 
-async def _once_leading(
+async def _wait_until_primary(
     settings: PostgresSettings,
     session: str,
     address: Address,
@@ -270,15 +277,15 @@ async def _once_leading(
                 async with asyncio.timeout(settings.connect_timeout_s):
                     link = link or await open_link(settings, session, address)
                     await see_leading(link, oldest)
-            except _PASSING as error:
-                if monotonic() + _ASK_AGAIN_S > deadline_s:
+            except _TRANSIENT_ERRORS as error:
+                if monotonic() + _RETRY_S > deadline_s:
                     raise
                 if link is not None and not isinstance(error, NotPrimary):
                     link.drop()
                     link = None
             else:
                 return link
-            await asyncio.sleep(_ASK_AGAIN_S)
+            await asyncio.sleep(_RETRY_S)
     except BaseException as failure:
         if link is not None and standbys is not None and isinstance(failure, NotPrimary):
             standbys[address] = link
@@ -297,13 +304,13 @@ class Stopwatch:
         return monotonic() - self._started_s
 
 
-def _shown(error: BaseException) -> str:
+def _describe_error(error: BaseException) -> str:
     if isinstance(error, TimeoutError):
-        return TOO_LATE
+        return TIMEOUT_MESSAGE
     return str(error) or type(error).__name__
 
 
-def _bound_tcp(connection: Connection, settings: PostgresSettings) -> None:
+def _set_tcp_timeouts(connection: Connection, settings: PostgresSettings) -> None:
     """Let the kernel close connections to unreachable peers. asyncpg has no option for that."""
     transport: Any = getattr(connection, "_transport", None)
     sock = None if transport is None else transport.get_extra_info("socket")

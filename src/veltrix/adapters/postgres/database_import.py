@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from veltrix.adapters.postgres.connections import Link, find_primary
 from veltrix.adapters.postgres.errors import port_error
-from veltrix.adapters.postgres.migrator import missing
+from veltrix.adapters.postgres.migrator import pending_changes
 from veltrix.adapters.postgres.settings import PostgresSettings
 from veltrix.ports.errors import Mismatch, PortError
 from veltrix.ports.ledger import MOVING, Head
@@ -113,7 +113,7 @@ class DatabaseImport:
     async def _begin(self, database: str) -> None:
         await self._connection.execute("SET statement_timeout = 0")  # copying a table may take long
         await self._connection.execute("SET idle_in_transaction_session_timeout = 0")
-        pending = (await missing(self._connection, vault=self._vault)).names
+        pending = (await pending_changes(self._connection, vault=self._vault)).names
         if pending:
             raise Mismatch(
                 f"the database {database} lacks {', '.join(pending)}; run: veltrix cluster prepare"
@@ -159,7 +159,7 @@ class DatabaseImport:
                         name, schema_name=schema, columns=columns, records=page
                     )
         except Exception as error:
-            raise _told(table, error) from error
+            raise _table_error(table, error) from error
 
     async def compare(self, table: str, pages: Iterator[Rows]) -> tuple[int, str]:
         """Compare a table with `pages`. Return the count of equal rows, and the first difference or ""."""
@@ -221,6 +221,6 @@ class DatabaseImport:
         self._link.drop()
 
 
-def _told(table: str, error: Exception) -> Exception:
+def _table_error(table: str, error: Exception) -> Exception:
     translated = port_error(error, writing=True)
     return type(translated)(f"{table}: {translated}") if isinstance(translated, PortError) else error

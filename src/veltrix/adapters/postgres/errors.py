@@ -26,13 +26,13 @@ MISMATCH: Final = "VX003"
 LOCK_NOT_AVAILABLE: Final = "55P03"
 READ_ONLY: Final = "25006"
 
-_OURS: Final[dict[str, type[PortError]]] = {FENCED: Fenced, REJECTED: Rejected, MISMATCH: Mismatch}
+_CUSTOM_STATES: Final[dict[str, type[PortError]]] = {FENCED: Fenced, REJECTED: Rejected, MISMATCH: Mismatch}
 # Data exceptions, violated constraints, rows given twice, and values larger than the server accepts.
 _REJECTED_CLASSES: Final = ("21", "22", "23", "54")
 # After these answers a transaction may still be committed on some server: cancelled, or shutting down.
-_UNSURE: Final = frozenset({"57014", "57P01", "57P02", "57P05"})
+_AMBIGUOUS_STATES: Final = frozenset({"57014", "57P01", "57P02", "57P05"})
 # Errors that asyncpg raises itself, usually because the server closed an idle connection.
-_CONFUSED: Final = (asyncpg.InterfaceError, asyncpg.InternalClientError)
+_CLIENT_ERRORS: Final = (asyncpg.InterfaceError, asyncpg.InternalClientError)
 _PREPARE: Final = "has the database been prepared? Run: veltrix cluster prepare"
 _OTHER_ROLE: Final = (
     "leave postgres.user out, so that each service takes its own role; or run: veltrix cluster prepare"
@@ -46,7 +46,7 @@ def is_lost(error: BaseException) -> bool:
     if isinstance(error, asyncpg.PostgresError):
         state = error.sqlstate or ""
         return state == READ_ONLY or state in ("57P01", "57P02", "57P03", "57P05")
-    return isinstance(error, (*_CONFUSED, OSError)) and not isinstance(error, ValueError)
+    return isinstance(error, (*_CLIENT_ERRORS, OSError)) and not isinstance(error, ValueError)
 
 
 def port_error(error: BaseException, *, writing: bool) -> PortError | None:
@@ -57,33 +57,33 @@ def port_error(error: BaseException, *, writing: bool) -> PortError | None:
     if isinstance(error, PortError):
         return error
     if isinstance(error, asyncpg.PostgresConnectionError | OSError | TimeoutError):
-        return _lost(error, writing)
+        return _connection_error(error, writing)
     if isinstance(error, asyncpg.PostgresError):
-        return _answered(error, error.sqlstate or "", writing)
-    if isinstance(error, _CONFUSED):
+        return _server_error(error, error.sqlstate or "", writing)
+    if isinstance(error, _CLIENT_ERRORS):
         if isinstance(error, ValueError):  # asyncpg's own DataError: the query was not sent
             return Rejected("PostgreSQL cannot store one of the values")
-        return _lost(error, writing)
+        return _connection_error(error, writing)
     return None
 
 
-def _lost(error: BaseException, writing: bool) -> PortError:
+def _connection_error(error: BaseException, writing: bool) -> PortError:
     if writing:
         return OutcomeUnknown(f"the connection ended before the answer: {error}")
     return Unavailable(f"PostgreSQL does not answer: {error}")
 
 
-def _answered(error: asyncpg.PostgresError, state: str, writing: bool) -> PortError:
+def _server_error(error: asyncpg.PostgresError, state: str, writing: bool) -> PortError:
     """Translate an ERROR response.
 
     Messages about rejected values are omitted: they can hold personal data.
     """
-    if state in _OURS:
-        return _OURS[state](str(error))
+    if state in _CUSTOM_STATES:
+        return _CUSTOM_STATES[state](str(error))
     if state[:2] in _REJECTED_CLASSES:
         constraint = getattr(error, "constraint_name", None)
         return Rejected(f"PostgreSQL refuses the change: {constraint or type(error).__name__} ({state})")
-    if writing and state in _UNSURE:
+    if writing and state in _AMBIGUOUS_STATES:
         return OutcomeUnknown(f"interrupted before the answer: {error}")
     if state == "42501":
         return Mismatch(f"{error}: {_OTHER_ROLE}")

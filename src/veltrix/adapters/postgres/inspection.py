@@ -14,13 +14,13 @@ from typing import Any, Final
 
 import asyncpg
 
-from veltrix.adapters.postgres.connections import TOO_LATE, Address, Connection, QuietConnection
+from veltrix.adapters.postgres.connections import TIMEOUT_MESSAGE, Address, Connection, QuietConnection
 from veltrix.adapters.postgres.roles import OWNER, ROLES
 from veltrix.adapters.postgres.settings import PostgresSettings
 from veltrix.ports.errors import Rejected
-from veltrix.ports.tls_errors import explained
+from veltrix.ports.tls_errors import explain_tls_error
 
-_LOOKED_AT: Final = (
+_INSPECTED_SETTINGS: Final = (
     "fsync",
     "full_page_writes",
     "idle_in_transaction_session_timeout",
@@ -44,7 +44,7 @@ SELECT rolname, rolsuper, rolcreaterole, rolcreatedb, rolreplication, rolbypassr
 FROM pg_roles WHERE rolname = current_user
 """
 # Sorted by precedence: a role's settings for this database come after those for all databases.
-_OF_ROLES: Final = """
+_ROLE_SETTINGS: Final = """
 SELECT r.rolname, s.setconfig FROM pg_db_role_setting s JOIN pg_roles r ON r.oid = s.setrole
 WHERE r.rolname = ANY ($1::text[])
     AND s.setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
@@ -110,25 +110,27 @@ class Server:
 async def inspect_servers(settings: PostgresSettings, timeout_s: float) -> tuple[Server, ...]:
     """Inspect each server, with a time limit for each. One that does not answer is listed with the reason."""
     return tuple(
-        await asyncio.gather(*(_look(settings, address, timeout_s) for address in settings.addresses()))
+        await asyncio.gather(
+            *(_inspect_server(settings, address, timeout_s) for address in settings.addresses())
+        )
     )
 
 
-async def _look(settings: PostgresSettings, address: Address, timeout_s: float) -> Server:
+async def _inspect_server(settings: PostgresSettings, address: Address, timeout_s: float) -> Server:
     server = Server(f"{address[0]}:{address[1]}")
     connection: Connection | None = None
     try:
         async with asyncio.timeout(timeout_s):
             try:
-                connection = await _connected(settings, address, settings.database)
+                connection = await _connect(settings, address, settings.database)
             except asyncpg.InvalidCatalogNameError:
-                connection = await _connected(settings, address, "postgres")
+                connection = await _connect(settings, address, "postgres")
                 server = replace(server, lacks_database=True)
-            return await _asked(connection, server)
+            return await _query_server(connection, server)
     except TimeoutError:
-        return replace(server, error=TOO_LATE)
+        return replace(server, error=TIMEOUT_MESSAGE)
     except ssl.SSLError as error:  # an OSError whose number is not the system's
-        return replace(server, error=explained(error))
+        return replace(server, error=explain_tls_error(error))
     except OSError as error:
         return replace(
             server, error=os.strerror(error.errno) if error.errno and error.errno > 0 else str(error)
@@ -140,7 +142,7 @@ async def _look(settings: PostgresSettings, address: Address, timeout_s: float) 
             connection.terminate()
 
 
-async def _connected(settings: PostgresSettings, address: Address, database: str) -> Connection:
+async def _connect(settings: PostgresSettings, address: Address, database: str) -> Connection:
     return await asyncpg.connect(
         host=address[0],
         port=address[1],
@@ -154,12 +156,12 @@ async def _connected(settings: PostgresSettings, address: Address, database: str
     )
 
 
-async def _asked(connection: Connection, server: Server) -> Server:
+async def _query_server(connection: Connection, server: Server) -> Server:
     row = await connection.fetchrow(_ROLE)
     assert row is not None
     powers = [word for word in ("createrole", "createdb", "replication", "bypassrls") if row[f"rol{word}"]]
     query = "SELECT name, setting FROM pg_settings WHERE name = ANY ($1::text[])"
-    setting_rows = await connection.fetch(query, list(_LOOKED_AT))
+    setting_rows = await connection.fetch(query, list(_INSPECTED_SETTINGS))
     roles = list(dict.fromkeys((*ROLES, row["rolname"])))
     began_s = time.time()
     server_time_s: float = await connection.fetchval(_CLOCK)
@@ -171,7 +173,7 @@ async def _asked(connection: Connection, server: Server) -> Server:
         encrypted=bool(await connection.fetchval("SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()")),
         settings={setting["name"]: setting["setting"] for setting in setting_rows},
         role=Role(row["rolname"], row["rolsuper"], tuple(powers), row["owns"]),
-        of_roles=_by_role(await connection.fetch(_OF_ROLES, roles)),
+        of_roles=_by_role(await connection.fetch(_ROLE_SETTINGS, roles)),
         standbys=tuple(
             standby["application_name"]
             for standby in await connection.fetch("SELECT application_name FROM pg_stat_replication")

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import Any, Final
 
-from veltrix.adapters.postgres.commit import COMMIT, COMMIT_WITH_GUESTS, parameters_of, with_spots
+from veltrix.adapters.postgres.commit import COMMIT, COMMIT_WITH_GUESTS, parameters_of, with_reserved_seats
 from veltrix.adapters.postgres.connections import Connection
 from veltrix.adapters.postgres.load import load_batch
 from veltrix.adapters.postgres.queries import PostgresQueries
@@ -25,7 +25,7 @@ from veltrix.domain.identifiers import first_offset
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.state import Needs
 from veltrix.ports.errors import Rejected
-from veltrix.ports.ledger import Changes, Due, Head, Loaded, Term, guests_of, spots_of
+from veltrix.ports.ledger import Changes, Due, Head, Loaded, Term, guests_of, occupied_seat_rows
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.system import Clock
 
@@ -152,8 +152,8 @@ class PostgresLedger(PostgresQueries):
         statement = COMMIT_WITH_GUESTS if guests else COMMIT
         if guests:
             parameters += columns(guests, 3)
-        if seats := spots_of(changes):
-            statement = with_spots(statement, len(parameters))
+        if seats := occupied_seat_rows(changes):
+            statement = with_reserved_seats(statement, len(parameters))
             parameters += columns(seats, 3)
         await self._postgres.write(lambda connection: connection.fetchval(statement, *parameters))
         self._remember(changes)

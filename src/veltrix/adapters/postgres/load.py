@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from veltrix.adapters.postgres.connections import Connection
-from veltrix.adapters.postgres.queries import SCAN_ROWS, TAKEN_SPOTS
+from veltrix.adapters.postgres.queries import SCAN_ROWS, TAKEN_SEATS
 from veltrix.adapters.postgres.rows import (
     ACTIVE,
     DECISION_COLUMNS,
@@ -67,10 +67,10 @@ WHERE d.person = ANY ($1::text[]) AND d.outcome = 'accepted' AND d.kind IN ('reg
     AND r.{ACTIVE}
 """
 # Usually no command was decided before, and this single query replaces two.
-_KNOWN: Final = f"""({_PEOPLE}) UNION ALL
+_PEOPLE_AND_DECIDED: Final = f"""({_PEOPLE}) UNION ALL
 SELECT d.command, NULL, NULL, 0 FROM ledger.decisions d WHERE d.command = ANY ($2::text[]) AND {FIRST}
 """
-_SEATS: Final = """
+_TICKETS: Final = """
 SELECT s.event, s.number, s.registration FROM unnest($1::text[], $2::bigint[]) AS w(event, number)
 JOIN ledger.seats s ON s.event = w.event AND s.number = w.number
 """
@@ -97,7 +97,7 @@ async def load_batch(connection: Connection, needs: Needs) -> Loaded:
     if needs.seats:
         loaded.seat_owners.update(dict.fromkeys(needs.seats))
         events, numbers = zip(*needs.seats, strict=True)
-        for event, number, owner in await connection.fetch(_SEATS, events, numbers):
+        for event, number, owner in await connection.fetch(_TICKETS, events, numbers):
             loaded.seat_owners[event, number] = owner
     owners = {owner for owner in loaded.seat_owners.values() if owner is not None}
     registration_ids = needs.registrations | owners
@@ -122,10 +122,10 @@ async def _load_events(connection: Connection, event_ids: list[str], loaded: Loa
         state = EventState(event, ordered, row[11], decode_uses(row[12]))
         loaded.events[event.id] = state
         if event.spec.hall is not None:
-            state.occupy(seat for seat, _ in await connection.fetch(TAKEN_SPOTS, event.id))
+            state.occupy(seat for seat, _ in await connection.fetch(TAKEN_SEATS, event.id))
         # People keep waiting when an event's waitlist is removed.
-        await _load_waiting(connection, _WAITING, -1, state, state.line_up)
-        await _load_waiting(connection, _WAITING_FOR_ADDONS, "", state, state.line_up_addons)
+        await _load_waiting(connection, _WAITING, -1, state, state.load_waitlisted)
+        await _load_waiting(connection, _WAITING_FOR_ADDONS, "", state, state.load_waiting_addons)
         if event.has_pending_draw:
             await _load_waiting(connection, _ENTRIES, -1, state, state.add_entries)
         await _load_unpaid(connection, state)
@@ -163,7 +163,9 @@ async def _load_people(connection: Connection, needs: Needs, loaded: Loaded) -> 
     counts = {key: Person() for key in needs.people}
     people = list({person for _, person in counts})
     repeated = []
-    for row_id, event, person, tickets in await connection.fetch(_KNOWN, people, list(needs.commands)):
+    for row_id, event, person, tickets in await connection.fetch(
+        _PEOPLE_AND_DECIDED, people, list(needs.commands)
+    ):
         if event is None:
             repeated.append(row_id)
             continue

@@ -25,7 +25,7 @@ class PostgresMeters(Protocol):
         ...
 
 
-class Silent:
+class NullMeters:
     """Discards all metrics."""
 
     def connected(self, seconds: float) -> None:

@@ -47,7 +47,7 @@ INSERT INTO migrations.functions VALUES ($1, $2) ON CONFLICT (file) DO UPDATE SE
 
 
 @dataclass(frozen=True, slots=True)
-class Missing:
+class PendingChanges:
     """The SQL files that a database lacks. `step` is its current migration, or empty for a new database."""
 
     step: str
@@ -87,14 +87,14 @@ async def migrate(settings: PostgresSettings, *, vault: bool) -> list[str]:
                 f"{_OTHER_MIGRATION_S} s; wait for it, or end it"
             ) from None
         await connection.execute(f"SET lock_timeout = '{_TABLE_S}s'")
-        return await _when_tables_are_free(connection, settings.database, vault=vault)
+        return await _apply_with_retries(connection, settings.database, vault=vault)
     except Exception as error:
         raise port_error(error, writing=True) or error from error
     finally:
         link.drop()
 
 
-async def missing(connection: Connection, *, vault: bool) -> Missing:
+async def pending_changes(connection: Connection, *, vault: bool) -> PendingChanges:
     """Return what the database lacks compared with this release.
 
     A newer schema that only has additions lacks nothing and keeps its functions. Any other newer schema
@@ -106,22 +106,22 @@ async def missing(connection: Connection, *, vault: bool) -> Missing:
     if may_read and await connection.fetchval(_HAS_VERSIONS):
         step = await connection.fetchval(_STEP)
     if step is None:
-        return Missing("", files.schema, (), files.functions, files.newest)
+        return PendingChanges("", files.schema, (), files.functions, files.newest)
     if await connection.fetchval(_LACKS_PRIVILEGES):
-        return Missing(
+        return PendingChanges(
             step, (), files.migrations_after(step), files.functions, files.newest, files.privileges
         )
     if step > files.newest and (await connection.fetchval(_OLDEST_STEP, step) or step) <= files.newest:
-        return Missing(step, (), (), (), step)
+        return PendingChanges(step, (), (), (), step)
     applied: dict[str, str] = {}
     if may_read and await connection.fetchval(_HAS_FUNCTIONS):
         rows = await connection.fetch("SELECT file, sha256 FROM migrations.functions")
         applied = {row["file"]: row["sha256"] for row in rows}
     changed = tuple(file for file in files.functions if applied.get(file.name) != file.sha256)
-    return Missing(step, (), files.migrations_after(step), changed, files.newest)
+    return PendingChanges(step, (), files.migrations_after(step), changed, files.newest)
 
 
-async def _when_tables_are_free(connection: Connection, database: str, *, vault: bool) -> list[str]:
+async def _apply_with_retries(connection: Connection, database: str, *, vault: bool) -> list[str]:
     for _ in range(_TRIES):
         try:
             async with connection.transaction():
@@ -135,7 +135,7 @@ async def _when_tables_are_free(connection: Connection, database: str, *, vault:
 
 
 async def _apply(connection: Connection, *, vault: bool) -> list[str]:
-    pending = await missing(connection, vault=vault)
+    pending = await pending_changes(connection, vault=vault)
     await connection.execute(versions_file().text)
     if not pending.names:
         return []

@@ -29,8 +29,8 @@ from veltrix.ports.notification.notices import (
     Result,
 )
 
-_JOB: Final = 8
-_SHARES: Final = 5
+_JOB_PARAMETERS: Final = 8
+_LIMIT_PARAMETERS: Final = 5
 
 
 def _call(function: str, parameters: int) -> str:
@@ -39,8 +39,10 @@ def _call(function: str, parameters: int) -> str:
 
 _NOW: Final = "SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
 _POSITION: Final = "SELECT seq FROM notification.positions WHERE partition = $1"
-_RECORD: Final = f"SELECT * FROM {_call('record', 3 + NOTICE_PARAMETERS + _JOB + 2)}"
-_CLAIM: Final = f"SELECT attempts, tried_before, fence, {NOTICE_COLUMNS} FROM {_call('claim', 10 + _SHARES)}"
+_RECORD: Final = f"SELECT * FROM {_call('record', 3 + NOTICE_PARAMETERS + _JOB_PARAMETERS + 2)}"
+_CLAIM: Final = (
+    f"SELECT attempts, tried_before, fence, {NOTICE_COLUMNS} FROM {_call('claim', 10 + _LIMIT_PARAMETERS)}"
+)
 _CORRECT_TIMES: Final = f"SELECT {_call('correct_times', 2)}"
 _FINISH: Final = f"SELECT {_call('finish', 12)}"
 _ADVANCE: Final = f"SELECT {_call('advance', 4 + NOTICE_PARAMETERS)}"
@@ -83,7 +85,7 @@ class PostgresNotices(PostgresDeliveries):
         values = (
             *(partition, after_seq, upto_seq),
             *columns([notice_row(notice) for notice in planned.notices], NOTICE_PARAMETERS),
-            *columns([_job_row(job) for job in planned.jobs], _JOB),
+            *columns([_job_row(job) for job in planned.jobs], _JOB_PARAMETERS),
             *columns(planned.erased, 2),
         )
         return [notice for (notice,) in await self._write_notices(_RECORD, values, planned.notices)]
@@ -95,7 +97,8 @@ class PostgresNotices(PostgresDeliveries):
         values = (
             *(now_ms, limit, lease_ms, LEASE_LOST, HELD_UNKNOWN, disabled_detail("")),
             *columns(
-                [(name, *_limit_row(named_limit)) for name, named_limit in allowed.named.items()], _SHARES
+                [(name, *_limit_row(named_limit)) for name, named_limit in allowed.named.items()],
+                _LIMIT_PARAMETERS,
             ),
             *_limit_row(allowed.others),
         )

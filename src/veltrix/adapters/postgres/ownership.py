@@ -13,7 +13,7 @@ from veltrix.adapters.postgres.settings import PostgresSettings
 
 SCHEMAS: Final = ("ledger", "notification", "outreach", "registration", "vault", "migrations")
 # Sequences and types that belong to a table follow its owner.
-_FOREIGN: Final = """
+_OWNER_CHANGES: Final = """
 WITH ours AS (SELECT oid, nspname, nspowner FROM pg_namespace WHERE nspname = ANY ($2::text[]))
 SELECT format('ALTER SCHEMA %I OWNER TO %I', nspname, $1::text) FROM ours WHERE nspowner <> $1::text::regrole
 UNION ALL
@@ -33,12 +33,12 @@ WHERE typowner <> $1::text::regrole AND typelem = 0 AND (typrelid = 0 OR c.relki
 """
 
 
-async def give_to(owner: str, settings: PostgresSettings) -> bool:
+async def transfer_ownership(owner: str, settings: PostgresSettings) -> bool:
     """Make `owner` own Veltrix' schemas in a database, as a superuser. Returns whether anything changed."""
     link = await find_primary(settings, settings.application, settings.addresses())
     try:
         async with link.connection.transaction():
-            changes = await link.connection.fetch(_FOREIGN, owner, SCHEMAS)
+            changes = await link.connection.fetch(_OWNER_CHANGES, owner, SCHEMAS)
             for (change,) in changes:
                 await link.connection.execute(change)
     finally:

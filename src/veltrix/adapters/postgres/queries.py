@@ -29,14 +29,14 @@ from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import ADDON_WAITING, Head
 from veltrix.ports.queries import EventView, Filter, pool_views
 
-_Kept = TypeVar("_Kept")
+_Cached = TypeVar("_Cached")
 
 SCAN_ROWS: Final = 500
 """Rows that a scan reads before it lets other tasks run: a few milliseconds of work."""
 
 # A single statement is a snapshot, so all numbers of an event are as of the same offset.
-_THERE: Final = "e.status <> 'deleted'"
-_KEPT: Final = "status <> 'deleted'"
+_EVENT_NOT_DELETED: Final = "e.status <> 'deleted'"
+_NOT_DELETED: Final = "status <> 'deleted'"
 _VIEW: Final = f"""
 SELECT {EVENT_COLUMNS}, p.next_offset,
     ARRAY(SELECT pool FROM ledger.pools WHERE event = e.id ORDER BY pool),
@@ -73,7 +73,7 @@ WHERE d.command = $1 AND {FIRST}
 """
 _PAGE: Final = f"""
 SELECT snapshot FROM ledger.registrations
-WHERE event = $1 AND arrival > $2 AND {_KEPT} ORDER BY arrival LIMIT $3
+WHERE event = $1 AND arrival > $2 AND {_NOT_DELETED} ORDER BY arrival LIMIT $3
 """
 _PENDING_DRAWS: Final = f"""
 SELECT {EVENT_COLUMNS} FROM ledger.events e JOIN ledger.counters c ON c.event = e.id
@@ -87,7 +87,7 @@ _OF_PERSON: Final = f"""
 SELECT r.snapshot
 FROM (SELECT DISTINCT subject FROM ledger.decisions WHERE person = $2 AND {HOLDER}) d
 JOIN ledger.registrations r ON r.id = d.subject
-WHERE r.event = $1 AND r.person = $2 AND r.arrival > $3 AND r.{_KEPT}
+WHERE r.event = $1 AND r.person = $2 AND r.arrival > $3 AND r.{_NOT_DELETED}
     AND ($4::text[] IS NULL OR r.status = ANY ($4)) ORDER BY r.arrival LIMIT $5
 """
 # These queries have no limit, because their rows are then filtered by their tickets.
@@ -110,7 +110,7 @@ SELECT {DECISION_COLUMNS}, f.data FROM ledger.decisions d
 LEFT JOIN ledger.facts f ON f.partition = d.partition AND f.seq = d.own_seq
 WHERE d.person = $1 AND d.event = $2 AND d."offset" > $3 ORDER BY d."offset" LIMIT $4
 """
-TAKEN_SPOTS: Final = "SELECT spot, seat FROM ledger.spots WHERE event = $1"
+TAKEN_SEATS: Final = "SELECT spot, seat FROM ledger.spots WHERE event = $1"
 _EARLIER: Final = f"""
 SELECT a.id, e.id
 FROM unnest($1::text[], $2::text[], $3::text[], $4::bigint[]) AS a (id, event, person, arrival)
@@ -176,7 +176,7 @@ class PostgresQueries:
         cached = self._views.get(event)
         if cached is not None and await self._value(_NEXT_OFFSET, cached.partition) == cached.next_offset:
             return cached
-        return self._one(await self._rows(f"{_VIEW} WHERE e.id = $1 AND {_THERE}", event))
+        return self._first_view(await self._rows(f"{_VIEW} WHERE e.id = $1 AND {_EVENT_NOT_DELETED}", event))
 
     async def open_event_ids(self, limit: int) -> list[str]:
         query = "SELECT id FROM ledger.events WHERE status = 'open' ORDER BY ends_ms, id LIMIT $1"
@@ -186,8 +186,10 @@ class PostgresQueries:
         return [event_of(row) for row in await self._rows(_PENDING_DRAWS)]
 
     async def event_by_slug(self, organizer: str, slug: str) -> EventView | None:
-        return self._one(
-            await self._rows(f"{_VIEW} WHERE e.organizer = $1 AND e.slug = $2 AND {_THERE}", organizer, slug)
+        return self._first_view(
+            await self._rows(
+                f"{_VIEW} WHERE e.organizer = $1 AND e.slug = $2 AND {_EVENT_NOT_DELETED}", organizer, slug
+            )
         )
 
     async def organizers(self, limit: int) -> list[str]:
@@ -195,21 +197,26 @@ class PostgresQueries:
         return [organizer for (organizer,) in await self._rows(query, limit)]
 
     async def events(self, organizer: str, after: str, limit: int) -> list[EventView]:
-        query = f"{_VIEW} WHERE e.organizer = $1 AND e.id > $2 AND {_THERE} ORDER BY e.id LIMIT $3"
+        query = (
+            f"{_VIEW} WHERE e.organizer = $1 AND e.id > $2 AND {_EVENT_NOT_DELETED} ORDER BY e.id LIMIT $3"
+        )
         return [self._view(row) for row in await self._rows(query, organizer, after, limit)]
 
     async def event_ids(self, organizer: str) -> list[str]:
-        query = f"SELECT e.id FROM ledger.events AS e WHERE e.organizer = $1 AND {_THERE} ORDER BY e.id"
+        query = (
+            "SELECT e.id FROM ledger.events AS e WHERE e.organizer = $1 AND "
+            f"{_EVENT_NOT_DELETED} ORDER BY e.id"
+        )
         return [event for (event,) in await self._rows(query, organizer)]
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Registration | None:
-        query = f"SELECT snapshot FROM ledger.registrations WHERE id = $1 AND ($2 OR {_KEPT})"
+        query = f"SELECT snapshot FROM ledger.registrations WHERE id = $1 AND ($2 OR {_NOT_DELETED})"
         snapshot = await self._value(query, registration, deleted)
         return None if snapshot is None else decode_registration(snapshot)
 
     async def registrations(self, wanted: Filter, after: int, limit: int) -> list[Registration]:
         statuses = None if wanted.statuses is None else sorted(status.value for status in wanted.statuses)
-        if wanted.reads_seats:
+        if wanted.reads_tickets:
             return await self._matching(wanted, after, statuses, limit)
         if wanted.person is not None:
             rows = await self._rows(_OF_PERSON, wanted.event, wanted.person, after, statuses, limit)
@@ -223,13 +230,13 @@ class PostgresQueries:
         listed: dict[str, Entry] = {}
         self._check_open()
         async with self._postgres.snapshot() as link:
-            cursor = await self._postgres.within(link, link.connection.cursor(_ENTRIES, event))
-            while page := await self._postgres.within(link, cursor.fetch(SCAN_ROWS)):
+            cursor = await self._postgres.with_timeout(link, link.connection.cursor(_ENTRIES, event))
+            while page := await self._postgres.with_timeout(link, cursor.fetch(SCAN_ROWS)):
                 listed |= listed_among(decode_registration(snapshot) for (snapshot,) in page)
         return listed
 
-    async def taken_spots(self, event: str) -> dict[str, int]:
-        return dict(await self._rows(TAKEN_SPOTS, event))
+    async def taken_seats(self, event: str) -> dict[str, int]:
+        return dict(await self._rows(TAKEN_SEATS, event))
 
     async def waiting_ahead(self, registration: Registration) -> int:
         ahead: int = await self._value(_AHEAD, registration.event, registration.arrival)
@@ -290,8 +297,8 @@ class PostgresQueries:
         self._check_open()
         async with self._postgres.snapshot() as link:
             for table, query in _ROWS:
-                cursor = await self._postgres.within(link, link.connection.cursor(query))
-                while page := await self._postgres.within(link, cursor.fetch(SCAN_ROWS)):
+                cursor = await self._postgres.with_timeout(link, link.connection.cursor(query))
+                while page := await self._postgres.with_timeout(link, cursor.fetch(SCAN_ROWS)):
                     for row in page:
                         yield table, tuple(row)
 
@@ -320,9 +327,9 @@ class PostgresQueries:
         matches: list[Registration] = []
         self._check_open()
         async with self._postgres.snapshot() as link:
-            cursor = await self._postgres.within(link, link.connection.cursor(query, *values))
+            cursor = await self._postgres.with_timeout(link, link.connection.cursor(query, *values))
             while len(matches) < limit and (
-                page := await self._postgres.within(link, cursor.fetch(SCAN_ROWS))
+                page := await self._postgres.with_timeout(link, cursor.fetch(SCAN_ROWS))
             ):
                 matches += [
                     registration
@@ -331,7 +338,7 @@ class PostgresQueries:
                 ]
         return matches[:limit]
 
-    def _one(self, rows: Sequence[Any]) -> EventView | None:
+    def _first_view(self, rows: Sequence[Any]) -> EventView | None:
         return self._view(rows[0]) if rows else None
 
     def _view(self, row: Sequence[Any]) -> EventView:
@@ -340,7 +347,7 @@ class PostgresQueries:
         pools, slots_taken = pool_views(event, zip(keys, capacities, taken, strict=True))
         uses, waiting_addons = decode_uses(row[12]), json.loads(addons or "{}")
         view = EventView(event, pools, waiting, row[1], next_offset, uses, waiting_addons, slots_taken)
-        _keep(self._views, event.id, view)
+        _cache_put(self._views, event.id, view)
         return view
 
     def _decode_event(self, row: Sequence[Any]) -> Event:
@@ -349,11 +356,11 @@ class PostgresQueries:
         if cached is not None and (cached.version, cached.changed_ms) == (row[5], row[8]):
             return cached
         event = event_of(row)
-        _keep(self._events, event.id, event)
+        _cache_put(self._events, event.id, event)
         return event
 
 
-def _keep(cache: dict[str, _Kept], key: str, value: _Kept) -> None:
+def _cache_put(cache: dict[str, _Cached], key: str, value: _Cached) -> None:
     """Cache a value, and drop the oldest ones when there are too many."""
     cache.pop(key, None)
     if len(cache) >= limits.EVENTS_CACHED:

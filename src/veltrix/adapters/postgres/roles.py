@@ -19,7 +19,7 @@ import asyncpg
 
 from veltrix.adapters.postgres.connections import Connection, find_primary
 from veltrix.adapters.postgres.errors import port_error
-from veltrix.adapters.postgres.ownership import give_to
+from veltrix.adapters.postgres.ownership import transfer_ownership
 from veltrix.adapters.postgres.saslprep import normalized
 from veltrix.adapters.postgres.settings import PostgresSettings
 from veltrix.ports.errors import Mismatch, Rejected
@@ -73,7 +73,7 @@ async def _prepare(
         await connection.execute("SET lock_timeout = 0")
         await connection.execute("SELECT pg_advisory_lock($1)", _LOCK)
         for role in roles:
-            changes += await _role(connection, role, passwords.get(role))
+            changes += await _ensure_role(connection, role, passwords.get(role))
         if not await connection.fetchval("SELECT pg_has_role($1::name, 'USAGE')", OWNER):  # no superuser
             await _run(connection, "GRANT %I TO %I", OWNER, settings.user)
         name = settings.database
@@ -86,7 +86,7 @@ async def _prepare(
         elif not await connection.fetchval(_MAY_CREATE, OWNER, name):
             await _run(connection, "ALTER DATABASE %I OWNER TO %I", name, OWNER)
             changes.append(f"owner of the database {name}")
-        if await give_to(OWNER, settings):
+        if await transfer_ownership(OWNER, settings):
             changes.append(f"owner of everything in {name}")
         await _run(connection, "REVOKE ALL ON DATABASE %I FROM PUBLIC", name)
         for role in allowed_roles:
@@ -103,7 +103,7 @@ async def _prepare(
     return changes
 
 
-async def _role(connection: Connection, role: str, password: str | None) -> list[str]:
+async def _ensure_role(connection: Connection, role: str, password: str | None) -> list[str]:
     changes = []
     if not await connection.fetchval("SELECT count(*) FROM pg_roles WHERE rolname = $1", role):
         try:

@@ -12,7 +12,7 @@ from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.encoding.wire import decode_stored_spec, encode_stored_spec
-from veltrix.ports.ledger import SEAT_STATUSES, Head, Term, seat_status
+from veltrix.ports.ledger import TICKET_ROW_STATUSES, Head, Term, ticket_row_status
 
 ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied', 'entered')"
 
@@ -118,15 +118,15 @@ def registration_row(registration: Registration, exclusive: bool, snapshot: byte
     )
 
 
-def seat_rows(registration: Registration) -> list[tuple[Any, ...]]:
+def ticket_rows(registration: Registration) -> list[tuple[Any, ...]]:
     """Convert a registration's tickets to rows of the table `seats`."""
-    status = SEAT_STATUSES[registration.status]
+    status = TICKET_ROW_STATUSES[registration.status]
     return [
         (
             registration.event,
             ticket.number,
             registration.id,
-            status if ticket.active and ticket.addon is UNSET else seat_status(registration, ticket),
+            status if ticket.active and ticket.addon is UNSET else ticket_row_status(registration, ticket),
             ticket.category,
             ticket.price_minor,
             ticket.currency,

@@ -7,7 +7,7 @@ from typing import Final
 
 from veltrix.adapters.postgres.connections import find_primary
 from veltrix.adapters.postgres.errors import port_error
-from veltrix.adapters.postgres.migrator import missing
+from veltrix.adapters.postgres.migrator import pending_changes
 from veltrix.adapters.postgres.settings import PostgresSettings
 
 # These make overselling, two owners and two decisions impossible, whatever the code does.
@@ -46,7 +46,7 @@ async def examine_schema(settings: PostgresSettings, *, vault: bool) -> Schema:
     link = await find_primary(settings, settings.application, settings.addresses())
     connection = link.connection
     try:
-        changes = await missing(connection, vault=vault)
+        changes = await pending_changes(connection, vault=vault)
         lacking: set[str] = set()
         if not vault:
             present = {row[0] for query in (_CONSTRAINTS, _INDEXES) for row in await connection.fetch(query)}

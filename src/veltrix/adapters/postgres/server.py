@@ -19,7 +19,7 @@ from typing import Any, Final, TypeVar
 
 from veltrix.adapters.postgres.connections import (
     ANY_AGE,
-    TOO_LATE,
+    TIMEOUT_MESSAGE,
     Address,
     Connection,
     Link,
@@ -29,7 +29,7 @@ from veltrix.adapters.postgres.connections import (
     find_primary,
 )
 from veltrix.adapters.postgres.errors import is_lost, port_error
-from veltrix.adapters.postgres.meters import PostgresMeters, Silent
+from veltrix.adapters.postgres.meters import NullMeters, PostgresMeters
 from veltrix.adapters.postgres.settings import NAME_MAX_CHARS, PostgresSettings
 from veltrix.ports.client_statistics import PoolFigures
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
@@ -54,7 +54,7 @@ class Postgres:
         self.session = f"{settings.application[:NAME_MAX_CHARS]}:{os.urandom(6).hex()}"
         self._meters = meters
         self._addresses = settings.addresses()
-        self._places = asyncio.Semaphore(settings.pool_max)
+        self._slots = asyncio.Semaphore(settings.pool_max)
         self._idle: list[Link] = []
         self._links: list[Link] = []
         self._standbys: dict[Address, Link] = {}
@@ -63,7 +63,7 @@ class Postgres:
         self._generation = 0
         self._connecting = asyncio.Lock()
         self._waiting = 0
-        self._moved = 0
+        self._failovers = 0
         self._last_primary: Address | None = None
         self._attempts = 0
         self._failures = 0
@@ -74,7 +74,7 @@ class Postgres:
     @classmethod
     async def open(cls, settings: PostgresSettings, *, meters: PostgresMeters | None = None) -> Postgres:
         """Create a pool; it connects when needed. Raises `Rejected` for invalid settings."""
-        return cls(settings, meters or Silent())
+        return cls(settings, meters or NullMeters())
 
     @property
     def primary(self) -> str | None:
@@ -90,7 +90,7 @@ class Postgres:
     def figures(self) -> PoolFigures:
         """The current figures of the pool."""
         opened, in_use = self.connections
-        return PoolFigures(in_use, opened - in_use, self._waiting, self._moved)
+        return PoolFigures(in_use, opened - in_use, self._waiting, self._failovers)
 
     async def check(self) -> None:
         """Raise `Unavailable` unless the primary answers."""
@@ -126,14 +126,14 @@ class Postgres:
                     await link.connection.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
                     yield link
             except Exception as error:
-                raise self._failed(link, error, writing=False) from error
+                raise self._handle_error(link, error, writing=False) from error
         except BaseException:
             link.drop()  # may interrupt a query, but it only reads
             raise
         finally:
             self._release(link)
 
-    async def within(self, link: Link, work: Awaitable[T]) -> T:
+    async def with_timeout(self, link: Link, work: Awaitable[T]) -> T:
         """Await a query on a snapshot's connection, and close the connection if that takes too long."""
         timer = asyncio.get_running_loop().call_later(self.settings.answer_timeout_s, link.drop)
         try:
@@ -159,9 +159,9 @@ class Postgres:
         `asyncio.shield` does the same and takes twice as long.
         """
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
-        return future, self._start(self._tell(future, work, writing=writing))
+        return future, self._start(self._run_into_future(future, work, writing=writing))
 
-    async def _tell(self, future: asyncio.Future[T], work: Work[T], *, writing: bool) -> None:
+    async def _run_into_future(self, future: asyncio.Future[T], work: Work[T], *, writing: bool) -> None:
         try:
             result = await self._run(work, writing=writing)
         except Exception as error:
@@ -192,7 +192,7 @@ class Postgres:
         try:
             result = await work(link.connection)
         except Exception as error:
-            translated = self._failed(link, error, writing=writing)
+            translated = self._handle_error(link, error, writing=writing)
             if isinstance(translated, Unavailable | OutcomeUnknown):
                 self._meters.call_failed(isinstance(translated, OutcomeUnknown))
             raise translated from error
@@ -205,27 +205,27 @@ class Postgres:
             raise OutcomeUnknown(f"committed only on the primary: {link.warned}")
         return result
 
-    def _failed(self, link: Link, error: Exception, *, writing: bool) -> Exception:
+    def _handle_error(self, link: Link, error: Exception, *, writing: bool) -> Exception:
         """Translate an error to a `PortError`, and invalidate the pool if the connection was lost."""
         if is_lost(error) or link.connection.is_closed():
             link.drop()
-            self._distrust(link)
+            self._invalidate_pool(link)
         return port_error(error, writing=writing) or error
 
     async def _acquire(self) -> Link:
         """Return an idle connection or a new one. Raises `Unavailable`."""
-        if self._places.locked():
+        if self._slots.locked():
             if self._failures:  # the primary is missing, so a queue would only delay the error
                 raise Unavailable(self._failure)
-            await self._wait_for_place()
+            await self._wait_for_slot()
         else:
-            await self._places.acquire()  # usually free; a timeout here would cost more than all the rest
+            await self._slots.acquire()  # usually free; a timeout here would cost more than all the rest
         try:
             if self._closed:
                 raise Unavailable("the store is closed")
-            return self._take_idle() or await self._connected()
+            return self._take_idle() or await self._open_connection()
         except BaseException:
-            self._places.release()
+            self._slots.release()
             raise
 
     def _take_idle(self) -> Link | None:
@@ -240,18 +240,18 @@ class Postgres:
         while self._standbys:
             self._standbys.popitem()[1].drop()
 
-    async def _wait_for_place(self) -> None:
+    async def _wait_for_slot(self) -> None:
         self._waiting += 1
         try:
             async with asyncio.timeout(self.settings.answer_timeout_s):
-                await self._places.acquire()
+                await self._slots.acquire()
         except TimeoutError:
             raise Unavailable(f"all {self.settings.pool_max} connections are in use") from None
         finally:
             self._waiting -= 1
 
     def _release(self, link: Link) -> None:
-        self._places.release()
+        self._slots.release()
         stale = link.generation != self._generation or self._closed
         if stale or link.connection.is_closed() or link.connection.is_in_transaction():
             self._forget(link)
@@ -263,7 +263,7 @@ class Postgres:
             self._links.remove(link)
         link.drop()
 
-    def _distrust(self, link: Link) -> None:
+    def _invalidate_pool(self, link: Link) -> None:
         """Stop using all connections after one was lost: their server may no longer be the primary."""
         if link.generation == self._generation:
             self._generation += 1
@@ -272,7 +272,7 @@ class Postgres:
                 self._forget(idle)
             self._idle.clear()
 
-    async def _connected(self) -> Link:
+    async def _open_connection(self) -> Link:
         """Connect to the primary, unless a connection became idle meanwhile. Callers share a search.
 
         Connections are opened one at a time, because a burst of logins would stall a new primary.
@@ -281,7 +281,7 @@ class Postgres:
         async with self._connecting:
             if idle := self._take_idle():
                 return idle
-            link = await self._to_known()
+            link = await self._connect_to_known_primary()
             if link is None and self._attempts != attempts:
                 raise Unavailable(self._failure)
             link = link or await self._find()
@@ -290,7 +290,7 @@ class Postgres:
         self._links.append(link)
         return link
 
-    async def _to_known(self) -> Link | None:
+    async def _connect_to_known_primary(self) -> Link | None:
         """Connect to the last known primary. Return None if there is none or it is no longer the primary."""
         primary = self._primary
         if primary is None:
@@ -317,7 +317,7 @@ class Postgres:
             self._failures += 1
             self._attempts += 1
             self._failure = str(error)
-            self._meters.connection_failed(TOO_LATE in self._failure)
+            self._meters.connection_failed(TIMEOUT_MESSAGE in self._failure)
             raise
         self._failures = 0
         self._drop_standbys()
@@ -327,7 +327,7 @@ class Postgres:
     def _follow(self, link: Link) -> None:
         """Remember the primary. If it is another one than before, log a failover."""
         if self._last_primary is not None and link.age > self._age:
-            self._moved += 1
+            self._failovers += 1
             _log.warning("failover: the primary is %s:%d, on time line %d", *link.address, link.age.timeline)
         self._last_primary = link.address
         self._primary, self._age = link.address, max(self._age, link.age)

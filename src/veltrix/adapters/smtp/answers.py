@@ -16,16 +16,16 @@ from veltrix.ports.notification.channel import Attempt, Mail, Sent
 
 OK: Final = range(200, 300)
 TEMPORARY: Final = range(400, 500)
-GO_ON: Final = 354
+START_MAIL_INPUT: Final = 354
 CLOSING: Final = 421
 
 # The server is closing, a login is missing or wrong, or commands came in the wrong order.
 _ACCOUNT_CODES: Final = frozenset({CLOSING, 503, 530, 534, 535, 538})
 # Enhanced codes without their class. The sender's address; a server that is full, closed or congested; the
 # login; and Microsoft's codes for a foreign sender and disabled passwords.
-_OF_THE_ACCOUNT: Final = frozenset({"1.7", "1.8", "3.1", "3.2", "4.5", "7.8", "2.252", "7.60", "7.30"})
-_OF_THE_MESSAGE: Final = frozenset({"2.3", "3.4", "6.1", "6.3", "6.7"})  # size or encoding
-_OF_THE_ADDRESS: Final = frozenset({"1.1", "1.2", "1.3", "1.4", "1.6", "1.10"})
+_ACCOUNT_SUBJECTS: Final = frozenset({"1.7", "1.8", "3.1", "3.2", "4.5", "7.8", "2.252", "7.60", "7.30"})
+_MESSAGE_SUBJECTS: Final = frozenset({"2.3", "3.4", "6.1", "6.3", "6.7"})  # size or encoding
+_ADDRESS_SUBJECTS: Final = frozenset({"1.1", "1.2", "1.3", "1.4", "1.6", "1.10"})
 _MAILBOX_FULL: Final = "2.2"
 _ADDRESS_CODES: Final = frozenset({501, 556})  # bad syntax; the domain accepts no mail (RFC 7504)
 _MAILBOX_CODES: Final = frozenset({550, 551, 553})
@@ -33,16 +33,16 @@ _TOO_LARGE: Final = 552
 _WAIT: Final = re.compile(r"\b(\d{1,5}) ?(s|sec|secs|seconds?|m|min|mins|minutes?)\b", re.IGNORECASE)
 
 
-class Answer(NamedTuple):
+class SmtpReply(NamedTuple):
     """An SMTP reply: its code and the text of its lines."""
 
     code: int
-    said: bytes
+    raw_text: bytes
 
     @property
     def text(self) -> str:
         """The reply's text, decoded on demand because most replies are a plain OK."""
-        return self.said.decode("utf-8", "replace").strip()
+        return self.raw_text.decode("utf-8", "replace").strip()
 
     @property
     def ok(self) -> bool:
@@ -56,7 +56,7 @@ class Answer(NamedTuple):
         return match.group() if match else ""
 
 
-def refusal(step: str, reply: Answer, mail: Mail) -> Attempt:
+def refusal(step: str, reply: SmtpReply, mail: Mail) -> Attempt:
     """Return the result of an attempt that was refused at `step`: MAIL, RCPT, DATA or content."""
     detail, wait_s = detail_of(step, reply), retry_after_s(reply)
     if _is_about_account(step, reply):
@@ -74,7 +74,7 @@ def refusal(step: str, reply: Answer, mail: Mail) -> Attempt:
     )
 
 
-def retry_after_s(reply: Answer) -> float | None:
+def retry_after_s(reply: SmtpReply) -> float | None:
     """Return the delay that a temporary refusal asks for, as in greylisting, or None if it names none."""
     match = _WAIT.search(reply.text)
     if match is None or reply.code not in TEMPORARY:
@@ -83,42 +83,42 @@ def retry_after_s(reply: Answer) -> float | None:
     return min(int(match.group(1)) * unit_s, limits.MAIL_RETRY_AFTER_MAX_S)
 
 
-def detail_of(step: str, reply: Answer) -> str:
+def detail_of(step: str, reply: SmtpReply) -> str:
     """Format the step and the reply's codes as the detail of an attempt."""
     return f"{step}: {reply.code} {reply.enhanced}".rstrip()
 
 
-def _is_about_account(step: str, reply: Answer) -> bool:
+def _is_about_account(step: str, reply: SmtpReply) -> bool:
     """Return whether the refusal concerns the sending account.
 
     At MAIL the server knows no recipient yet, so that holds unless size or encoding is the reason.
     """
     subject = reply.enhanced[2:]
-    if reply.code in _ACCOUNT_CODES or subject in _OF_THE_ACCOUNT:
+    if reply.code in _ACCOUNT_CODES or subject in _ACCOUNT_SUBJECTS:
         return True
     # Ignore the text, which may come from the recipient's server.
     if cause_of(reply.enhanced) is Cause.SENDING_LIMIT:
         return True
-    return step == "MAIL" and subject not in _OF_THE_MESSAGE and reply.code != _TOO_LARGE
+    return step == "MAIL" and subject not in _MESSAGE_SUBJECTS and reply.code != _TOO_LARGE
 
 
-def _is_mailbox_missing(reply: Answer) -> bool:
+def _is_mailbox_missing(reply: SmtpReply) -> bool:
     is_about_mailbox = reply.code in _MAILBOX_CODES or cause_of(reply.enhanced) is Cause.NO_MAILBOX
     return is_about_mailbox and cause_of(reply.text) is Cause.NO_MAILBOX
 
 
-def _is_about_mail(step: str, reply: Answer, mail: Mail) -> bool:
+def _is_about_mail(step: str, reply: SmtpReply, mail: Mail) -> bool:
     """Whether the reply alone proves that the recipient or the message is at fault.
 
     Many servers check the sender only at RCPT, and then call that user unknown. After RCPT, a full or
     disabled mailbox may be the sender's.
     """
     subject, text = reply.enhanced[2:], reply.text.lower().replace(f"<{mail.recipient.lower()}>", "")
-    if subject in _OF_THE_MESSAGE:
+    if subject in _MESSAGE_SUBJECTS:
         return True
     if f"<{mail.sender.lower()}>" in text or "sender" in text.split():
         return False
-    if subject in _OF_THE_ADDRESS:
+    if subject in _ADDRESS_SUBJECTS:
         return True
     return step == "RCPT" and (
         subject == _MAILBOX_FULL

@@ -21,8 +21,8 @@ from typing import Final, cast
 
 from aiosmtplib.errors import SMTPAuthenticationError, SMTPException, SMTPResponseException
 
-from veltrix.adapters.smtp.answers import CLOSING, GO_ON, TEMPORARY, Answer, detail_of, refusal
-from veltrix.adapters.smtp.conversation import Conversation, Late, Lost
+from veltrix.adapters.smtp.answers import CLOSING, START_MAIL_INPUT, TEMPORARY, SmtpReply, detail_of, refusal
+from veltrix.adapters.smtp.conversation import Conversation, ReplyTimeout, SmtpConnectionLost
 from veltrix.adapters.smtp.hello import Client, full_name
 from veltrix.domain import limits
 from veltrix.ports.notification.accounts import AccessTokens, AccountFault, NoToken
@@ -32,10 +32,10 @@ from veltrix.ports.notification.notices import EMAIL
 from veltrix.ports.tls_errors import ca_remedy
 
 _MAILS_PER_CONNECTION: Final = 500
-_NO_PATH: Final = re.compile(r"[\x00-\x20\x7f<>]")
+_FORBIDDEN_IN_ADDRESS: Final = re.compile(r"[\x00-\x20\x7f<>]")
 _NO_LINE_END: Final = bytes(set(range(256)) - {10, 13})
 _LOCAL_PART_MAX_BYTES: Final = 64  # RFC 5321, 4.5.3.1.1
-_NO_PASSWORDS: Final = (" 5.7.30", " 5.7.139")  # Microsoft's codes
+_PASSWORD_LOGIN_DISABLED: Final = (" 5.7.30", " 5.7.139")  # Microsoft's codes
 _STEPS: Final = ("MAIL", "RCPT", "DATA")
 
 
@@ -56,7 +56,7 @@ class _Stale(Exception):
 class _Connection:
     """A connection and the extensions of its server."""
 
-    talk: Conversation
+    conversation: Conversation
     pipelining: bool
     size: bool
     eight_bit: bool
@@ -92,7 +92,7 @@ class SmtpChannel:
         self._tokens = None if isinstance(password, str) else password
         self._timeout_s = timeout_s
         self._free = connections
-        self._line: deque[asyncio.Future[bool]] = deque()
+        self._waiters: deque[asyncio.Future[bool]] = deque()
         self._idle: list[_Connection] = []
         self._closed = False
         if tls_context is None and security is not Security.NONE:
@@ -106,13 +106,13 @@ class SmtpChannel:
 
     async def send(self, mail: Mail) -> Attempt:
         """Send the mail. The time-out includes the wait for a free connection."""
-        problem = unfit(mail)
+        problem = validation_error(mail)
         if problem:
             return Attempt(Sent.REFUSED, problem, own_fault=True)
         deadline_s = asyncio.get_running_loop().time() + self._timeout_s
         if self._free:
             self._free -= 1
-        elif not await self._turn(deadline_s - self._timeout_s / 2):
+        elif not await self._wait_for_slot(deadline_s - self._timeout_s / 2):
             # With little time left the server might accept the mail, but answer too late.
             return Attempt(Sent.NOT_SENT, "every connection stayed busy", own_fault=True, unreached=True)
         try:
@@ -128,7 +128,7 @@ class SmtpChannel:
             connection = await self._connect(asyncio.get_running_loop().time() + self._timeout_s)
         except _Failed as failed:
             return failed.attempt.detail
-        connection.talk.say(b"QUIT\r\n")
+        connection.conversation.send_and_close(b"QUIT\r\n")
         return ""
 
     async def log_in(self) -> AccountFault | None:
@@ -141,8 +141,12 @@ class SmtpChannel:
                 return AccountFault.DEFERRED
             if self._tokens is not None and fault is AccountFault.LOGIN:
                 return AccountFault.OAUTH_PERMISSION
-            return AccountFault.NEEDS_OAUTH if failed.attempt.detail.endswith(_NO_PASSWORDS) else fault
-        self._done(connection, keep=True)
+            return (
+                AccountFault.NEEDS_OAUTH
+                if failed.attempt.detail.endswith(_PASSWORD_LOGIN_DISABLED)
+                else fault
+            )
+        self._return_connection(connection, keep=True)
         return None
 
     async def forget(self, notices: list[str]) -> None:
@@ -152,17 +156,17 @@ class SmtpChannel:
         """Close idle connections; those in use close after their mail."""
         self._closed = True
         while self._idle:
-            self._idle.pop().talk.say(b"QUIT\r\n")
+            self._idle.pop().conversation.send_and_close(b"QUIT\r\n")
 
-    async def _turn(self, deadline_s: float) -> bool:
+    async def _wait_for_slot(self, deadline_s: float) -> bool:
         """Wait for a free connection, and return False on timeout.
 
         asyncio's semaphore and timeout do the same, but take five times as long.
         """
         loop = asyncio.get_running_loop()
         waiter: asyncio.Future[bool] = loop.create_future()
-        self._line.append(waiter)
-        timer = loop.call_at(deadline_s, _end, waiter)
+        self._waiters.append(waiter)
+        timer = loop.call_at(deadline_s, _time_out_waiter, waiter)
         try:
             return await waiter
         except asyncio.CancelledError:
@@ -174,8 +178,8 @@ class SmtpChannel:
 
     def _pass_on(self) -> None:
         """Give a free connection slot to the mail that has waited longest."""
-        while self._line:
-            waiter = self._line.popleft()
+        while self._waiters:
+            waiter = self._waiters.popleft()
             if not waiter.done():
                 waiter.set_result(True)
                 return
@@ -192,7 +196,7 @@ class SmtpChannel:
                 attempt = await _transmit(connection, mail, deadline_s)
             except _Failed as failed:
                 is_used_up = reused is not None and _may_be_session_limit(failed.attempt)
-                self._done(connection, keep=failed.reusable and not is_used_up)
+                self._return_connection(connection, keep=failed.reusable and not is_used_up)
                 if not is_used_up:
                     return failed.attempt
                 reused = None
@@ -203,18 +207,21 @@ class SmtpChannel:
                 reused = self._take_idle()
                 continue
             except BaseException:
-                connection.talk.abort()
+                connection.conversation.abort()
                 raise
-            self._done(connection, keep=True)
+            self._return_connection(connection, keep=True)
             return attempt
 
     def _take_idle(self) -> _Connection | None:
         now_s = asyncio.get_running_loop().time()
         while self._idle:
             connection = self._idle.pop()
-            if connection.talk.usable and now_s - connection.idle_since_s < limits.MAIL_CONNECTION_IDLE_S:
+            if (
+                connection.conversation.usable
+                and now_s - connection.idle_since_s < limits.MAIL_CONNECTION_IDLE_S
+            ):
                 return connection
-            connection.talk.say(b"QUIT\r\n")
+            connection.conversation.send_and_close(b"QUIT\r\n")
         return None
 
     async def _connect(self, deadline_s: float) -> _Connection:
@@ -239,7 +246,7 @@ class SmtpChannel:
             client.close()
             if self._tokens is not None:
                 self._tokens.discard()
-            reply = Answer(error.code, error.message.encode("utf-8", "replace"))
+            reply = SmtpReply(error.code, error.message.encode("utf-8", "replace"))
             attempt = Attempt(Sent.NOT_SENT, detail_of("connect", reply), code=_code(reply), unreached=True)
             raise _Failed(attempt) from error
         except (SMTPException, OSError, TimeoutError) as error:
@@ -258,12 +265,12 @@ class SmtpChannel:
             offers("smtputf8"),
         )
 
-    def _done(self, connection: _Connection, *, keep: bool) -> None:
-        conversation = connection.talk
+    def _return_connection(self, connection: _Connection, *, keep: bool) -> None:
+        conversation = connection.conversation
         if not keep:
             conversation.abort()
         elif self._closed or connection.mails >= _MAILS_PER_CONNECTION:
-            conversation.say(b"QUIT\r\n")
+            conversation.send_and_close(b"QUIT\r\n")
         elif conversation.usable:
             connection.idle_since_s = asyncio.get_running_loop().time()
             self._idle.append(connection)
@@ -293,14 +300,14 @@ def fault_of(error: BaseException | None) -> AccountFault:
     return AccountFault.UNREACHABLE
 
 
-def unfit(mail: Mail) -> str:
+def validation_error(mail: Mail) -> str:
     """Return why this mail must not be sent, or "" if it is valid. This is the last check.
 
     A line end in an address would inject an SMTP command. In a message some servers take a single line feed
     or carriage return as a line end and others do not, which could end the message early (SMTP smuggling).
     """
     for whose, path in (("sender's", mail.sender), ("recipient's", mail.recipient)):
-        if _NO_PATH.search(path):
+        if _FORBIDDEN_IN_ADDRESS.search(path):
             return f"the {whose} address holds a space, a bracket or a control character"
         try:
             size = len(path.encode())
@@ -318,23 +325,23 @@ def unfit(mail: Mail) -> str:
 
 async def _transmit(connection: _Connection, mail: Mail, deadline_s: float) -> Attempt:
     """Send MAIL, RCPT, DATA and the message. Raises `_Failed` unless the server accepts it."""
-    conversation, began_s = connection.talk, time.monotonic()
+    conversation, began_s = connection.conversation, time.monotonic()
     commands = _envelope(connection, mail)
     try:
         if connection.pipelining:
-            replies = await conversation.ask(b"".join(commands), len(commands), deadline_s)
+            replies = await conversation.exchange(b"".join(commands), len(commands), deadline_s)
         else:
             replies = await _one_by_one(conversation, commands, deadline_s)
-    except Late as late:
+    except ReplyTimeout as late:
         raise _Failed(Attempt(Sent.NOT_SENT, str(late))) from late
-    except Lost as lost:
+    except SmtpConnectionLost as lost:
         if str(lost) == "the server does not speak SMTP":
             raise _Failed(Attempt(Sent.NOT_SENT, str(lost))) from lost
         raise _Stale from lost
-    if replies[-1].code != GO_ON or not all(reply.ok for reply in replies[:-1]):
-        await _refused(conversation, mail, replies, deadline_s)
+    if replies[-1].code != START_MAIL_INPUT or not all(reply.ok for reply in replies[:-1]):
+        await _reset_and_fail(conversation, mail, replies, deadline_s)
     connection.mails += 1
-    reply = await _content(conversation, mail.content, deadline_s)
+    reply = await _send_content(conversation, mail.content, deadline_s)
     if reply.ok:
         return Attempt(Sent.ACCEPTED, code=reply.code, latency_s=time.monotonic() - began_s)
     raise _Failed(refusal("content", reply, mail), reusable=reply.code != CLOSING)
@@ -343,7 +350,7 @@ async def _transmit(connection: _Connection, mail: Mail, deadline_s: float) -> A
 def _envelope(connection: _Connection, mail: Mail) -> list[bytes]:
     """Build the MAIL, RCPT and DATA commands. Raises `_Failed` if the server lacks a needed extension."""
     options = b""
-    if _international(mail):
+    if _needs_smtputf8(mail):
         if not connection.international:
             raise _Failed(_no_smtputf8(mail), reusable=True)
         options += b" SMTPUTF8"
@@ -361,7 +368,7 @@ def _envelope(connection: _Connection, mail: Mail) -> list[bytes]:
     ]
 
 
-def _international(mail: Mail) -> bool:
+def _needs_smtputf8(mail: Mail) -> bool:
     """Whether an address in the envelope or a header is not ASCII, so that the server needs SMTPUTF8 (RFC
     6531, 3.2 and 3.4). Domains are ASCII here."""
     if not (mail.sender.isascii() and mail.recipient.isascii()):
@@ -381,47 +388,51 @@ def _no_smtputf8(mail: Mail) -> Attempt:
     return Attempt(Sent.REFUSED, reason, own_fault=True)
 
 
-async def _one_by_one(conversation: Conversation, commands: list[bytes], deadline_s: float) -> list[Answer]:
+async def _one_by_one(
+    conversation: Conversation, commands: list[bytes], deadline_s: float
+) -> list[SmtpReply]:
     """Send each command after the answer to the previous one, for servers without PIPELINING."""
-    replies: list[Answer] = []
+    replies: list[SmtpReply] = []
     for command in commands:
-        replies += await conversation.ask(command, 1, deadline_s)
+        replies += await conversation.exchange(command, 1, deadline_s)
         if not replies[-1].ok:
             break
     return replies
 
 
-async def _refused(conversation: Conversation, mail: Mail, replies: list[Answer], deadline_s: float) -> None:
+async def _reset_and_fail(
+    conversation: Conversation, mail: Mail, replies: list[SmtpReply], deadline_s: float
+) -> None:
     """Reset the connection after a refused envelope, and raise `_Failed`."""
     step, reply = next(
         (step, reply)
         for step, reply in zip(_STEPS, replies, strict=False)
-        if not (reply.ok or (step == "DATA" and reply.code == GO_ON))
+        if not (reply.ok or (step == "DATA" and reply.code == START_MAIL_INPUT))
     )
     failed = _Failed(refusal(step, reply, mail), reusable=reply.code != CLOSING)
     if failed.reusable:
         # After 354 the server waits for a message even without recipients (RFC 2920, 3.1): send an empty one.
-        end = b".\r\n" if len(replies) == len(_STEPS) and replies[-1].code == GO_ON else b""
+        end = b".\r\n" if len(replies) == len(_STEPS) and replies[-1].code == START_MAIL_INPUT else b""
         try:
             if end:
-                await conversation.ask(end, 1, deadline_s)
-            [reset] = await conversation.ask(b"RSET\r\n", 1, deadline_s)
+                await conversation.exchange(end, 1, deadline_s)
+            [reset] = await conversation.exchange(b"RSET\r\n", 1, deadline_s)
             failed.reusable = reset.ok
-        except Lost:
+        except SmtpConnectionLost:
             failed.reusable = False
     raise failed
 
 
-async def _content(conversation: Conversation, content: bytes, deadline_s: float) -> Answer:
+async def _send_content(conversation: Conversation, content: bytes, deadline_s: float) -> SmtpReply:
     """Send the message with its final dot and wait for the answer. Without one the outcome is unknown."""
     stuffed = content.replace(b"\r\n.", b"\r\n..")
     if stuffed.startswith(b"."):
         stuffed = b"." + stuffed
     try:
-        [reply] = await conversation.ask(
+        [reply] = await conversation.exchange(
             stuffed + (b".\r\n" if stuffed.endswith(b"\r\n") else b"\r\n.\r\n"), 1, deadline_s
         )
-    except Lost as lost:
+    except SmtpConnectionLost as lost:
         if not lost.flushed:
             raise _Failed(Attempt(Sent.NOT_SENT, f"{lost}, before the whole message had left")) from lost
         reason = f"transmitted, but the answer was lost: {lost}"
@@ -437,7 +448,7 @@ def _reason(error: Exception) -> str:
     return f"{reason}; {remedy}" if remedy else reason
 
 
-def _code(reply: Answer) -> int | None:
+def _code(reply: SmtpReply) -> int | None:
     """Return the reply's code, or None for -1, which the client uses for a reply that is not SMTP."""
     return reply.code if reply.code > 0 else None
 
@@ -446,6 +457,6 @@ def _left_s(deadline_s: float) -> float:
     return max(0.1, deadline_s - asyncio.get_running_loop().time())
 
 
-def _end(waiter: asyncio.Future[bool]) -> None:
+def _time_out_waiter(waiter: asyncio.Future[bool]) -> None:
     if not waiter.done():
         waiter.set_result(False)

@@ -9,12 +9,12 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from veltrix.adapters.smtp.answers import CLOSING, Answer
+from veltrix.adapters.smtp.answers import CLOSING, SmtpReply
 
 ANSWER_MAX_BYTES: Final = 32 * 1024
 
 
-class Lost(Exception):
+class SmtpConnectionLost(Exception):
     """The connection is lost or does not speak SMTP. `flushed` says whether the write buffer was empty."""
 
     def __init__(self, reason: str, *, flushed: bool) -> None:
@@ -22,7 +22,7 @@ class Lost(Exception):
         self.flushed = flushed
 
 
-class Late(Lost):
+class ReplyTimeout(SmtpConnectionLost):
     """The server did not reply in time."""
 
 
@@ -34,11 +34,11 @@ class Conversation(asyncio.Protocol):
         self._loop = asyncio.get_running_loop()
         self._partial = b""
         self._lines: list[bytes] = []
-        self._answers: list[Answer] = []
-        self._wanted = 0
+        self._replies: list[SmtpReply] = []
+        self._expected_replies = 0
         self._waiter: asyncio.Future[None] | None = None
         self._flushed = True
-        self._why = ""
+        self._failure = ""
         # Make the transport call `pause_writing` whenever data stays buffered. The limit is not 0, because
         # the TLS transport pauses once it holds that much, which would always be true.
         transport.set_write_buffer_limits(high=1, low=0)
@@ -47,17 +47,17 @@ class Conversation(asyncio.Protocol):
     @property
     def usable(self) -> bool:
         """Whether another command can be sent: it is open and had no unexpected answers."""
-        return not self._why and not self._transport.is_closing()
+        return not self._failure and not self._transport.is_closing()
 
-    async def ask(self, commands: bytes, reply_count: int, deadline_s: float) -> list[Answer]:
+    async def exchange(self, commands: bytes, reply_count: int, deadline_s: float) -> list[SmtpReply]:
         """Write commands and return `reply_count` replies, or fewer if the server announces that it closes.
 
         Raises `SmtpConnectionLost`, or `ReplyTimeout` after the deadline (by the loop's clock). The
         connection is then closed.
         """
         if not self.usable:
-            raise Lost(self._why or "the server closed the connection", flushed=False)
-        self._wanted = reply_count
+            raise SmtpConnectionLost(self._failure or "the server closed the connection", flushed=False)
+        self._expected_replies = reply_count
         self._waiter = self._loop.create_future()
         timer = self._loop.call_at(deadline_s, self._expire)
         self._transport.write(commands)
@@ -69,16 +69,16 @@ class Conversation(asyncio.Protocol):
         finally:
             timer.cancel()
             self._waiter = None
-            self._wanted = 0
-        replies, self._answers = self._answers, []
+            self._expected_replies = 0
+        replies, self._replies = self._replies, []
         return replies
 
     def abort(self) -> None:
         """Close the connection at once, without sending the rest."""
-        self._why = self._why or "the connection was dropped"
+        self._failure = self._failure or "the connection was dropped"
         self._transport.abort()
 
-    def say(self, commands: bytes) -> None:
+    def send_and_close(self, commands: bytes) -> None:
         """Write without waiting for an answer, then close at once: the event loop may end before the server
         has closed TLS."""
         if self.usable:
@@ -100,7 +100,7 @@ class Conversation(asyncio.Protocol):
         lines = data.split(b"\n")
         self._partial = lines.pop()
         for line in lines:
-            self._take(line)
+            self._parse_line(line)
         if len(self._partial) + sum(map(len, self._lines)) > ANSWER_MAX_BYTES:
             self._fail("an answer is too long")
 
@@ -110,7 +110,7 @@ class Conversation(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._fail("the server closed the connection" if exc is None else "the connection was lost")
 
-    def _take(self, line: bytes) -> None:
+    def _parse_line(self, line: bytes) -> None:
         code, separator = line[:3], line[3:4]
         if not code.isdigit() or separator not in (b" ", b"-", b"", b"\r"):
             self._fail("the server does not speak SMTP")
@@ -122,25 +122,25 @@ class Conversation(asyncio.Protocol):
         if self._lines:
             text = b"\n".join([*self._lines, text])
             self._lines = []
-        reply = Answer(int(code), text)
+        reply = SmtpReply(int(code), text)
         waiter = self._waiter
         if waiter is None or waiter.done():
             self._fail("the server sent an unexpected answer")  # usually that it closes an idle connection
             return
-        self._answers.append(reply)
-        if len(self._answers) >= self._wanted or reply.code == CLOSING:
+        self._replies.append(reply)
+        if len(self._replies) >= self._expected_replies or reply.code == CLOSING:
             waiter.set_result(None)
 
     def _expire(self) -> None:
         waiter = self._waiter
         if waiter is not None and not waiter.done():
-            waiter.set_exception(Late("the server did not answer in time", flushed=self._flushed))
+            waiter.set_exception(ReplyTimeout("the server did not answer in time", flushed=self._flushed))
         self.abort()
 
     def _fail(self, reason: str) -> None:
-        self._why = self._why or reason
+        self._failure = self._failure or reason
         waiter = self._waiter
         if waiter is not None and not waiter.done():
-            waiter.set_exception(Lost(reason, flushed=self._flushed))
+            waiter.set_exception(SmtpConnectionLost(reason, flushed=self._flushed))
         if not self._transport.is_closing():
             self._transport.abort()

@@ -34,7 +34,7 @@ class _Client(imaplib.IMAP4):
     """An IMAP client on an already connected socket, with a limit on the bytes that it reads."""
 
     def __init__(self, sock: socket.socket, host: str) -> None:
-        self._connected = sock
+        self._connected_socket = sock
         self._bytes_left = limits.IMAP_SESSION_MAX_BYTES
         super().__init__(host)
 
@@ -47,7 +47,7 @@ class _Client(imaplib.IMAP4):
                 self.shutdown()
 
     def _create_socket(self, _timeout: float | None) -> socket.socket:
-        return self._connected
+        return self._connected_socket
 
     def read(self, size: int) -> bytes:
         self._count(size)
@@ -58,7 +58,7 @@ class _Client(imaplib.IMAP4):
         self._count(len(line))
         return line
 
-    def ask(self, command: str, *arguments: str) -> list[Any]:
+    def run_uid_command(self, command: str, *arguments: str) -> list[Any]:
         status, data = self.uid(command, *arguments)
         if status != "OK":
             raise self.error(f"{command} failed")
@@ -138,7 +138,7 @@ def _log_in(client: _Client, account: MailAccount, token: str) -> None:
 
 def _page(client: _Client, after: InboxPosition) -> InboxPage:
     since = "-".join(formatdate(time.time() - limits.IMAP_HISTORY_DAYS * 86_400).split()[1:4])
-    search_result = client.ask("SEARCH", f"UID {after.uid + 1}:* SINCE {since}")[0] or b""
+    search_result = client.run_uid_command("SEARCH", f"UID {after.uid + 1}:* SINCE {since}")[0] or b""
     # `*` is always the last mail.
     new_uids = sorted(uid for uid in map(int, search_result.split()) if uid > after.uid)
     page = new_uids[: limits.IMAP_MAILS_PER_SESSION]
@@ -154,7 +154,9 @@ def _page(client: _Client, after: InboxPosition) -> InboxPage:
 
 def _fetch(client: _Client, uids: list[int], section: str) -> dict[int, bytes]:
     """Fetch a section of each mail, by UID. Servers may put the UID before or after the section."""
-    data = client.ask("FETCH", ",".join(map(str, uids)), f"(UID BODY.PEEK{section})") if uids else []
+    data = (
+        client.run_uid_command("FETCH", ",".join(map(str, uids)), f"(UID BODY.PEEK{section})") if uids else []
+    )
     return {
         int(uid[1]): item[1]
         for item, rest in pairwise(data)

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import Any, Final
 
-from veltrix.adapters.sql.tables import Tables, marks, row_marks
+from veltrix.adapters.sql.tables import Tables, placeholders, row_placeholders
 from veltrix.ports.documents import Document, Selection
 
 # The conditions `event <> ''` and `about <> ''` let a partial index be used.
@@ -46,7 +46,8 @@ class SqlDocuments:
             return []
         rows = [_row(document) for document in documents]
         query = (
-            f"INSERT INTO registration.documents ({_COLUMNS}) VALUES {row_marks(len(rows), len(rows[0]))} "
+            f"INSERT INTO registration.documents ({_COLUMNS}) VALUES "
+            f"{row_placeholders(len(rows), len(rows[0]))} "
             "ON CONFLICT DO NOTHING RETURNING organizer, kind, id"
         )
         added = {tuple(row) for row in await self._tables.write(query, *chain.from_iterable(rows))}
@@ -81,7 +82,9 @@ class SqlDocuments:
         if not about:
             return []
         subjects = list(dict.fromkeys(about))
-        query = _LATEST.format(wanted=", ".join(marks(1, after=2 + index) for index in range(len(subjects))))
+        query = _LATEST.format(
+            wanted=", ".join(placeholders(1, after=2 + index) for index in range(len(subjects)))
+        )
         return await self._read(query, organizer, kind, *subjects)
 
     async def due(self, kind: str, now_ms: int, limit: int) -> list[Document]:

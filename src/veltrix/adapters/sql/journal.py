@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from veltrix.adapters.sql.tables import Run, Tables, marks, row_marks
+from veltrix.adapters.sql.tables import Run, Tables, placeholders, row_placeholders
 from veltrix.domain.accounts.journal import Charge, Entry, Totals, moves_cash, totals_of
 from veltrix.ports.journal import (
     CashPosition,
@@ -28,21 +28,23 @@ T = TypeVar("T")
 
 _ROWS_PER_STATEMENT: Final = 50
 _POSITION: Final = "at_ms, partition, seq, number"
-_READ: Final = (
+_ROW_COLUMNS: Final = (
     "organizer, event, registration, currency, partition, seq, number, at_ms, kind, content, device"
 )
-_BEGIN: Final = """
+_INSERT_CURSOR: Final = """
 INSERT INTO registration.journal_cursors (partition, seq, mark) VALUES ($1, $2, $3)
 ON CONFLICT DO NOTHING RETURNING seq
 """
-_MOVE: Final = """
+_MOVE_CURSOR: Final = """
 UPDATE registration.journal_cursors SET seq = $2, mark = $3
 WHERE partition = $1 AND seq = $4 AND mark = $5 RETURNING seq
 """
 _RESET: Final = """
 DELETE FROM registration.journal_cursors WHERE partition = $1 AND seq = $2 AND mark = $3 RETURNING seq
 """
-_ADD_ROWS: Final = f"INSERT INTO registration.journal_rows ({_READ}, order_id, other_payer, day) VALUES {{}}"
+_ADD_ROWS: Final = (
+    f"INSERT INTO registration.journal_rows ({_ROW_COLUMNS}, order_id, other_payer, day) VALUES {{}}"
+)
 _ADD_TOTALS: Final = """
 INSERT INTO registration.journal_totals AS stored
     (organizer, event, currency, month, partition, received_minor, returned_minor, due_minor, refund_minor,
@@ -63,7 +65,7 @@ SELECT event, currency,
 FROM registration.journal_totals WHERE organizer = $1 {} GROUP BY event, currency
 """
 _CASH_ROWS: Final = f"""
-SELECT {_READ} FROM registration.journal_rows WHERE organizer = $1 AND kind = 'cash' {{}}
+SELECT {_ROW_COLUMNS} FROM registration.journal_rows WHERE organizer = $1 AND kind = 'cash' {{}}
 ORDER BY day DESC, at_ms DESC, partition DESC, seq DESC, number DESC LIMIT $2
 """
 _PUT_STATES: Final = """
@@ -104,14 +106,20 @@ class SqlJournal:
         deleted = [subject for subject, state in batch.states.items() if state is None]
 
         async def write(run: Run) -> bool:
-            moved = run(_MOVE, partition, *after, *before) if before.seq else run(_BEGIN, partition, *after)
+            moved = (
+                run(_MOVE_CURSOR, partition, *after, *before)
+                if before.seq
+                else run(_INSERT_CURSOR, partition, *after)
+            )
             if not await moved:
                 return False
             await _insert(run, _ADD_ROWS, rows)
             await _insert(run, _ADD_TOTALS, totals)
             await _insert(run, _PUT_STATES, states)
             for chunk in _chunks(deleted):
-                await run(f"DELETE {_OF_SUBJECTS.format(marks(len(chunk), after=1))}", partition, *chunk)
+                await run(
+                    f"DELETE {_OF_SUBJECTS.format(placeholders(len(chunk), after=1))}", partition, *chunk
+                )
             return True
 
         return await self._tables.transaction(write)
@@ -129,13 +137,13 @@ class SqlJournal:
     async def states(self, partition: int, subjects: Collection[str]) -> dict[str, bytes]:
         states: dict[str, bytes] = {}
         for chunk in _chunks(list(subjects)):
-            query = f"SELECT subject, content {_OF_SUBJECTS.format(marks(len(chunk), after=1))}"
+            query = f"SELECT subject, content {_OF_SUBJECTS.format(placeholders(len(chunk), after=1))}"
             states |= {row[0]: row[1] for row in await self._tables.read(query, partition, *chunk)}
         return states
 
     async def rows(self, selection: RowFilter, after: RowPosition | None, limit: int) -> list[JournalRow]:
         values: list[Any] = [selection.organizer, limit]
-        query = f"SELECT {_READ} FROM registration.journal_rows WHERE organizer = $1"
+        query = f"SELECT {_ROW_COLUMNS} FROM registration.journal_rows WHERE organizer = $1"
         query += _conditions(
             values,
             ("order_id =", [selection.order]),
@@ -178,7 +186,7 @@ def _conditions(values: list[Any], *conditions: tuple[str, Sequence[Any]]) -> st
     text = ""
     for condition, operands in conditions:
         if any(operands):
-            text += f" AND {condition} {marks(len(operands), after=len(values))}"
+            text += f" AND {condition} {placeholders(len(operands), after=len(values))}"
             values += operands
     return text
 
@@ -197,7 +205,7 @@ def _chunks(items: Sequence[T]) -> Iterator[Sequence[T]]:
 
 async def _insert(run: Run, statement: str, rows: Sequence[tuple[Any, ...]]) -> None:
     for chunk in _chunks(rows):
-        await run(statement.format(row_marks(len(chunk), len(chunk[0]))), *chain.from_iterable(chunk))
+        await run(statement.format(row_placeholders(len(chunk), len(chunk[0]))), *chain.from_iterable(chunk))
 
 
 def _cells(stored: JournalRow) -> tuple[Any, ...]:

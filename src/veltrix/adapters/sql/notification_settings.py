@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from veltrix.adapters.sql.tables import Run, Tables, marks, row_marks
+from veltrix.adapters.sql.tables import Run, Tables, placeholders, row_placeholders
 from veltrix.domain import limits
 from veltrix.ports.errors import Rejected
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
@@ -43,7 +43,7 @@ ON CONFLICT (id) DO UPDATE SET url = excluded.url, kinds = excluded.kinds, order
     created_ms = excluded.created_ms, changed_ms = excluded.changed_ms, rate_per_s = excluded.rate_per_s,
     format = excluded.format
 """
-_SIGNING: Final = """
+_SELECT_SIGNING_KEYS: Final = """
 SELECT id, endpoint, scheme, sealed, created_ms, ends_ms FROM outreach.secrets
 WHERE endpoint IN {endpoints} ORDER BY created_ms DESC, id
 """
@@ -51,7 +51,7 @@ _END_OTHERS: Final = """
 UPDATE outreach.secrets SET ends_ms = $1
 WHERE endpoint = $2 AND scheme = $3 AND (ends_ms IS NULL OR ends_ms > $1)
 """
-_SIGN_WITH: Final = """
+_ADD_SIGNING_KEY: Final = """
 INSERT INTO outreach.secrets (id, endpoint, scheme, sealed, created_ms, ends_ms)
 VALUES ($1, $2, $3, $4, $5, $6)
 """
@@ -95,7 +95,7 @@ organizer = $2 AND kind = 'test_mail' AND payload <> $1 AND (
 )
 """
 _COUNTED: Final = ("endpoints", "secrets", "suppressions", "templates", "orders")
-_wanted: Final = msgspec.json.Decoder(Wanted)
+_filter_decoder: Final = msgspec.json.Decoder(Wanted)
 T = TypeVar("T")
 
 
@@ -149,14 +149,16 @@ class SqlNotificationSettings:
             if others_end_ms is not None:
                 await run(_END_OTHERS, others_end_ms, secret.endpoint, secret.scheme.value)
             values = (secret.id, secret.endpoint, secret.scheme.value, secret.sealed)
-            await run(_SIGN_WITH, *values, secret.created_ms, secret.ends_ms)
+            await run(_ADD_SIGNING_KEY, *values, secret.created_ms, secret.ends_ms)
 
         await self._change(add)
 
     async def secrets(self, endpoints: Sequence[str]) -> list[SigningSecret]:
         if not endpoints:
             return []
-        rows = await self._tables.read(_SIGNING.format(endpoints=marks(len(endpoints))), *endpoints)
+        rows = await self._tables.read(
+            _SELECT_SIGNING_KEYS.format(endpoints=placeholders(len(endpoints))), *endpoints
+        )
         return [SigningSecret(row[0], row[1], Scheme(row[2]), *row[3:]) for row in rows]
 
     async def end_secret(self, secret: str, ends_ms: int) -> bool:
@@ -171,7 +173,7 @@ class SqlNotificationSettings:
             for item in suppressions
         ]
         query = (
-            f"INSERT INTO outreach.suppressions ({_SUPPRESSION}) VALUES {row_marks(len(rows), 6)} "
+            f"INSERT INTO outreach.suppressions ({_SUPPRESSION}) VALUES {row_placeholders(len(rows), 6)} "
             "ON CONFLICT DO NOTHING RETURNING category"
         )
         return len(await self._tables.write(query, *chain.from_iterable(rows)))
@@ -241,13 +243,13 @@ class SqlNotificationSettings:
     async def direct_mails(self, organizer: str, addresses: Sequence[str]) -> list[AdminAction]:
         if not addresses:
             return []
-        mails = _MAILS_OF.format(addresses=marks(len(addresses), after=2))
+        mails = _MAILS_OF.format(addresses=placeholders(len(addresses), after=2))
         query = f"SELECT {_ACTION} FROM outreach.orders WHERE {mails} ORDER BY seq"
         return [_action(row) for row in await self._tables.read(query, b"", organizer, *addresses)]
 
     async def forget_mails(self, organizer: str, addresses: Sequence[str]) -> None:
         if addresses:
-            mails = _MAILS_OF.format(addresses=marks(len(addresses), after=2))
+            mails = _MAILS_OF.format(addresses=placeholders(len(addresses), after=2))
             query = f"UPDATE outreach.orders SET payload = $1 WHERE {mails}"
             await self._tables.write(query, b"", organizer, *addresses)
 
@@ -319,7 +321,7 @@ def _action_row(action: AdminAction) -> tuple[Any, ...]:
 
 def _action(row: Any) -> AdminAction:
     kind, organizer, created_ms, wanted, target, addresses, payload, by, request, seq = row
-    notice_filter = None if wanted is None else _wanted.decode(wanted)
+    notice_filter = None if wanted is None else _filter_decoder.decode(wanted)
     hashes = tuple(addresses.split())
     return AdminAction(
         AdminActionKind(kind), organizer, created_ms, notice_filter, target, hashes, payload, by, seq, request

@@ -38,11 +38,11 @@ class Tables(Protocol):
         ...
 
 
-def marks(count: int, *, after: int = 0) -> str:
+def placeholders(count: int, *, after: int = 0) -> str:
     """Return `count` placeholders, such as `($1, $2)`, numbered from `after + 1`."""
     return f"({', '.join(f'${after + number}' for number in range(1, count + 1))})"
 
 
-def row_marks(rows: int, width: int) -> str:
+def row_placeholders(rows: int, width: int) -> str:
     """Return the placeholders of several rows, such as `($1, $2), ($3, $4)`."""
-    return ", ".join(marks(width, after=row * width) for row in range(rows))
+    return ", ".join(placeholders(width, after=row * width) for row in range(rows))

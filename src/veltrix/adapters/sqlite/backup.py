@@ -37,7 +37,7 @@ def copy_databases(
             try:
                 _copy(source, target, progress)
             except (sqlite3.Error, OSError, MemoryError) as error:
-                raise _failed(path, target, error) from error
+                raise _copy_error(path, target, error) from error
             copied += size
 
 
@@ -59,7 +59,7 @@ def _snapshot(path: Path) -> sqlite3.Connection:
     return connection
 
 
-def _failed(source: Path, target: Path, error: Exception) -> PortError:
+def _copy_error(source: Path, target: Path, error: Exception) -> PortError:
     """Return the error for a failed copy. Corruption is attributed to the source, all else to the target."""
     is_corrupt = getattr(error, "sqlite_errorcode", 0) & 0xFF in DAMAGED
     return unusable(source if is_corrupt else target, error)

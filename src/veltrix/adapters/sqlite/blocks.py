@@ -19,22 +19,22 @@ class Blocks:
     """A cache of block numbers, newest first in each partition, which reads only newly added blocks."""
 
     def __init__(self) -> None:
-        self._reached: dict[int, int] = {}
+        self._newest: dict[int, int] = {}
         self._blocks: dict[int, list[int]] = {}
-        self._listed = "[]"
+        self._json = "[]"
 
-    def listed(self, connection: sqlite3.Connection) -> str:
+    def as_json(self, connection: sqlite3.Connection) -> str:
         """Return all block numbers as a JSON array, for use in queries."""
         changed = False
         for partition, next_offset in connection.execute(_PARTITIONS).fetchall():
             newest = (next_offset - 1) >> BLOCK_SHIFT
-            if next_offset and self._reached.get(partition) != newest:
-                self._reached[partition] = newest
+            if next_offset and self._newest.get(partition) != newest:
+                self._newest[partition] = newest
                 self._extend(connection, partition, key_of(partition, next_offset))
                 changed = True
         if changed:
-            self._listed = str([block for blocks in self._blocks.values() for block in blocks])
-        return self._listed
+            self._json = str([block for blocks in self._blocks.values() for block in blocks])
+        return self._json
 
     def _extend(self, connection: sqlite3.Connection, partition: int, end: int) -> None:
         known = self._blocks.setdefault(partition, [])

@@ -25,7 +25,7 @@ from veltrix.adapters.sqlite.notice_schema import (
 )
 from veltrix.adapters.sqlite.writer import NONE, Work, rows_statements
 from veltrix.domain import limits
-from veltrix.domain.circuit_breakers import TargetState, disabled_detail, paced, room
+from veltrix.domain.circuit_breakers import TargetState, disabled_detail, paced, send_allowance
 from veltrix.domain.mail.budget import ANNOUNCEMENTS
 from veltrix.ports.notification.channel import Sent
 from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
@@ -39,14 +39,14 @@ from veltrix.ports.notification.notices import (
     Result,
 )
 
-Moved = Counter[str]
+StatusDeltas = Counter[str]
 Defer = Callable[[Work], None]
 
-_LOST: Final = f"""
+_EXPIRED_LEASES: Final = f"""
 SELECT place, {TARGET}, attempts, tried_ms FROM notices WHERE status = 'attempting' AND due_ms <= ?
 """
-_LOSE: Final = "UPDATE notices SET status = 'unknown' WHERE place = ?"
-_LOSE_AND_HOLD: Final = """
+_MARK_UNKNOWN: Final = "UPDATE notices SET status = 'unknown' WHERE place = ?"
+_MARK_UNKNOWN_AND_HOLD: Final = """
 UPDATE notices SET status = 'unknown', due_ms = NULL, detail = ?, fence = fence + 1 WHERE place = ?
 """
 _EXPIRING: Final = f"""
@@ -82,12 +82,12 @@ _END_DISABLED: Final = f"""
 UPDATE notices SET status = 'dead', due_ms = NULL, detail = ?, fence = fence + 1
 WHERE {TARGET} = ? AND status = ? AND (status = 'pending' OR due_ms > 0) AND {WAITING}
 """
-_BEHIND: Final = f"""
+_HAS_PREDECESSOR: Final = f"""
 SELECT count(*) FROM (
     SELECT 1 FROM notices WHERE {TARGET} = ? AND event = ? AND seq < ? AND ordered = 1 AND {OPEN} LIMIT 1
 )
 """
-_PUT_ASIDE: Final = "UPDATE notices SET due_ms = NULL WHERE place = ?"
+_CLEAR_DUE: Final = "UPDATE notices SET due_ms = NULL WHERE place = ?"
 _TAKE: Final = """
 UPDATE notices SET status = 'attempting', due_ms = ?, tried_ms = ?, attempts = attempts + 1, fence = fence + 1
 WHERE place IN (SELECT value FROM json_each(?))
@@ -100,18 +100,18 @@ _PROBE: Final = """
 UPDATE targets SET state = 'half_open', blocked_until_ms = ?, version = version + 1
 WHERE name = ? AND state IN ('open', 'half_open')
 """
-_OVERDUE: Final = f"""
+_CORRECT_NOTICE_TIMES: Final = f"""
 UPDATE notices
 SET due_ms = CASE WHEN attempts = coalesce(tried_before, 0) THEN ?1 ELSE ?1 + max(0, due_ms - tried_ms) END,
     tried_ms = min(tried_ms, ?1), created_ms = min(created_ms, ?1)
 WHERE due_ms > ?1 AND ((attempts = coalesce(tried_before, 0) AND partition > {FOLLOW_UPS}) OR tried_ms > ?1)
     AND """
-_RESTED: Final = """
+_CORRECT_TARGET_TIMES: Final = """
 UPDATE targets SET since_ms = min(since_ms, ?1), blocked_until_ms = 0, version = version + 1
 WHERE since_ms > ?1 OR blocked_until_ms > ?1 + ?2
 """
-_PACED: Final = "UPDATE targets SET paced_ms = ?1 WHERE paced_ms > ?1"
-_STANDING: Final = """
+_CORRECT_PACING: Final = "UPDATE targets SET paced_ms = ?1 WHERE paced_ms > ?1"
+_OPEN_STATES: Final = """
 SELECT n.id, n.place, n.status, n.fence, n.attempts, n.ordered
 FROM (SELECT value AS wanted FROM json_each(?)) CROSS JOIN notices n ON n.id = wanted
 WHERE n.status IN ('pending', 'attempting', 'unknown')
@@ -128,12 +128,12 @@ _TRIM: Final = "DELETE FROM attempts WHERE place = ? AND number <= ?"
 _BOUNCED: Final = """
 INSERT INTO bounces SELECT organizer, ?, ?, ? FROM notices WHERE place = ? ON CONFLICT DO NOTHING
 """
-_LINE_OF: Final = f"SELECT {TARGET}, event FROM notices WHERE place = ?"
-_LINES_PUT_ASIDE: Final = f"""
+_QUEUE_OF: Final = f"SELECT {TARGET}, event FROM notices WHERE place = ?"
+_BLOCKED_QUEUES: Final = f"""
 SELECT DISTINCT {TARGET}, event FROM notices
 WHERE ordered = 1 AND {OPEN} AND status = 'pending' AND due_ms IS NULL
 """
-_FIRST_IN_LINE: Final = f"""
+_QUEUE_HEAD: Final = f"""
 SELECT place, status, due_ms FROM notices
 WHERE {TARGET} = ? AND event = ? AND ordered = 1 AND {OPEN} ORDER BY seq LIMIT 1
 """
@@ -146,11 +146,11 @@ def claim(
     limit: int,
     lease_ms: int,
     allowed: ConcurrencyLimits,
-    deltas: Moved,
+    deltas: StatusDeltas,
     defer: Defer,
 ) -> tuple[list[Claimed], bool]:
     """Claim up to `limit` due notices. Return them, and whether anything was written."""
-    wrote = _lose(connection, now_ms, allowed, deltas)
+    wrote = _expire_leases(connection, now_ms, allowed, deltas)
     wrote |= _expire(connection, now_ms, deltas)
     targets = {
         name: row
@@ -168,7 +168,7 @@ def claim(
             continue
         if blocked_ms > now_ms:
             continue
-        max_count = _most(allowed.of(target), limit, state, paced_ms, now_ms)
+        max_count = _claim_limit(allowed.of(target), limit, state, paced_ms, now_ms)
         if max_count > 0:
             due, postponed = _due(connection, target, now_ms, max_count)
             candidates += due
@@ -194,10 +194,12 @@ def claim(
     return claimed, True
 
 
-def _most(target_limit: ConcurrencyLimit, limit: int, state: str, paced_ms: float, now_ms: int) -> int:
+def _claim_limit(target_limit: ConcurrencyLimit, limit: int, state: str, paced_ms: float, now_ms: int) -> int:
     max_count = min(target_limit.most, limit) if state == TargetState.CLOSED else min(target_limit.most, 1)
     if target_limit.rate_per_s:
-        max_count = min(max_count, room(paced_ms, now_ms, target_limit.rate_per_s, target_limit.burst))
+        max_count = min(
+            max_count, send_allowance(paced_ms, now_ms, target_limit.rate_per_s, target_limit.burst)
+        )
     return max_count
 
 
@@ -212,8 +214,8 @@ def _due(
         for row in rows:
             due_ms, place, status = row[:3]
             ordered, _, blocked_until_ms = row[-3:]
-            if ordered and status == "pending" and _behind(connection, row):
-                connection.execute(_PUT_ASIDE, (place,))
+            if ordered and status == "pending" and _has_open_predecessor(connection, row):
+                connection.execute(_CLEAR_DUE, (place,))
                 wrote = True
             elif blocked_until_ms is None:
                 ready.append(row[:-1])
@@ -226,42 +228,44 @@ def _due(
     return ready, wrote
 
 
-def _behind(connection: sqlite3.Connection, row: tuple[Any, ...]) -> bool:
+def _has_open_predecessor(connection: sqlite3.Connection, row: tuple[Any, ...]) -> bool:
     notice = notice_of(row[6:-1])
-    return bool(connection.execute(_BEHIND, (notice.target, notice.event, notice.seq)).fetchone()[0])
+    return bool(connection.execute(_HAS_PREDECESSOR, (notice.target, notice.event, notice.seq)).fetchone()[0])
 
 
-def _lose(connection: sqlite3.Connection, now_ms: int, allowed: ConcurrencyLimits, deltas: Moved) -> bool:
+def _expire_leases(
+    connection: sqlite3.Connection, now_ms: int, allowed: ConcurrencyLimits, deltas: StatusDeltas
+) -> bool:
     """Ends attempts whose lease ran out. The notice may have been sent, so the outcome is unknown
     (`notification/retry.py`)."""
-    lost = connection.execute(_LOST, (now_ms,)).fetchall()
+    lost = connection.execute(_EXPIRED_LEASES, (now_ms,)).fetchall()
     rows = []
     for place, target, attempts, tried_ms in lost:
         started_ms = now_ms if tried_ms is None else tried_ms
         rows.append((place, attempts, started_ms, now_ms, Sent.UNKNOWN.value, NONE, LEASE_LOST, ""))
         if allowed.of(target).hold:
-            connection.execute(_LOSE_AND_HOLD, (HELD_UNKNOWN, place))
+            connection.execute(_MARK_UNKNOWN_AND_HOLD, (HELD_UNKNOWN, place))
         else:
-            connection.execute(_LOSE, (place,))
+            connection.execute(_MARK_UNKNOWN, (place,))
     _keep_attempts(connection, rows)
     deltas["attempting"] -= len(lost)
     deltas["unknown"] += len(lost)
     return bool(lost)
 
 
-def _expire(connection: sqlite3.Connection, now_ms: int, deltas: Moved) -> bool:
+def _expire(connection: sqlite3.Connection, now_ms: int, deltas: StatusDeltas) -> bool:
     expired = connection.execute(_EXPIRING, (now_ms,)).fetchall()
     for place, status in expired:
         connection.execute(_EXPIRE, (place,))
         deltas[status] -= 1
         deltas["expired"] += 1
     if expired:
-        advance_lines(connection, now_ms)
+        advance_queues(connection, now_ms)
     return bool(expired)
 
 
 def _end_disabled(
-    connection: sqlite3.Connection, target: str, reason: str, now_ms: int, deltas: Moved
+    connection: sqlite3.Connection, target: str, reason: str, now_ms: int, deltas: StatusDeltas
 ) -> bool:
     """Mark the notices that wait for a disabled target as dead. Return whether there were any."""
     total = 0
@@ -275,17 +279,23 @@ def _end_disabled(
 
 def correct_times(connection: sqlite3.Connection, now_ms: int) -> tuple[int, int]:
     """Correct future times set by a wrong clock. Return the numbers of changed notices and targets."""
-    targets = connection.execute(_RESTED, (now_ms, round(limits.THROTTLED_MAX_S * 1000))).rowcount
-    targets += connection.execute(_PACED, (now_ms,)).rowcount
+    targets = connection.execute(
+        _CORRECT_TARGET_TIMES, (now_ms, round(limits.THROTTLED_MAX_S * 1000))
+    ).rowcount
+    targets += connection.execute(_CORRECT_PACING, (now_ms,)).rowcount
     conditions = (WAITING, "status = 'attempting'")  # two, so that each uses its index
-    notices = sum(connection.execute(_OVERDUE + condition, (now_ms,)).rowcount for condition in conditions)
+    notices = sum(
+        connection.execute(_CORRECT_NOTICE_TIMES + condition, (now_ms,)).rowcount for condition in conditions
+    )
     return notices, targets
 
 
-def finish(connection: sqlite3.Connection, results: Sequence[Result], deltas: Moved, defer: Defer) -> int:
+def finish(
+    connection: sqlite3.Connection, results: Sequence[Result], deltas: StatusDeltas, defer: Defer
+) -> int:
     """Records results whose fence is still current; returns how many there were."""
     ids = json_of([result.notice for result in results])
-    states = {row[0]: row[1:] for row in connection.execute(_STANDING, (ids,))}
+    states = {row[0]: row[1:] for row in connection.execute(_OPEN_STATES, (ids,))}
     rows: list[tuple[Any, ...]] = []
     attempts: list[tuple[Any, ...]] = []
     finished: list[tuple[int, int]] = []
@@ -319,7 +329,7 @@ def finish(connection: sqlite3.Connection, results: Sequence[Result], deltas: Mo
     elif rows:
         defer(record)
     for place, at_ms in finished:
-        _advance_line(connection, connection.execute(_LINE_OF, (place,)).fetchone(), at_ms)
+        _advance_queue(connection, connection.execute(_QUEUE_OF, (place,)).fetchone(), at_ms)
     return len(rows)
 
 
@@ -331,13 +341,13 @@ def _keep_attempts(connection: sqlite3.Connection, rows: Sequence[tuple[Any, ...
             connection.execute(_TRIM, (place, number - limits.ATTEMPTS_KEPT_MAX))
 
 
-def advance_lines(connection: sqlite3.Connection, now_ms: int) -> None:
+def advance_queues(connection: sqlite3.Connection, now_ms: int) -> None:
     """Make the first notice of each queue due if it was waiting for an earlier one."""
-    for queue in connection.execute(_LINES_PUT_ASIDE).fetchall():
-        _advance_line(connection, queue, now_ms)
+    for queue in connection.execute(_BLOCKED_QUEUES).fetchall():
+        _advance_queue(connection, queue, now_ms)
 
 
-def _advance_line(connection: sqlite3.Connection, queue: tuple[str, str], now_ms: int) -> None:
-    first = connection.execute(_FIRST_IN_LINE, queue).fetchone()
+def _advance_queue(connection: sqlite3.Connection, queue: tuple[str, str], now_ms: int) -> None:
+    first = connection.execute(_QUEUE_HEAD, queue).fetchone()
     if first is not None and first[1] == "pending" and first[2] is None:
         connection.execute(_SET_DUE, (now_ms, first[0]))

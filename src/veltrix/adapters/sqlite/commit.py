@@ -35,7 +35,13 @@ from veltrix.adapters.sqlite.writer import NONE, Statement, rows_statements
 from veltrix.domain.events.event import Event
 from veltrix.encoding.wire import decode_spec, encode_fact
 from veltrix.ports.errors import Fenced, PortError, Rejected
-from veltrix.ports.ledger import SEAT_STATUSES, Changes, guests_of, seat_status, spots_of
+from veltrix.ports.ledger import (
+    TICKET_ROW_STATUSES,
+    Changes,
+    guests_of,
+    occupied_seat_rows,
+    ticket_row_status,
+)
 
 _FENCE: Final = """
 SELECT RAISE(ABORT, 'fenced') WHERE NOT EXISTS (
@@ -85,7 +91,7 @@ WHERE NOT EXISTS (SELECT 1 FROM pools WHERE event = value ->> 0 AND pool = value
 """
 # Rows that will be rewritten leave the unique index first: within a batch a registration may pass from one
 # person to another, and only the final state counts. The second bit keeps the value of the first.
-_AGAIN: Final = """
+_UNINDEX_CHANGED: Final = """
 UPDATE registrations SET exclusive = 3
 WHERE exclusive = 1 AND id IN (SELECT value FROM json_each(NEW.head, '$.again'));
 """
@@ -99,7 +105,7 @@ _REGISTRATION: Final = (
     "id, partition, event, arrival, status, person, active_seats, hold_number, hold_deadline_ms, "
     "hold_ends_ms, exclusive, snapshot"
 )
-_SEAT: Final = "event, number, registration, status, category, price_minor, currency, holder, checked_in_ms"
+_TICKET: Final = "event, number, registration, status, category, price_minor, currency, holder, checked_in_ms"
 _NULLABLE: Final = frozenset(
     {"refusal", "person", "key_id", "own_seq", "original"}
     | {"hold_deadline_ms", "hold_ends_ms", "checked_in_ms"}
@@ -137,7 +143,7 @@ ON CONFLICT (id) DO UPDATE SET
 WHERE event = excluded.event
     AND (arrival = excluded.arrival OR status IN ('applied', 'declined', 'unverified', 'entered'));
 SELECT RAISE(ABORT, 'moved') WHERE changes() <> NEW.head ->> 'registrations';
-{_insert("seats", "s", _SEAT)}
+{_insert("seats", "s", _TICKET)}
 ON CONFLICT (event, number) DO UPDATE SET
     status = excluded.status, category = excluded.category, price_minor = excluded.price_minor,
     currency = excluded.currency, holder = excluded.holder, checked_in_ms = excluded.checked_in_ms
@@ -152,17 +158,17 @@ INSERT INTO spots (event, spot, seat)
 SELECT value ->> 0, value ->> 1, value ->> 2 FROM json_each(NEW.head, '$.spots')
 WHERE value ->> 1 IS NOT NULL;
 """
-_PARTS: Final = (("d", _DECISION), ("f", _FACT), ("r", _REGISTRATION), ("s", _SEAT))
-_NOTHING: Final = tuple((NONE,) * len(columns.split(", ")) for _, columns in _PARTS)
+_PARTS: Final = (("d", _DECISION), ("f", _FACT), ("r", _REGISTRATION), ("s", _TICKET))
+_FILLERS: Final = tuple((NONE,) * len(columns.split(", ")) for _, columns in _PARTS)
 _COLUMNS: Final = ", ".join(chain.from_iterable(_names(*part) for part in _PARTS))
 _EMPTY: Final = "INSERT INTO batch (id) VALUES (0);"
 _PREPARE: Final = (
     f"CREATE TEMP TABLE batch (id INTEGER PRIMARY KEY, head, {_COLUMNS})",
     _EMPTY,
     "CREATE TEMP TRIGGER commit_batch AFTER UPDATE ON batch "
-    f"BEGIN {_FENCE}{_EVENTS}{_POOLS}{_AGAIN}{_ROWS}DELETE FROM batch; {_EMPTY} END",
+    f"BEGIN {_FENCE}{_EVENTS}{_POOLS}{_UNINDEX_CHANGED}{_ROWS}DELETE FROM batch; {_EMPTY} END",
 )
-_SAID: Final = {
+_ERROR_MESSAGES: Final = {
     "gap": "the partition's facts have a gap",
     "pool_in_use": "a pool that should be removed has seats taken",
     "decided": "a command was decided before",
@@ -198,15 +204,15 @@ def statements_of(
         _decisions(changes, now_ms),
         _facts(changes, snapshots),
         _registrations(changes, snapshots, strict, steady_ms),
-        _seats(changes),
+        _tickets(changes),
     )
     row_count = max(map(len, parts))
-    padded = [part + [filler] * (row_count - len(part)) for part, filler in zip(parts, _NOTHING, strict=True)]
+    padded = [part + [filler] * (row_count - len(part)) for part, filler in zip(parts, _FILLERS, strict=True)]
     rows = [
         (id_, NONE, *decision, *fact, *registration, *ticket)
         for id_, (decision, fact, registration, ticket) in enumerate(zip(*padded, strict=True), 1)
     ]
-    rows.append((0, _head(changes, written, repeats), *chain.from_iterable(_NOTHING)))
+    rows.append((0, _head(changes, written, repeats), *chain.from_iterable(_FILLERS)))
     return rows_statements("INSERT INTO batch", rows, "ON CONFLICT (id) DO UPDATE SET head = excluded.head")
 
 
@@ -220,7 +226,7 @@ def refusal_of(message: str, changes: Changes) -> PortError:
     return Rejected(
         fault_of(changes)
         if message == "fault"
-        else f"the ledger refuses the batch: {_SAID.get(message, message)}"
+        else f"the ledger refuses the batch: {_ERROR_MESSAGES.get(message, message)}"
     )
 
 
@@ -247,7 +253,7 @@ def _head(changes: Changes, written: Mapping[str, Event], repeats: bool) -> str:
         "pools": [(pool.event, pool.pool, pool.capacity, pool.taken) for pool in changes.pools],
         "registered": list({registration.event for registration in changes.registrations}),
         "guests": guests_of(changes.registrations),
-        "spots": spots_of(changes),
+        "spots": occupied_seat_rows(changes),
         "repeats": repeats,
         "again": [registration.id for registration in changes.registrations if registration.version > 1],
     }
@@ -338,15 +344,15 @@ def _registrations(
     return rows
 
 
-def _seats(changes: Changes) -> list[tuple[Any, ...]]:
+def _tickets(changes: Changes) -> list[tuple[Any, ...]]:
     return [
         (
             registration.event,
             ticket.number,
             registration.id,
-            SEAT_STATUSES[registration.status]
+            TICKET_ROW_STATUSES[registration.status]
             if ticket.active and ticket.addon is UNSET
-            else seat_status(registration, ticket),
+            else ticket_row_status(registration, ticket),
             ticket.category,
             ticket.price_minor,
             ticket.currency,

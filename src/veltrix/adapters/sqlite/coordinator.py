@@ -29,7 +29,7 @@ class SqliteCoordinator:
         self._writer = Writer(database)
         self._member = f"embedded-{os.getpid()}-{os.urandom(4).hex()}"
         self._taken: set[str] = set()
-        self._line: list[tuple[Sequence[str], asyncio.Future[str]]] = []
+        self._waiters: list[tuple[Sequence[str], asyncio.Future[str]]] = []
         self._grants: dict[Term, Grant] = {}
         self._closed = False
 
@@ -66,7 +66,7 @@ class SqliteCoordinator:
         """Wait in line until one of the resources belongs to this caller."""
         future: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         waiter = (resources, future)
-        self._line.append(waiter)
+        self._waiters.append(waiter)
         try:
             return await future
         except asyncio.CancelledError:
@@ -74,12 +74,12 @@ class SqliteCoordinator:
                 self._free(future.result())
             raise
         finally:
-            self._line.remove(waiter)
+            self._waiters.remove(waiter)
 
     def _free(self, resource: str) -> None:
         """Pass the resource to the first waiting caller."""
         self._taken.discard(resource)
-        for resources, future in self._line:
+        for resources, future in self._waiters:
             if resource in resources and not future.done():
                 self._taken.add(resource)
                 future.set_result(resource)

@@ -15,7 +15,7 @@ from typing import Any, Final, Literal
 
 from veltrix.adapters.sqlite.compression import unpacked
 from veltrix.adapters.sqlite.faults import disk_fault, unusable
-from veltrix.adapters.sqlite.layout import Layout, layout, missing, stand_ins
+from veltrix.adapters.sqlite.layout import Layout, compatibility_views, layout, upgrade_statements
 from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 
@@ -111,7 +111,7 @@ class Database:
         except sqlite3.IntegrityError as error:
             raise Mismatch(f"{path} violates a constraint ({error}); restore a backup") from error
         except (sqlite3.Error, MemoryError) as error:
-            raise self._refused(error) from error
+            raise self._open_error(error) from error
         finally:
             connection.close()
 
@@ -148,7 +148,7 @@ class Database:
                 connection.execute(statement)
         except (sqlite3.Error, MemoryError) as error:
             connection.close()
-            raise self._refused(error) from error
+            raise self._open_error(error) from error
         return connection
 
     @property
@@ -163,7 +163,7 @@ class Database:
             self._create(connection)
             return
         if application_id != self.kind.application_id:
-            raise Mismatch(self._foreign())
+            raise Mismatch(self._wrong_file_message())
         if version != self.kind.version and version not in self.kind.upgrades:
             raise Mismatch(
                 f"{self.path} has schema version {version} of a Veltrix {self.kind.name}, this program reads "
@@ -171,8 +171,8 @@ class Database:
             )
         expected = layout(self.kind.schema)
         if self.read_only:
-            self._stand_ins = stand_ins(connection, expected, self.kind.replaced)
-        elif version != self.kind.version or missing(connection, expected):
+            self._stand_ins = compatibility_views(connection, expected, self.kind.replaced)
+        elif version != self.kind.version or upgrade_statements(connection, expected):
             self._upgrade(connection, expected)
 
     def _upgrade(self, connection: sqlite3.Connection, expected: Layout) -> None:
@@ -183,7 +183,7 @@ class Database:
         (version,) = connection.execute("PRAGMA user_version").fetchone()
         if version != self.kind.version:
             _log.warning("upgrading %s: a large one takes some seconds", self.path)
-        for statement in missing(connection, expected):
+        for statement in upgrade_statements(connection, expected):
             connection.execute(statement)
         for older in range(version, self.kind.version):
             for statement in self.kind.upgrades[older]:
@@ -204,12 +204,12 @@ class Database:
         """)
         _sync_directory(self.path.parent)
 
-    def _refused(self, error: Exception) -> PortError:
+    def _open_error(self, error: Exception) -> PortError:
         if getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_NOTADB:
-            return Mismatch(self._foreign())
+            return Mismatch(self._wrong_file_message())
         return unusable(self.path, error)
 
-    def _foreign(self) -> str:
+    def _wrong_file_message(self) -> str:
         return f"{self.path} is not a Veltrix {self.kind.name}; move it away, or use another data directory"
 
 

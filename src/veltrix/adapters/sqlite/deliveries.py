@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from veltrix.adapters.sqlite.claims import Moved, advance_lines
+from veltrix.adapters.sqlite.claims import StatusDeltas, advance_queues
 from veltrix.adapters.sqlite.database import Database
 from veltrix.adapters.sqlite.notice_schema import (
     IS_HELD,
@@ -191,7 +191,7 @@ class SqliteDeliveries(FileStore):
     async def carry_out(
         self, action: AdminAction, at: Progress, now_ms: int, notices: Sequence[Notice] = ()
     ) -> Progress:
-        deltas: Moved = Counter()
+        deltas: StatusDeltas = Counter()
         place = 0
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
@@ -200,7 +200,7 @@ class SqliteDeliveries(FileStore):
                 raise Fenced(f"admin actions are carried out up to {current}, not {at}")
             self._add(notices, deltas, at_once=True)
             if action.kind in _PAGED:
-                place = _page(connection, action, at.place, now_ms, deltas)
+                place = _apply_page(connection, action, at.place, now_ms, deltas)
             elif action.kind is AdminActionKind.ENABLE:
                 _enable(connection, action.target, now_ms)
             elif action.kind is AdminActionKind.UNBOUNCE:
@@ -270,10 +270,10 @@ class SqliteDeliveries(FileStore):
             connection.execute(_PUT_TARGET, _target_row(target))
         return True
 
-    def _add(self, notices: Sequence[Notice], moved: Moved, *, at_once: bool = False) -> None:
+    def _add(self, notices: Sequence[Notice], moved: StatusDeltas, *, at_once: bool = False) -> None:
         raise NotImplementedError
 
-    def _count(self, counts: Counter[str] | None, deltas: Moved) -> None:
+    def _count(self, counts: Counter[str] | None, deltas: StatusDeltas) -> None:
         """Restore the cached counts after a successful commit; after a failed one they are counted again."""
         if counts is not None:
             counts.update(deltas)
@@ -311,7 +311,9 @@ def _condition(wanted: Wanted) -> tuple[str, list[Any]]:
     return condition, [value for _, value in parts]
 
 
-def _page(connection: sqlite3.Connection, action: AdminAction, after: int, now_ms: int, deltas: Moved) -> int:
+def _apply_page(
+    connection: sqlite3.Connection, action: AdminAction, after: int, now_ms: int, deltas: StatusDeltas
+) -> int:
     """Apply an action to the next page of notices. Return the position to resume after, or 0 when done."""
     wanted = replace(action.wanted or Wanted(), organizer=action.organizer)
     if action.kind is AdminActionKind.REPLAY:
@@ -343,7 +345,7 @@ def _page(connection: sqlite3.Connection, action: AdminAction, after: int, now_m
         deltas[status] -= 1
         deltas[new_status] += 1
     if action.kind is AdminActionKind.DROP:
-        advance_lines(connection, now_ms)
+        advance_queues(connection, now_ms)
     return page[-1][0] if len(rows) > len(page) else 0
 
 

@@ -18,7 +18,7 @@ from veltrix.adapters.sqlite.database import Database, Kind
 from veltrix.adapters.sqlite.faults import reason
 from veltrix.adapters.sqlite.notice_schema import KIND as NOTICES
 from veltrix.adapters.sqlite.schema import KIND as LEDGER
-from veltrix.adapters.sqlite.schema import NUMBERS, SHIFT
+from veltrix.adapters.sqlite.schema import NUMBER_MASK, PARTITION_SHIFT
 from veltrix.adapters.sqlite.tables import AccessFile, DocumentsFile, MembersFile, OutreachFile
 from veltrix.adapters.sqlite.uploaded_files import read_parts
 from veltrix.adapters.sqlite.vault import KIND as VAULT
@@ -62,7 +62,7 @@ class _Table:
     adapt: Callable[[tuple[Any, ...]], tuple[Any, ...]] | None = None
 
 
-def _event(row: tuple[Any, ...]) -> tuple[Any, ...]:
+def _convert_event(row: tuple[Any, ...]) -> tuple[Any, ...]:
     *columns, starts_ms, remind_ms, reminded_ms, encoded_spec = row
     spec = decode_spec(encoded_spec)
     if starts_ms is None:  # written by an older version
@@ -74,28 +74,28 @@ def _event(row: tuple[Any, ...]) -> tuple[Any, ...]:
     return (*columns, starts_ms, remind_ms, reminded_ms, spec.one_per_email, encoded_spec)
 
 
-def _numbered(row: tuple[Any, ...]) -> tuple[Any, ...]:
+def _split_id(row: tuple[Any, ...]) -> tuple[Any, ...]:
     """Replace the row's composite id with its partition and its number."""
-    return (row[0] >> SHIFT, row[0] & NUMBERS, *row[1:])
+    return (row[0] >> PARTITION_SHIFT, row[0] & NUMBER_MASK, *row[1:])
 
 
-def _fact(row: tuple[Any, ...]) -> tuple[Any, ...]:
-    return _numbered(_uncompressed(row))
+def _convert_fact(row: tuple[Any, ...]) -> tuple[Any, ...]:
+    return _split_id(_uncompressed(row))
 
 
 def _uncompressed(row: tuple[Any, ...]) -> tuple[Any, ...]:
     return (*row[:-1], unpacked(row[-1]))
 
 
-def _notice(row: tuple[Any, ...]) -> tuple[Any, ...]:
+def _convert_notice(row: tuple[Any, ...]) -> tuple[Any, ...]:
     return (*row[:-1], bool(row[-1]))
 
 
-def _endpoint(row: tuple[Any, ...]) -> tuple[Any, ...]:
+def _convert_endpoint(row: tuple[Any, ...]) -> tuple[Any, ...]:
     return (*row[:4], bool(row[4]), *row[5:7], bool(row[7]), *row[8:])
 
 
-def _key(row: tuple[Any, ...]) -> tuple[Any, ...]:
+def _convert_key(row: tuple[Any, ...]) -> tuple[Any, ...]:
     return (row[0].removeprefix(KEY), row[1])
 
 
@@ -104,7 +104,7 @@ _TABLES: Final[dict[str, _Table]] = {
         "ledger.db",
         "SELECT id, partition, organizer, slug, status, version, hash_key, created_ms, changed_ms, ends_ms, "
         "starts_ms, remind_ms, reminded_ms, spec FROM events ORDER BY id",
-        _event,
+        _convert_event,
     ),
     "ledger.counters": _Table("ledger.db", "SELECT event, next_seat, code_uses FROM counters ORDER BY event"),
     "ledger.pools": _Table(
@@ -126,11 +126,13 @@ _TABLES: Final[dict[str, _Table]] = {
         "ledger.db",
         "SELECT event, person, registration FROM guests ORDER BY event, person, registration",
     ),
-    "ledger.decisions": _Table("ledger.db", f"SELECT id, {_DECISION} FROM decisions ORDER BY id", _numbered),
-    "ledger.facts": _Table("ledger.db", "SELECT id, data FROM facts ORDER BY id", _fact),
-    "ledger.published": _Table("ledger.db", "SELECT id, at_ms FROM published ORDER BY id", _numbered),
+    "ledger.decisions": _Table("ledger.db", f"SELECT id, {_DECISION} FROM decisions ORDER BY id", _split_id),
+    "ledger.facts": _Table("ledger.db", "SELECT id, data FROM facts ORDER BY id", _convert_fact),
+    "ledger.published": _Table("ledger.db", "SELECT id, at_ms FROM published ORDER BY id", _split_id),
     "notification.positions": _Table("notices.db", "SELECT partition, seq FROM positions ORDER BY partition"),
-    "notification.notices": _Table("notices.db", f"SELECT {_NOTICE} FROM notices ORDER BY place", _notice),
+    "notification.notices": _Table(
+        "notices.db", f"SELECT {_NOTICE} FROM notices ORDER BY place", _convert_notice
+    ),
     "notification.jobs": _Table(
         "notices.db",
         "SELECT place, partition, seq, organizer, event, kind, after_arrival, trace, expires_ms FROM jobs "
@@ -161,7 +163,7 @@ _TABLES: Final[dict[str, _Table]] = {
         "outreach.db",
         "SELECT id, organizer, url, kinds, ordered, on_unknown, description, enabled, created_ms, "
         "changed_ms, rate_per_s, format FROM endpoints ORDER BY id",
-        _endpoint,
+        _convert_endpoint,
     ),
     "outreach.secrets": _Table(
         "outreach.db", "SELECT id, endpoint, scheme, sealed, created_ms, ends_ms FROM secrets ORDER BY id"
@@ -197,11 +199,13 @@ _TABLES: Final[dict[str, _Table]] = {
         "SELECT organizer, kind, id, created_ms, event, about, due_ms, expires_ms, version, content "
         "FROM documents ORDER BY organizer, kind, id",
     ),
-    "vault.keys": _Table("vault.db", "SELECT id, key FROM keys WHERE key IS NOT NULL ORDER BY number", _key),
+    "vault.keys": _Table(
+        "vault.db", "SELECT id, key FROM keys WHERE key IS NOT NULL ORDER BY number", _convert_key
+    ),
 }
 
 # Tables that files of older versions lack, and the rows to use instead.
-_LATER: Final[dict[str, Rows]] = {
+_DEFAULT_ROWS: Final[dict[str, Rows]] = {
     "mail_usage": [],
     "published": [],
     "spots": [],
@@ -236,19 +240,19 @@ class Dump:
             "partition, epoch, revision, owner, next_offset, log_time_ms, rules_version, next_seq, "
             "relayed_seq, last_hash, topic_id"
         )
-        rows = self._all("ledger.db", f"SELECT {columns} FROM partitions ORDER BY partition")
+        rows = self._query_pages("ledger.db", f"SELECT {columns} FROM partitions ORDER BY partition")
         return [Head(row[0], Term(row[1], row[2]), *row[3:]) for page in rows for row in page]
 
     def count(self, table: str) -> int:
         source = _TABLES[table]
         query = f"SELECT count(*) FROM ({source.query})"
-        return next((int(page[0][0]) for page in self._all(source.file, query)), 0)
+        return next((int(page[0][0]) for page in self._query_pages(source.file, query)), 0)
 
     def rows(self, table: str) -> Iterator[Rows]:
         """Yield a table's rows in pages, sorted by key."""
         source = _TABLES[table]
         adapt = self._with_file_content if table == "registration.documents" else source.adapt
-        for page in self._all(source.file, source.query):
+        for page in self._query_pages(source.file, source.query):
             yield page if adapt is None else [adapt(row) for row in page]
 
     def _with_file_content(self, row: tuple[Any, ...]) -> tuple[Any, ...]:
@@ -257,14 +261,14 @@ class Dump:
             (*row[:-1], self._read_parts(organizer, about).get(part, content)) if kind == FILE_PART else row
         )
 
-    def _all(self, file: str, query: str) -> Iterator[Rows]:
+    def _query_pages(self, file: str, query: str) -> Iterator[Rows]:
         database = self._databases.get(file)
         if database is None:
             return
         connection = database.connect()
         try:
             table_exists = "SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = ?"
-            for table, default_rows in _LATER.items():
+            for table, default_rows in _DEFAULT_ROWS.items():
                 if f"FROM {table}" in query and not connection.execute(table_exists, (table,)).fetchone()[0]:
                     if default_rows:
                         yield default_rows  # the file was created by an older version

@@ -19,9 +19,9 @@ from typing import Final
 
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 
-_TRIED_BYTES: Final = 64 * 1024
+_PROBE_BYTES: Final = 64 * 1024
 _STEPS_BETWEEN_POLLS: Final = 100_000
-_FILES: Final = 5
+_PROBE_OPEN_FILES: Final = 5
 """SQLite has the file, its `-wal` and its `-shm` open at once, and briefly their directory."""
 NO_MEMORY: Final = "there is not enough memory; stop other programs, or raise the limit"
 REASONS: Final = {
@@ -44,8 +44,10 @@ def unusable(path: Path, error: Exception) -> PortError:
         return damaged(path)
     if isinstance(error, MemoryError) or code == sqlite3.SQLITE_NOMEM:
         return Unavailable(f"{path} cannot be used: {NO_MEMORY}")
-    cause = error if isinstance(error, OSError) else _refused(path)
-    return Unavailable(explained(path, cause) if cause is not None else f"{path} cannot be opened: {error}")
+    cause = error if isinstance(error, OSError) else _probe_file_system(path)
+    return Unavailable(
+        explain_os_error(path, cause) if cause is not None else f"{path} cannot be opened: {error}"
+    )
 
 
 def damaged(path: Path) -> Mismatch:
@@ -94,12 +96,12 @@ def _quick_check(path: Path, cancelled: Event) -> bool:
         return connection.execute("PRAGMA quick_check(1)").fetchall() == [("ok",)]
 
 
-def explained(path: Path, error: OSError) -> str:
+def explain_os_error(path: Path, error: OSError) -> str:
     """Return a message with the cause and the remedy for an OS error on `path`."""
     if error.errno in REASONS:
         return disk_fault(path.parent, error.errno)
     if error.errno in (errno.EACCES, errno.EPERM):
-        return f"{path} cannot be used by this user; {whose(path)}"
+        return f"{path} cannot be used by this user; {permission_advice(path)}"
     if error.errno in (errno.EMFILE, errno.ENFILE):
         return f"{path} cannot be opened: too many files are open; raise the limit (ulimit -n)"
     if error.errno == errno.ENOMEM:
@@ -120,7 +122,7 @@ def reason(error: Exception) -> str:
     return "there is not enough memory" if isinstance(error, MemoryError) else str(error)
 
 
-def whose(path: Path) -> str:
+def permission_advice(path: Path) -> str:
     """Return advice for a path that the current user may not access."""
     for part in (*reversed(path.parents), path):
         if not os.path.exists(part):  # noqa: PTH110 - Path.exists raises PermissionError
@@ -129,12 +131,12 @@ def whose(path: Path) -> str:
         if not os.access(part, access_mode | (os.X_OK if part.is_dir() else os.F_OK)):
             owner, parent_owner = part.stat().st_uid, part.parent.stat().st_uid
             if part == path and owner != parent_owner:  # for example, a file created by root
-                return f"it belongs to {_name(owner)}: run chown --reference={part.parent} {part}"
-            return f"{part} belongs to {_name(owner)}: run this as that user"
+                return f"it belongs to {_user_name(owner)}: run chown --reference={part.parent} {part}"
+            return f"{part} belongs to {_user_name(owner)}: run this as that user"
     return "grant permission, or choose another"
 
 
-def _name(uid: int) -> str:
+def _user_name(uid: int) -> str:
     try:
         from pwd import getpwuid  # POSIX only
 
@@ -143,16 +145,16 @@ def _name(uid: int) -> str:
         return str(uid)
 
 
-def _refused(path: Path) -> OSError | None:
+def _probe_file_system(path: Path) -> OSError | None:
     """Open the file and write a temporary file next to it, as SQLite does. Return the error, if any."""
     try:
         if path.exists():
             os.close(os.open(path, os.O_RDWR))
         with ExitStack() as stack:
-            for _ in range(_FILES):
+            for _ in range(_PROBE_OPEN_FILES):
                 stack.enter_context(Path(os.devnull).open("rb"))
         with tempfile.TemporaryFile(dir=path.parent, buffering=0) as file:
-            remaining = _TRIED_BYTES
+            remaining = _PROBE_BYTES
             while remaining > 0:
                 remaining -= file.write(bytes(remaining))
     except OSError as error:

@@ -45,7 +45,7 @@ def layout(name: str) -> Layout:
     try:
         connection.executescript(script)
         tables = {
-            table: Table(statement, _rows(connection, table), _columns(connection, table))
+            table: Table(statement, _insert_statements(connection, table), _columns(connection, table))
             for table, statement in connection.execute(_TABLES).fetchall()
         }
         return Layout(script, tables, dict(connection.execute(_INDEXES).fetchall()))
@@ -53,7 +53,7 @@ def layout(name: str) -> Layout:
         connection.close()
 
 
-def missing(connection: sqlite3.Connection, wanted: Layout) -> list[str]:
+def upgrade_statements(connection: sqlite3.Connection, wanted: Layout) -> list[str]:
     """Return the statements that add missing tables, columns and indexes to the database."""
     tables = {name for name, _ in connection.execute(_TABLES)}
     indexes = {name for name, _ in connection.execute(_INDEXES)}
@@ -62,12 +62,14 @@ def missing(connection: sqlite3.Connection, wanted: Layout) -> list[str]:
         if name not in tables:
             statements += [table.statement, *table.rows]
             continue
-        for column in _lacking(connection, name, table):
+        for column in _missing_columns(connection, name, table):
             statements.append(f"ALTER TABLE {name} ADD COLUMN {table.columns[column]}")
     return statements + [statement for name, statement in wanted.indexes.items() if name not in indexes]
 
 
-def stand_ins(connection: sqlite3.Connection, wanted: Layout, replaced: Mapping[str, str]) -> list[str]:
+def compatibility_views(
+    connection: sqlite3.Connection, wanted: Layout, replaced: Mapping[str, str]
+) -> list[str]:
     """Return statements for temporary views that supply missing columns on a read-only connection.
 
     A missing table gets a view only if `replaced` has a query for it. An empty substitute would let the copy
@@ -78,13 +80,13 @@ def stand_ins(connection: sqlite3.Connection, wanted: Layout, replaced: Mapping[
         f"CREATE TEMP VIEW {name} AS {query}" for name, query in replaced.items() if name not in tables
     ]
     for name, table in wanted.tables.items():
-        if name in tables and (missing_columns := _lacking(connection, name, table)):
+        if name in tables and (missing_columns := _missing_columns(connection, name, table)):
             added = "".join(f", {_default(table.columns[column])} AS {column}" for column in missing_columns)
             statements.append(f"CREATE TEMP VIEW {name} AS SELECT *{added} FROM main.{name}")
     return statements
 
 
-def _lacking(connection: sqlite3.Connection, name: str, table: Table) -> list[str]:
+def _missing_columns(connection: sqlite3.Connection, name: str, table: Table) -> list[str]:
     existing = _columns(connection, name)
     return [column for column in table.columns if column not in existing]
 
@@ -92,12 +94,12 @@ def _lacking(connection: sqlite3.Connection, name: str, table: Table) -> list[st
 def _columns(connection: sqlite3.Connection, table: str) -> dict[str, str]:
     """Return each column's definition for `ALTER TABLE`, omitting generated columns."""
     return {
-        name: f'"{name}" {kind}{" NOT NULL" if not_null else ""}{_or_nothing(default)}'
+        name: f'"{name}" {kind}{" NOT NULL" if not_null else ""}{_default_clause(default)}'
         for name, kind, not_null, default in connection.execute(_COLUMNS, (table,))
     }
 
 
-def _or_nothing(default: str | None) -> str:
+def _default_clause(default: str | None) -> str:
     return "" if default is None else f" DEFAULT {default}"
 
 
@@ -105,7 +107,7 @@ def _default(definition: str) -> str:
     return definition.partition(" DEFAULT ")[2] or "NULL"
 
 
-def _rows(connection: sqlite3.Connection, table: str) -> tuple[str, ...]:
+def _insert_statements(connection: sqlite3.Connection, table: str) -> tuple[str, ...]:
     statements = []
     for row in connection.execute(f"SELECT * FROM {table}").fetchall():
         values = ", ".join(connection.execute("SELECT quote(?)", (value,)).fetchone()[0] for value in row)

@@ -11,22 +11,22 @@ from typing import Final, Self
 from veltrix.adapters.sqlite import commit as batches
 from veltrix.adapters.sqlite.clock import WallClock
 from veltrix.adapters.sqlite.database import Database, Synchronous, check_version
+from veltrix.adapters.sqlite.decision_index import by_people_query, index_statements
 from veltrix.adapters.sqlite.faults import reason
-from veltrix.adapters.sqlite.finding import filling, of_people
-from veltrix.adapters.sqlite.known import Known
+from veltrix.adapters.sqlite.key_filters import LedgerKeyFilters
 from veltrix.adapters.sqlite.load import first_decisions, load_batch, load_events
 from veltrix.adapters.sqlite.queries import SqliteQueries, head_of
 from veltrix.adapters.sqlite.schema import (
     DECISION_COLUMNS,
     HEAD_COLUMNS,
     KIND,
-    NUMBERS,
+    NUMBER_MASK,
     UNUSED,
     decision_of,
     key_of,
 )
 from veltrix.adapters.sqlite.snapshots import Snapshots
-from veltrix.adapters.sqlite.writer import Forbidden, Statement, Writer
+from veltrix.adapters.sqlite.writer import ConstraintViolation, Statement, Writer
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import first_offset
@@ -38,13 +38,13 @@ from veltrix.ports.ledger import Changes, Due, Head, Loaded, Term
 from veltrix.ports.log import LogIdentity
 from veltrix.ports.system import Clock
 
-_TAKE: Final = f"""
+_TAKE_OVER: Final = f"""
 UPDATE partitions SET epoch = ?1, revision = ?2, owner = ?3, log_partitions = ?4
 WHERE partition = ?5
   AND ((epoch, revision) < (?1, ?2) OR ((epoch, revision) = (?1, ?2) AND owner = ?3))
 RETURNING {HEAD_COLUMNS}
 """
-_NEW: Final = f"""
+_INSERT_PARTITION: Final = f"""
 INSERT INTO partitions (partition, epoch, revision, owner, next_offset, log_time_ms, rules_version, next_seq,
                         relayed_seq, last_hash, topic_id, log_partitions)
 VALUES (?5, ?1, ?2, ?3, 0, 0, 1, 1, 0, '', ?6, ?4)
@@ -60,7 +60,7 @@ WHERE partition = ?5
 RETURNING {HEAD_COLUMNS}
 """
 _NEXT_OFFSET: Final = "SELECT next_offset FROM partitions WHERE partition = ?"
-_BOUND_NEW: Final = _NEW.replace("?3, 0, 0, 1, 1, 0", "?3, ?7, 0, 1, 1, 0")
+_INSERT_PARTITION_AT_OFFSET: Final = _INSERT_PARTITION.replace("?3, 0, 0, 1, 1, 0", "?3, ?7, 0, 1, 1, 0")
 _ERASURES: Final = """
 SELECT id, event, person FROM decisions
 WHERE kind = 'erase_person' AND outcome = 'accepted' AND id BETWEEN ? AND ? AND person IS NOT NULL
@@ -95,7 +95,7 @@ WHERE ?5 AND remind_ms IS NOT NULL AND partition = ?1 AND remind_ms < ?2 AND sta
 ORDER BY due_ms, 2, 3 LIMIT ?4
 """
 _CHANGED_MS: Final = "(CAST(unpacked(snapshot) AS TEXT) ->> '$.changed_ms')"
-_HOLDS_END: Final = tuple(
+_CAP_HOLD_ENDS: Final = tuple(
     f"""
 UPDATE registrations INDEXED BY {index} SET hold_ends_ms = ?1 + hold_deadline_ms - {_CHANGED_MS}
 WHERE status = '{status}' AND hold_deadline_ms IS NOT NULL
@@ -113,8 +113,8 @@ WHERE r.status = '{status}' AND r.partition = ?1 AND r.hold_deadline_ms > ?2 AND
 )
 _KEYS_OF: Final = f"""
 SELECT id, key_id FROM decisions
-WHERE id IN ({of_people("SELECT ?1 AS it", "?4", "?5")})
-    AND event = ?2 AND id & {NUMBERS} < ?3 ORDER BY id
+WHERE id IN ({by_people_query("SELECT ?1 AS it", "?4", "?5")})
+    AND event = ?2 AND id & {NUMBER_MASK} < ?3 ORDER BY id
 """
 _UNUSED: Final = f"""
 SELECT {DECISION_COLUMNS} FROM decisions
@@ -129,14 +129,14 @@ class SqliteLedger(SqliteQueries):
         super().__init__(Snapshots(database))
         self._clock = clock
         self._writer = None if database.read_only else Writer(database)
-        self._written: dict[str, Event] = {}
-        self._known = Known(self._blocks, self._newest)
+        self._committed_events: dict[str, Event] = {}
+        self._key_filters = LedgerKeyFilters(self._blocks, self._newest)
         self._began_ms = clock.now_ms() - round(clock.monotonic_s() * 1000)
         if self._writer is not None:
             batches.prepare(self._writer.connection)
             # The clock may have been ahead when a hold was created, so cap its remaining time at its full
             # duration.
-            for update in _HOLDS_END:
+            for update in _CAP_HOLD_ENDS:
                 self._writer.connection.execute(update, (clock.now_ms(),))
 
     @classmethod
@@ -158,33 +158,33 @@ class SqliteLedger(SqliteQueries):
         return cls(database, clock or WallClock())
 
     async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
-        async with self._open_writer().transaction() as connection:
-            self._written.clear()
+        async with self._require_writer().transaction() as connection:
+            self._committed_events.clear()
             _check_log(connection, log)
             values = (term.epoch, term.revision, owner, log.partitions, partition)
-            row = connection.execute(_TAKE, values).fetchone()
+            row = connection.execute(_TAKE_OVER, values).fetchone()
             if row is None:
-                row = _take_new(connection, (*values, log.topic_id))
-        await self._read_known()
+                row = _insert_partition(connection, (*values, log.topic_id))
+        await self._reload_key_filters()
         return head_of(row)
 
     async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
         first = first_offset(log.generation)
-        async with self._open_writer().transaction() as connection:
-            self._written.clear()
+        async with self._require_writer().transaction() as connection:
+            self._committed_events.clear()
             values = (term.epoch, term.revision, owner, log.partitions, partition, log.topic_id, first)
             previous = connection.execute(_NEXT_OFFSET, (partition,)).fetchone()
             row = connection.execute(_REBIND, values).fetchone()
             if previous is not None and row is not None:
-                for statement in filling(partition, previous[0], head_of(row).next_offset):
+                for statement in index_statements(partition, previous[0], head_of(row).next_offset):
                     connection.execute(*statement)
             if row is None:
                 query = "SELECT next_offset, topic_id FROM partitions WHERE partition = ?"
                 current = connection.execute(query, (partition,)).fetchone()
                 if current is not None and current[0] > first and current[1] != log.topic_id:
                     raise Rejected(f"partition {partition} is at offset {current[0]}, past {first}")
-                row = _take_new(connection, values, _BOUND_NEW)
-        await self._read_known()
+                row = _insert_partition(connection, values, _INSERT_PARTITION_AT_OFFSET)
+        await self._reload_key_filters()
         return head_of(row)
 
     async def load(self, partition: int, needs: Needs) -> Loaded:
@@ -196,43 +196,43 @@ class SqliteLedger(SqliteQueries):
         writer = self._writer
         if writer is None or writer.closed or writer.lock.locked():
             with self._snapshots.now() as connection:
-                load_batch(connection, needs, loaded, self._known)
+                load_batch(connection, needs, loaded, self._key_filters)
         else:
             try:
-                load_batch(writer.connection, needs, loaded, self._known)
+                load_batch(writer.connection, needs, loaded, self._key_filters)
             except (sqlite3.Error, MemoryError) as error:
                 raise Unavailable(f"the ledger cannot be read: {reason(error)}") from error
         return loaded
 
     async def commit(self, changes: Changes) -> None:
-        written = self._written
+        written = self._committed_events
 
         def build_statements(connection: sqlite3.Connection) -> Sequence[Statement]:
-            possible_duplicates = self._known.add(changes.decisions)
+            possible_duplicates = self._key_filters.add(changes.decisions)
             statements = batches.statements_of(
                 connection,
                 changes,
                 written,
-                bool(first_decisions(connection, possible_duplicates, self._known)),
+                bool(first_decisions(connection, possible_duplicates, self._key_filters)),
                 self._clock.now_ms(),
                 self._steady_ms(),
             )
             for row in changes.events:
                 written.pop(row.event.id, None)  # until the commit's outcome is known
-            return statements + filling(changes.partition, changes.old_offset, changes.new_offset)
+            return statements + index_statements(changes.partition, changes.old_offset, changes.new_offset)
 
         try:
-            await self._open_writer().run(build_statements)
-        except Forbidden as forbidden:
+            await self._require_writer().run(build_statements)
+        except ConstraintViolation as forbidden:
             raise batches.refusal_of(str(forbidden), changes) from forbidden
-        self._remember(changes)
+        self._cache_events(changes)
 
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
-        async with self._open_writer().transaction() as connection:
+        async with self._require_writer().transaction() as connection:
             if times:
-                _add_times(connection, partition, times)
+                _record_publish_times(connection, partition, times)
             values = (seq, partition, term.epoch, term.revision)
             if connection.execute(_RELAYED, values).rowcount != 1:
                 raise Fenced(f"partition {partition} is not owned under term {tuple(term)}")
@@ -259,7 +259,7 @@ class SqliteLedger(SqliteQueries):
 
     async def may_hold_several(self, people: Sequence[str]) -> set[str]:
         """Return the people who may have several registrations. Only the writing process can rule any out."""
-        return {person for person in people if self._known.holds_several(person)}
+        return {person for person in people if self._key_filters.holds_several(person)}
 
     async def now_ms(self) -> int:
         return self._clock.now_ms()
@@ -272,36 +272,36 @@ class SqliteLedger(SqliteQueries):
     async def keys_of(self, event: str, person: str, before_offset: int) -> list[str]:
         with self._snapshots.now() as connection:
             newest = self._newest.of_people(connection, (person,))
-            values = (person, event, before_offset, self._blocks.listed(connection), newest)
+            values = (person, event, before_offset, self._blocks.as_json(connection), newest)
             rows = connection.execute(_KEYS_OF, values).fetchall()
         return list(dict.fromkeys(key for _, key_id in rows for key in split_keys(key_id)))
 
     async def erasures(self, partition: int, after_offset: int, limit: int) -> list[tuple[int, str, str]]:
-        first, last = key_of(partition, max(0, after_offset + 1)), key_of(partition, NUMBERS)
+        first, last = key_of(partition, max(0, after_offset + 1)), key_of(partition, NUMBER_MASK)
         with self._snapshots.now() as connection:
             rows = connection.execute(_ERASURES, (first, last, limit)).fetchall()
-        return [(key & NUMBERS, event, person) for key, event, person in rows]
+        return [(key & NUMBER_MASK, event, person) for key, event, person in rows]
 
     async def unaccepted_with_keys(
         self, partition: int, after_offset: int, before_ms: int, limit: int
     ) -> list[Decision]:
-        first, last = key_of(partition, max(0, after_offset + 1)), key_of(partition, NUMBERS)
+        first, last = key_of(partition, max(0, after_offset + 1)), key_of(partition, NUMBER_MASK)
         with self._snapshots.now() as connection:
             rows = connection.execute(_UNUSED, (first, last, before_ms, limit)).fetchall()
         return [decision_of(row) for row in rows]
 
     async def close(self) -> None:
         """Wait for a running commit, then close."""
-        await self._known.close()
+        await self._key_filters.close()
         self._snapshots.close()
         if self._writer is not None and not self._writer.closed:
             async with self._writer.lock:
                 self._writer.close()
 
-    async def _read_known(self) -> None:
+    async def _reload_key_filters(self) -> None:
         """Start reloading the Bloom filters, under the write lock so that no commit's keys are missed."""
-        async with self._open_writer().lock:
-            await self._known.read(self._snapshots)
+        async with self._require_writer().lock:
+            await self._key_filters.read(self._snapshots)
 
     def _steady_ms(self) -> int:
         """Return the wall time at opening plus the monotonic time since then.
@@ -310,20 +310,20 @@ class SqliteLedger(SqliteQueries):
         """
         return self._began_ms + round(self._clock.monotonic_s() * 1000)
 
-    def _open_writer(self) -> Writer:
+    def _require_writer(self) -> Writer:
         if self._writer is None or self._writer.closed:
             raise Unavailable("the ledger is closed or open for reading only")
         return self._writer
 
-    def _remember(self, changes: Changes) -> None:
+    def _cache_events(self, changes: Changes) -> None:
         for row in changes.events:
-            self._written[row.event.id] = row.event
-        while len(self._written) > limits.EVENTS_CACHED:
-            del self._written[next(iter(self._written))]
+            self._committed_events[row.event.id] = row.event
+        while len(self._committed_events) > limits.EVENTS_CACHED:
+            del self._committed_events[next(iter(self._committed_events))]
 
 
-def _take_new(
-    connection: sqlite3.Connection, values: tuple[object, ...], statement: str = _NEW
+def _insert_partition(
+    connection: sqlite3.Connection, values: tuple[object, ...], statement: str = _INSERT_PARTITION
 ) -> tuple[object, ...]:
     """Insert the partition's first row. Raises `Fenced` if another process owns the partition."""
     existing = connection.execute(
@@ -335,7 +335,9 @@ def _take_new(
     return row
 
 
-def _add_times(connection: sqlite3.Connection, partition: int, times: Sequence[tuple[int, int]]) -> None:
+def _record_publish_times(
+    connection: sqlite3.Connection, partition: int, times: Sequence[tuple[int, int]]
+) -> None:
     row = connection.execute(
         "SELECT relayed_seq FROM partitions WHERE partition = ?", (partition,)
     ).fetchone()

@@ -7,9 +7,9 @@ import sqlite3
 from collections.abc import Callable, Collection, Iterable
 from typing import Final
 
-from veltrix.adapters.sqlite.finding import of_commands, of_people
-from veltrix.adapters.sqlite.known import Known
-from veltrix.adapters.sqlite.queries import SCAN_ROWS, TAKEN_SPOTS, pools_of
+from veltrix.adapters.sqlite.decision_index import by_commands_query, by_people_query
+from veltrix.adapters.sqlite.key_filters import LedgerKeyFilters
+from veltrix.adapters.sqlite.queries import SCAN_ROWS, TAKEN_SEATS, pools_of
 from veltrix.adapters.sqlite.schema import (
     ACTIVE,
     DECISION_COLUMNS,
@@ -27,12 +27,12 @@ from veltrix.ports.ledger import ADDON_WAITING, Loaded
 
 _DECIDED: Final = f"""
 SELECT {DECISION_COLUMNS} FROM decisions
-WHERE id IN ({of_commands("SELECT value AS it FROM json_each(?1)", "?2", "?3")})
+WHERE id IN ({by_commands_query("SELECT value AS it FROM json_each(?1)", "?2", "?3")})
 """
 # CROSS JOIN fixes the join order: look up each wanted key, instead of searching the list for every row.
 _PEOPLE: Final = f"""
 SELECT DISTINCT r.id, r.event, r.person, r.active_seats
-FROM ({of_people("SELECT value AS it FROM json_each(?1)", "?2", "?3", holder=True)}) found
+FROM ({by_people_query("SELECT value AS it FROM json_each(?1)", "?2", "?3", holder=True)}) found
 CROSS JOIN decisions d ON d.id = found.id
 CROSS JOIN (SELECT id, event, person, active_seats FROM registrations WHERE {ACTIVE}) r
     ON r.id = d.subject AND r.person = d.person
@@ -63,9 +63,9 @@ CROSS JOIN registrations r ON r.id = registration ORDER BY registration
 """
 
 
-def load_batch(connection: sqlite3.Connection, needs: Needs, loaded: Loaded, known: Known) -> None:
+def load_batch(connection: sqlite3.Connection, needs: Needs, loaded: Loaded, known: LedgerKeyFilters) -> None:
     """Load a batch's rows, except events, into `loaded` and into the event states that it contains."""
-    loaded.slugs.update(_slugs(connection, needs.slugs))
+    loaded.slugs.update(_event_ids_by_slug(connection, needs.slugs))
     commands = known.commands_among(needs.commands)
     loaded.decided.update(first_decisions(connection, commands, known))
     if needs.people:
@@ -85,13 +85,13 @@ def load_batch(connection: sqlite3.Connection, needs: Needs, loaded: Loaded, kno
 
 
 def first_decisions(
-    connection: sqlite3.Connection, commands: Collection[str], known: Known
+    connection: sqlite3.Connection, commands: Collection[str], known: LedgerKeyFilters
 ) -> dict[str, Decision]:
     """Return the first decision of each command that has already been decided."""
     if not commands:
         return {}
     newest = known.newest.of_commands(connection, commands)
-    rows = connection.execute(_DECIDED, (_json(commands), known.blocks.listed(connection), newest))
+    rows = connection.execute(_DECIDED, (_json(commands), known.blocks.as_json(connection), newest))
     return {decision.command: decision for decision in map(decision_of, rows)}
 
 
@@ -110,9 +110,9 @@ async def load_events(connection: sqlite3.Connection, events: Iterable[str], loa
         state = EventState(event, pools, row[11], decode_uses(row[12]))
         loaded.events[event_id] = state
         if event.spec.hall is not None:
-            state.occupy(seat for seat, _ in connection.execute(TAKEN_SPOTS, (event_id,)))
-        await _load_waiting(connection, _WAITING, -1, state, state.line_up)
-        await _load_waiting(connection, _WAITING_FOR_ADDONS, "", state, state.line_up_addons)
+            state.occupy(seat for seat, _ in connection.execute(TAKEN_SEATS, (event_id,)))
+        await _load_waiting(connection, _WAITING, -1, state, state.load_waitlisted)
+        await _load_waiting(connection, _WAITING_FOR_ADDONS, "", state, state.load_waiting_addons)
         if event.has_pending_draw:
             await _load_waiting(connection, _ENTRIES, -1, state, state.add_entries)
         await _load_unpaid(connection, state)
@@ -143,7 +143,7 @@ async def _load_waiting(
         await asyncio.sleep(0)
 
 
-def _slugs(
+def _event_ids_by_slug(
     connection: sqlite3.Connection, slugs: Iterable[tuple[str, str]]
 ) -> dict[tuple[str, str], str | None]:
     event_ids: dict[tuple[str, str], str | None] = {}
@@ -154,7 +154,7 @@ def _slugs(
 
 
 def _load_people(
-    connection: sqlite3.Connection, people: Iterable[tuple[str, str]], loaded: Loaded, known: Known
+    connection: sqlite3.Connection, people: Iterable[tuple[str, str]], loaded: Loaded, known: LedgerKeyFilters
 ) -> None:
     """Count the registrations that a Register or Transfer gave to a person and that they still have."""
     counts = {key: Person() for key in people}
@@ -163,7 +163,7 @@ def _load_people(
     if not holders:
         return
     newest = known.newest.of_people(connection, holders, holder=True)
-    values = (_json(holders), known.blocks.listed(connection), newest)
+    values = (_json(holders), known.blocks.as_json(connection), newest)
     for _, event, person, tickets in connection.execute(_PEOPLE, values):
         totals = counts.get((event, person))
         if totals is not None:

@@ -20,7 +20,7 @@ from typing import Final
 from veltrix.adapters.sqlite.clock import WallClock
 from veltrix.adapters.sqlite.database import Database, Kind, Synchronous
 from veltrix.adapters.sqlite.faults import reason, unusable
-from veltrix.adapters.sqlite.log_tail import Tail, bounded
+from veltrix.adapters.sqlite.log_tail import Tail, limit_batch_bytes
 from veltrix.adapters.sqlite.writer import Writer, rows_statement
 from veltrix.domain import limits
 from veltrix.ports.errors import LogBehind, Mismatch, PortError, Rejected, Unavailable
@@ -91,7 +91,7 @@ class SqliteLog:
         """
         database = Database(Path(path), KIND, synchronous=synchronous, read_only=read_only)
         try:
-            return cls(database, _identify(database, partitions), clock or WallClock())
+            return cls(database, _ensure_identity(database, partitions), clock or WallClock())
         except (sqlite3.Error, MemoryError) as error:
             raise unusable(database.path, error) from error
 
@@ -156,7 +156,7 @@ class SqliteLog:
     def _flush(self) -> None:
         """Move queued appends into a transaction and commit it."""
         assert self._writer is not None and self._group is None
-        self._scheduled = self._writer.when_rested(self._flush)
+        self._scheduled = self._writer.call_after_checkpoint(self._flush)
         if self._scheduled:
             return
         group, size = _Group(), 0
@@ -169,9 +169,9 @@ class SqliteLog:
             self._idle.set()
             return
         self._group = group
-        self._writer.run_soon([rows_statement(_INSERT, self._number(group))], self._committed)
+        self._writer.run_soon([rows_statement(_INSERT, self._assign_offsets(group))], self._on_commit)
 
-    def _number(self, group: _Group) -> list[_Row]:
+    def _assign_offsets(self, group: _Group) -> list[_Row]:
         """Give each record of the group its offset."""
         now_ms = self._clock.now_ms()
         rows: list[_Row] = []
@@ -189,7 +189,7 @@ class SqliteLog:
                 )
         return rows
 
-    def _committed(self, error: PortError | None) -> None:
+    def _on_commit(self, error: PortError | None) -> None:
         """Resolve the appends of the finished group, and start the next group."""
         group, self._group = self._group, None
         assert group is not None
@@ -257,10 +257,10 @@ class SqliteLog:
             rows.close()
         except (sqlite3.Error, MemoryError) as error:
             raise Unavailable(f"the log cannot be read: {reason(error)}") from error
-        return bounded(records)
+        return limit_batch_bytes(records)
 
 
-def _identify(database: Database, partitions: int | None) -> LogIdentity:
+def _ensure_identity(database: Database, partitions: int | None) -> LogIdentity:
     """The identity of the log in the file. Creates it for a new file; adds partitions if more are wanted."""
     connection = database.connect()
     try:

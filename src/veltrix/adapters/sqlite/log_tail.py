@@ -43,7 +43,7 @@ class Tail:
     def slice(self, offset: int, max_records: int) -> list[LogRecord]:
         """Cached records from `offset` on, limited in number and bytes. Requires `holds(offset)`."""
         index = offset - self._start
-        return bounded(self._records[index : index + max_records])
+        return limit_batch_bytes(self._records[index : index + max_records])
 
     async def wait(self, wait_s: float) -> None:
         """Return when records are committed or the time is over."""
@@ -74,7 +74,7 @@ class Tail:
         self._start += drop
 
 
-def bounded(records: list[LogRecord]) -> list[LogRecord]:
+def limit_batch_bytes(records: list[LogRecord]) -> list[LogRecord]:
     """Return the leading records that fit into `limits.READ_BATCH_MAX_BYTES`, but at least one."""
     size = 0
     for index, record in enumerate(records):

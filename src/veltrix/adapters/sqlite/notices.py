@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from veltrix.adapters.sqlite.claims import Moved, advance_lines, claim, correct_times, finish
+from veltrix.adapters.sqlite.claims import StatusDeltas, advance_queues, claim, correct_times, finish
 from veltrix.adapters.sqlite.clock import WallClock
 from veltrix.adapters.sqlite.database import Database, Synchronous
 from veltrix.adapters.sqlite.deliveries import SqliteDeliveries
@@ -45,7 +45,7 @@ from veltrix.ports.notification.notices import (
 from veltrix.ports.system import Clock
 
 _ADD: Final = f"INSERT INTO notices ({NOTICE_COLUMNS}, due_ms, planned_ms)"
-_ADDED: Final = ", ".join(
+_ADD_VALUES: Final = ", ".join(
     f"nullif(column{place}, {NONE})" if column in ("expires_ms", "ordered") else f"column{place}"
     for place, column in enumerate([*NOTICE_COLUMNS.split(", "), "due_ms", "planned_ms"], 1)
 )
@@ -60,17 +60,19 @@ WHERE partition = ? AND seq <= ? AND status = ? AND NOT (status = 'unknown' AND 
 _COUNT_HELD: Final = f"SELECT count(*), count(ordered) FROM notices WHERE {IS_HELD}"
 _SEND_HELD: Final = f"UPDATE notices SET {RELEASED}, due_ms = created_ms, fence = fence + 1 WHERE {IS_HELD}"
 _DROP_HELD: Final = f"UPDATE notices SET status = 'suppressed', fence = fence + 1 WHERE {IS_HELD}"
-_KEEP: Final = "ON CONFLICT DO NOTHING"
-_LISTED: Final = "coalesce((SELECT place FROM listed), 0)"
-_UNLISTED: Final = f"SELECT {_LISTED}, coalesce(max(place), 0) FROM notices"
-_LIST: Final = "INSERT INTO recipients SELECT recipient, place FROM notices WHERE place > ? AND place <= ?"
-_LIST_ROWS: Final = 5_000
+_IGNORE_DUPLICATES: Final = "ON CONFLICT DO NOTHING"
+_LAST_INDEXED: Final = "coalesce((SELECT place FROM listed), 0)"
+_UNINDEXED_RANGE: Final = f"SELECT {_LAST_INDEXED}, coalesce(max(place), 0) FROM notices"
+_INDEX_RECIPIENTS: Final = (
+    "INSERT INTO recipients SELECT recipient, place FROM notices WHERE place > ? AND place <= ?"
+)
+_INDEX_BATCH_ROWS: Final = 5_000
 """Notices indexed per transaction: about ten milliseconds of work in the writer's thread."""
 _OF_PERSON: Final = f"""
 SELECT place, id, status FROM notices
 WHERE event = ?2 AND place IN (SELECT place FROM recipients WHERE recipient = ?1)
 UNION ALL
-SELECT place, id, status FROM notices WHERE event = ?2 AND place > {_LISTED} AND recipient = ?1
+SELECT place, id, status FROM notices WHERE event = ?2 AND place > {_LAST_INDEXED} AND recipient = ?1
 ORDER BY place
 """
 _ADD_JOB: Final = """
@@ -108,13 +110,13 @@ class SqliteNotices(SqliteDeliveries):
         return 0 if row is None else row[0]
 
     async def record(self, partition: int, after_seq: int, upto_seq: int, planned: Planned) -> list[str]:
-        count_changes: Moved = Counter()
+        count_changes: StatusDeltas = Counter()
         erased: list[str] = []
         if planned.erased:
-            await self._list_recipients()
+            await self._index_recipients()
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
-            _move_inbox(connection, partition, after_seq, upto_seq)
+            _advance_inbox(connection, partition, after_seq, upto_seq)
             self._add(planned.notices, count_changes, at_once=bool(planned.erased))
             connection.executemany(_ADD_JOB, map(_job_row, planned.jobs))
             for event, person in planned.erased:
@@ -125,7 +127,7 @@ class SqliteNotices(SqliteDeliveries):
     async def claim(
         self, now_ms: int, limit: int, lease_ms: int, allowed: ConcurrencyLimits | None = None
     ) -> list[Claimed]:
-        count_changes: Moved = Counter()
+        count_changes: StatusDeltas = Counter()
         allowed = ConcurrencyLimits(ConcurrencyLimit(limit)) if allowed is None else allowed
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
@@ -145,7 +147,7 @@ class SqliteNotices(SqliteDeliveries):
         return notices
 
     async def finish(self, results: Sequence[Result]) -> int:
-        count_changes: Moved = Counter()
+        count_changes: StatusDeltas = Counter()
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
             recorded = finish(connection, results, count_changes, self._writer.defer)
@@ -161,7 +163,7 @@ class SqliteNotices(SqliteDeliveries):
             return [FanOut(*row) for row in connection.execute(query, (limit,))]
 
     async def advance(self, job: FanOut, upto_arrival: int | None, notices: Sequence[Notice]) -> None:
-        count_changes: Moved = Counter()
+        count_changes: StatusDeltas = Counter()
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
             where = "WHERE partition = ? AND seq = ? AND after_arrival = ?"
@@ -190,7 +192,7 @@ class SqliteNotices(SqliteDeliveries):
         ]
 
     async def hold(self, partition: int, upto_seq: int) -> int:
-        count_changes: Moved = Counter()
+        count_changes: StatusDeltas = Counter()
         total = 0
         planned_upto = max(upto_seq, self._holds.get(partition, 0))
         async with self._writer.transaction() as connection:
@@ -211,7 +213,7 @@ class SqliteNotices(SqliteDeliveries):
             released, ordered = connection.execute(_COUNT_HELD).fetchone()
             connection.execute(_SEND_HELD if send else _DROP_HELD)
             if released and not send:
-                advance_lines(connection, 0)
+                advance_queues(connection, 0)
         count_changes = {"unknown": -ordered, "pending": ordered}
         self._count(
             counts, Counter(count_changes if send else {"unknown": -released, "suppressed": released})
@@ -235,16 +237,16 @@ class SqliteNotices(SqliteDeliveries):
             counts = self._counts
         return {status: counts[status.value] for status in NoticeStatus}
 
-    async def _list_recipients(self) -> None:
+    async def _index_recipients(self) -> None:
         """Bring the table of recipients up to date, except for the last few notices."""
         while True:
             async with self._writer.transaction() as connection:
-                listed, last = connection.execute(_UNLISTED).fetchone()
-                if last - listed <= _LIST_ROWS // 10:
+                listed, last = connection.execute(_UNINDEXED_RANGE).fetchone()
+                if last - listed <= _INDEX_BATCH_ROWS // 10:
                     self._writer.rollback()
                     return
-                upto = min(last, listed + _LIST_ROWS)
-                self._writer.defer(partial(_list, after=listed, upto=upto))
+                upto = min(last, listed + _INDEX_BATCH_ROWS)
+                self._writer.defer(partial(_index_recipient_range, after=listed, upto=upto))
 
     def _is_held(self, notice: Notice, now_ms: int) -> bool:
         """Return whether a hold covers the notice. Follow-ups that are not due yet are exempt."""
@@ -253,7 +255,7 @@ class SqliteNotices(SqliteDeliveries):
             return False
         return notice.partition >= 0 or notice.first_due_ms <= now_ms
 
-    def _add(self, notices: Sequence[Notice], count_changes: Moved, *, at_once: bool = False) -> None:
+    def _add(self, notices: Sequence[Notice], count_changes: StatusDeltas, *, at_once: bool = False) -> None:
         """Insert notices, now or with the COMMIT. Existing ones are left as they are."""
         now_ms = self._clock.now_ms()
         due = [notice for notice in notices if not self._is_held(notice, now_ms)]
@@ -266,7 +268,7 @@ class SqliteNotices(SqliteDeliveries):
         def insert(connection: sqlite3.Connection) -> None:
             for row in held:
                 count_changes["unknown"] += connection.execute(_ADD_HELD, (*row, HELD, now_ms)).rowcount
-            for statement, values in rows_statements(_ADD, rows, _KEEP, _ADDED):
+            for statement, values in rows_statements(_ADD, rows, _IGNORE_DUPLICATES, _ADD_VALUES):
                 count_changes["pending"] += connection.execute(statement, values).rowcount
 
         if at_once:
@@ -275,7 +277,7 @@ class SqliteNotices(SqliteDeliveries):
             self._writer.defer(insert)
 
 
-def _move_inbox(connection: sqlite3.Connection, partition: int, after_seq: int, upto_seq: int) -> None:
+def _advance_inbox(connection: sqlite3.Connection, partition: int, after_seq: int, upto_seq: int) -> None:
     connection.execute("INSERT INTO positions VALUES (?, 0) ON CONFLICT DO NOTHING", (partition,))
     changed_rows = connection.execute(
         "UPDATE positions SET seq = ? WHERE partition = ? AND seq = ?", (upto_seq, partition, after_seq)
@@ -284,8 +286,8 @@ def _move_inbox(connection: sqlite3.Connection, partition: int, after_seq: int, 
         raise Fenced(f"the inbox of partition {partition} is not at {after_seq}")
 
 
-def _list(connection: sqlite3.Connection, after: int, upto: int) -> None:
-    connection.execute(_LIST, (after, upto))
+def _index_recipient_range(connection: sqlite3.Connection, after: int, upto: int) -> None:
+    connection.execute(_INDEX_RECIPIENTS, (after, upto))
     connection.execute("INSERT OR REPLACE INTO listed VALUES (1, ?)", (upto,))
 
 
@@ -302,7 +304,9 @@ def _job_row(job: FanOut) -> tuple[Any, ...]:
     )
 
 
-def _suppress(connection: sqlite3.Connection, event: str, person: str, count_changes: Moved) -> list[str]:
+def _suppress(
+    connection: sqlite3.Connection, event: str, person: str, count_changes: StatusDeltas
+) -> list[str]:
     """Suppress a person's open notices; returns the ids of all their notices."""
     rows = connection.execute(_OF_PERSON, (person, event)).fetchall()
     for place, _, status in rows:

@@ -10,14 +10,14 @@ from typing import Any, Final, TypeVar
 
 from veltrix.adapters.sqlite.blocks import Blocks
 from veltrix.adapters.sqlite.compression import unpacked
-from veltrix.adapters.sqlite.finding import Newest, of_commands, of_people
+from veltrix.adapters.sqlite.decision_index import UnindexedDecisions, by_commands_query, by_people_query
 from veltrix.adapters.sqlite.notice_schema import json_of
 from veltrix.adapters.sqlite.schema import (
     DECISION_COLUMNS,
     EVENT_COLUMNS,
     HEAD_COLUMNS,
-    NUMBERS,
-    SHIFT,
+    NUMBER_MASK,
+    PARTITION_SHIFT,
     decision_of,
     decode_uses,
     event_of,
@@ -41,8 +41,8 @@ _Value = TypeVar("_Value")
 SCAN_ROWS: Final = 500
 """Rows that a scan reads before it lets other tasks run: a few milliseconds of work."""
 
-_THERE: Final = "e.status <> 'deleted'"
-_KEPT: Final = "status <> 'deleted'"
+_EVENT_NOT_DELETED: Final = "e.status <> 'deleted'"
+_NOT_DELETED: Final = "status <> 'deleted'"
 _EVENT: Final = f"SELECT {EVENT_COLUMNS} FROM events e JOIN counters c ON c.event = e.id"
 _PENDING_DRAWS: Final = f"""
 SELECT {EVENT_COLUMNS} FROM events e INDEXED BY events_by_end CROSS JOIN counters c ON c.event = e.id
@@ -50,16 +50,17 @@ WHERE e.status IN ('open', 'closed') AND instr(e.spec, CAST('{PENDING_DRAW}' AS 
 """
 _ENTRIES: Final = "SELECT snapshot FROM registrations WHERE event = ? AND status <> 'unverified'"
 _DECISION: Final = (
-    f"SELECT {DECISION_COLUMNS} FROM decisions WHERE id IN ({of_commands('SELECT ?1 AS it', '?2', '?3')})"
+    f"SELECT {DECISION_COLUMNS} FROM decisions WHERE id IN "
+    f"({by_commands_query('SELECT ?1 AS it', '?2', '?3')})"
 )
 _HISTORY: Final = f"""
 SELECT {DECISION_COLUMNS},
-    (SELECT data FROM facts WHERE id = d.id >> {SHIFT} << {SHIFT} | d.own_seq)
+    (SELECT data FROM facts WHERE id = d.id >> {PARTITION_SHIFT} << {PARTITION_SHIFT} | d.own_seq)
 FROM decisions d
-WHERE id IN ({of_people("SELECT ?1 AS it", "?5", "?6")}) AND event = ?2 AND id & {NUMBERS} > ?3
+WHERE id IN ({by_people_query("SELECT ?1 AS it", "?5", "?6")}) AND event = ?2 AND id & {NUMBER_MASK} > ?3
 ORDER BY id LIMIT ?4
 """
-TAKEN_SPOTS: Final = "SELECT spot, seat FROM spots WHERE event = ?"
+TAKEN_SEATS: Final = "SELECT spot, seat FROM spots WHERE event = ?"
 _EARLIER: Final = f"""
 WITH newest AS MATERIALIZED (
     SELECT person, subject FROM decisions WHERE id IN (SELECT value FROM json_each(?3))
@@ -81,8 +82,8 @@ SELECT asked.value ->> 0, (
 _HEAD: Final = f"SELECT {HEAD_COLUMNS} FROM partitions WHERE partition = ?"
 _FACTS_OF: Final = f"""
 SELECT f.data FROM decisions AS d CROSS JOIN facts AS f
-    ON f.id >= (?2 << {SHIFT}) + max(d.first_seq, ?3)
-    AND f.id < (?2 << {SHIFT}) + d.first_seq + d.facts
+    ON f.id >= (?2 << {PARTITION_SHIFT}) + max(d.first_seq, ?3)
+    AND f.id < (?2 << {PARTITION_SHIFT}) + d.first_seq + d.facts
 WHERE d.organizer = ?1 AND d.partition = ?2 AND d.first_seq + d.facts > ?3 AND d.facts > 0
 ORDER BY d.first_seq + d.facts, f.id LIMIT ?4
 """
@@ -94,17 +95,17 @@ _POOLS: Final = "SELECT pool, capacity, taken FROM pools WHERE event = ?"
 _WAITING: Final = "SELECT count(*) FROM registrations WHERE event = ? AND status = 'waitlisted'"
 _PAGE: Final = f"""
 SELECT arrival, status, snapshot FROM registrations
-WHERE event = ? AND arrival > ? AND {_KEPT} ORDER BY arrival LIMIT ?
+WHERE event = ? AND arrival > ? AND {_NOT_DELETED} ORDER BY arrival LIMIT ?
 """
 # "registration > ''" is always true. It makes SQLite prefer the small index of waiting add-ons.
-_WAITS: Final = f"event = ?1 AND status = '{ADDON_WAITING}' AND registration > ''"
+_IS_WAITING_ADDON: Final = f"event = ?1 AND status = '{ADDON_WAITING}' AND registration > ''"
 _PAGE_WAITING: Final = f"""
 SELECT r.arrival, r.status, r.snapshot
-FROM (SELECT DISTINCT registration FROM seats WHERE {_WAITS}) s
+FROM (SELECT DISTINCT registration FROM seats WHERE {_IS_WAITING_ADDON}) s
 CROSS JOIN registrations r ON r.id = s.registration
 WHERE r.arrival > ?2 ORDER BY r.arrival LIMIT ?3
 """
-_WAITING_ADDONS: Final = f"SELECT category, count(*) FROM seats WHERE {_WAITS} GROUP BY category"
+_WAITING_ADDONS: Final = f"SELECT category, count(*) FROM seats WHERE {_IS_WAITING_ADDON} GROUP BY category"
 _OF_GUEST: Final = """
 SELECT r.snapshot FROM guests g CROSS JOIN registrations r ON r.id = g.registration
 WHERE g.event = ?1 AND g.person = ?2 AND r.arrival > ?3 ORDER BY r.arrival
@@ -113,7 +114,7 @@ _OF_PERSON: Final = f"""
 SELECT r.snapshot
 FROM (
     SELECT DISTINCT subject FROM decisions
-    WHERE id IN ({of_people("SELECT ?2 AS it", "?4", "?5", holder=True)})
+    WHERE id IN ({by_people_query("SELECT ?2 AS it", "?4", "?5", holder=True)})
 )
 CROSS JOIN registrations r ON r.id = subject
 WHERE r.event = ?1 AND r.person = ?2 AND r.arrival > ?3 ORDER BY r.arrival
@@ -153,7 +154,7 @@ class SqliteQueries:
 
     def __init__(self, snapshots: Snapshots) -> None:
         self._snapshots = snapshots
-        self._blocks, self._newest = Blocks(), Newest()
+        self._blocks, self._newest = Blocks(), UnindexedDecisions()
         self._events: dict[str, Event] = {}
         self._views: dict[str, EventView] = {}
 
@@ -162,7 +163,7 @@ class SqliteQueries:
         cached = self._views.get(event)
         if cached and self._snapshots.rows(_NEXT_OFFSET, (cached.partition,)) == [(cached.next_offset,)]:
             return cached
-        return self._one_event(f"{_EVENT} WHERE e.id = ? AND {_THERE}", event)
+        return self._one_event(f"{_EVENT} WHERE e.id = ? AND {_EVENT_NOT_DELETED}", event)
 
     async def open_event_ids(self, limit: int) -> list[str]:
         query = "SELECT id FROM events WHERE status = 'open' ORDER BY ends_ms, id LIMIT ?"
@@ -174,7 +175,9 @@ class SqliteQueries:
             return [self._decode_event(row) for row in connection.execute(_PENDING_DRAWS)]
 
     async def event_by_slug(self, organizer: str, slug: str) -> EventView | None:
-        return self._one_event(f"{_EVENT} WHERE e.organizer = ? AND e.slug = ? AND {_THERE}", organizer, slug)
+        return self._one_event(
+            f"{_EVENT} WHERE e.organizer = ? AND e.slug = ? AND {_EVENT_NOT_DELETED}", organizer, slug
+        )
 
     async def organizers(self, limit: int) -> list[str]:
         query = "SELECT DISTINCT organizer FROM events ORDER BY organizer LIMIT ?"
@@ -182,25 +185,25 @@ class SqliteQueries:
             return [organizer for (organizer,) in connection.execute(query, (limit,))]
 
     async def events(self, organizer: str, after: str, limit: int) -> list[EventView]:
-        query = f"{_EVENT} WHERE e.organizer = ? AND e.id > ? AND {_THERE} ORDER BY e.id LIMIT ?"
+        query = f"{_EVENT} WHERE e.organizer = ? AND e.id > ? AND {_EVENT_NOT_DELETED} ORDER BY e.id LIMIT ?"
         with self._snapshots.now() as connection:
             rows = connection.execute(query, (organizer, after, limit)).fetchall()
             return [self._view(connection, row) for row in rows]
 
     async def event_ids(self, organizer: str) -> list[str]:
-        query = f"SELECT e.id FROM events AS e WHERE e.organizer = ? AND {_THERE} ORDER BY e.id"
+        query = f"SELECT e.id FROM events AS e WHERE e.organizer = ? AND {_EVENT_NOT_DELETED} ORDER BY e.id"
         with self._snapshots.now() as connection:
             return [event for (event,) in connection.execute(query, (organizer,))]
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Registration | None:
-        query = f"SELECT snapshot FROM registrations WHERE id = ? AND (? OR {_KEPT})"
+        query = f"SELECT snapshot FROM registrations WHERE id = ? AND (? OR {_NOT_DELETED})"
         rows = self._snapshots.rows(query, (registration, deleted))
         return registration_of(rows[0][0]) if rows else None
 
     async def registrations(self, wanted: Filter, after: int, limit: int) -> list[Registration]:
         """Registrations sorted by arrival. The search for a rare status lets other tasks run in between."""
         if wanted.person is not None or wanted.guest is not None:
-            return self._of_one(wanted, after)[:limit]
+            return self._registrations_of_person(wanted, after)[:limit]
         query = _PAGE_WAITING if wanted.waiting_addons else _PAGE
         matches: list[Registration] = []
         statuses = None if wanted.statuses is None else {status.value for status in wanted.statuses}
@@ -214,7 +217,7 @@ class SqliteQueries:
                         return matches
                     if statuses is None or status in statuses:
                         registration = registration_of(snapshot)
-                        if not wanted.reads_seats or wanted.matches(registration):
+                        if not wanted.reads_tickets or wanted.matches(registration):
                             matches.append(registration)
                     last_arrival, page_is_full = arrival, number == SCAN_ROWS
                 await asyncio.sleep(0)
@@ -229,9 +232,9 @@ class SqliteQueries:
                     await asyncio.sleep(0)
         return listed
 
-    async def taken_spots(self, event: str) -> dict[str, int]:
+    async def taken_seats(self, event: str) -> dict[str, int]:
         with self._snapshots.now() as connection:
-            return dict(connection.execute(TAKEN_SPOTS, (event,)))
+            return dict(connection.execute(TAKEN_SEATS, (event,)))
 
     async def waiting_ahead(self, registration: Registration) -> int:
         rows = self._snapshots.rows(f"{_WAITING} AND arrival < ?", (registration.event, registration.arrival))
@@ -247,13 +250,15 @@ class SqliteQueries:
         people = {registration.person for registration in registrations}
         with self._snapshots.now() as connection:
             newest = self._newest.of_people(connection, people, holder=True)
-            rows = connection.execute(_EARLIER, (candidates, self._blocks.listed(connection), newest))
+            rows = connection.execute(_EARLIER, (candidates, self._blocks.as_json(connection), newest))
             return {registration: earlier_id for registration, earlier_id in rows if earlier_id is not None}
 
     async def decision(self, command: str) -> tuple[Decision, NumberedFact | None] | None:
         with self._snapshots.now() as connection:
             newest = self._newest.of_commands(connection, (command,))
-            row = connection.execute(_DECISION, (command, self._blocks.listed(connection), newest)).fetchone()
+            row = connection.execute(
+                _DECISION, (command, self._blocks.as_json(connection), newest)
+            ).fetchone()
             if row is None:
                 return None
             decision = decision_of(row)
@@ -268,7 +273,7 @@ class SqliteQueries:
     ) -> list[tuple[Decision, NumberedFact | None]]:
         with self._snapshots.now() as connection:
             newest = self._newest.of_people(connection, (person,))
-            values = (person, event, after, limit, self._blocks.listed(connection), newest)
+            values = (person, event, after, limit, self._blocks.as_json(connection), newest)
             rows = connection.execute(_HISTORY, values).fetchall()
         return [(decision_of(row), None if data is None else fact_of(data)) for *row, data in rows]
 
@@ -278,7 +283,7 @@ class SqliteQueries:
         return None if row is None else head_of(row)
 
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
-        after, last = key_of(partition, max(0, after_seq)), key_of(partition, NUMBERS)
+        after, last = key_of(partition, max(0, after_seq)), key_of(partition, NUMBER_MASK)
         with self._snapshots.now() as connection:
             rows = connection.execute(_FACTS, (after, last, limit)).fetchall()
         return [fact_of(data) for (data,) in rows]
@@ -291,7 +296,7 @@ class SqliteQueries:
         return [fact_of(data) for (data,) in rows]
 
     async def times(self, partition: int, offset: int, seq: int) -> tuple[int | None, int | None]:
-        first, last = key_of(partition, max(0, seq)), key_of(partition, NUMBERS)
+        first, last = key_of(partition, max(0, seq)), key_of(partition, NUMBER_MASK)
         with self._snapshots.now() as connection:
             committed = connection.execute(_COMMITTED, (key_of(partition, offset),)).fetchone()
             published = None
@@ -319,8 +324,10 @@ class SqliteQueries:
     async def quarantined(self, partition: int) -> dict[int, str]:
         query = "SELECT id, detail FROM decisions WHERE outcome = 'quarantined' AND id BETWEEN ? AND ?"
         with self._snapshots.now() as connection:
-            rows = connection.execute(query, (key_of(partition, 0), key_of(partition, NUMBERS))).fetchall()
-        return {key & NUMBERS: detail for key, detail in rows}
+            rows = connection.execute(
+                query, (key_of(partition, 0), key_of(partition, NUMBER_MASK))
+            ).fetchall()
+        return {key & NUMBER_MASK: detail for key, detail in rows}
 
     def _one_event(self, query: str, *values: str) -> EventView | None:
         with self._snapshots.now() as connection:
@@ -338,7 +345,7 @@ class SqliteQueries:
         view = EventView(
             event, pools, waiting, row[1], next_offset, decode_uses(row[12]), addons, slots_taken
         )
-        _keep(self._views, event.id, view)
+        _put_in_cache(self._views, event.id, view)
         return view
 
     def _decode_event(self, row: tuple[Any, ...]) -> Event:
@@ -347,14 +354,14 @@ class SqliteQueries:
         if cached is not None and (cached.version, cached.changed_ms) == (row[5], row[8]):
             return cached
         event = event_of(row)
-        _keep(self._events, event.id, event)
+        _put_in_cache(self._events, event.id, event)
         return event
 
-    def _of_one(self, wanted: Filter, after: int) -> list[Registration]:
+    def _registrations_of_person(self, wanted: Filter, after: int) -> list[Registration]:
         with self._snapshots.now() as connection:
             if wanted.person is not None:
                 newest = self._newest.of_people(connection, (wanted.person,), holder=True)
-                values = (wanted.event, wanted.person, after, self._blocks.listed(connection), newest)
+                values = (wanted.event, wanted.person, after, self._blocks.as_json(connection), newest)
                 rows = connection.execute(_OF_PERSON, values).fetchall()
             else:
                 rows = connection.execute(_OF_GUEST, (wanted.event, wanted.guest, after)).fetchall()
@@ -369,7 +376,7 @@ def pools_of(connection: sqlite3.Connection, event: Event) -> list[tuple[str, in
     return [rows[key] for key in pool_capacities(event.spec) if key in rows]
 
 
-def _keep(cache: dict[str, _Value], key: str, value: _Value) -> None:
+def _put_in_cache(cache: dict[str, _Value], key: str, value: _Value) -> None:
     """Cache a value, and drop the oldest ones when there are too many."""
     cache.pop(key, None)
     if len(cache) >= limits.EVENTS_CACHED:

@@ -22,7 +22,7 @@ T = TypeVar("T")
 _EVENTS: Final = "SELECT id FROM events WHERE id > ? ORDER BY id LIMIT ?"
 _SPEC: Final = "SELECT spec FROM events WHERE id = ?"
 _POOLS: Final = "SELECT pool, capacity, taken, ceiling FROM pools WHERE event = ?"
-_SEATS: Final = """
+_TICKET_COUNTS: Final = """
 SELECT category, count(*) FROM seats
 WHERE event = ? AND status IN ('held', 'confirmed') GROUP BY category
 """
@@ -57,12 +57,14 @@ class SqliteSamples:
 
     async def decisions(self, partition: int, most: int) -> Run | None:
         return await self._read(
-            lambda connection: _run(connection, partition, most, "decisions", '"offset"', "next_offset")
+            lambda connection: _latest_run(
+                connection, partition, most, "decisions", '"offset"', "next_offset"
+            )
         )
 
     async def facts(self, partition: int, most: int) -> Run | None:
         return await self._read(
-            lambda connection: _run(connection, partition, most, "facts", "seq", "next_seq")
+            lambda connection: _latest_run(connection, partition, most, "facts", "seq", "next_seq")
         )
 
     async def close(self) -> None:
@@ -95,7 +97,7 @@ def _balance(connection: sqlite3.Connection, event: str) -> Balance | None:
     if row is None:
         return None
     pools = {pool: PoolNumbers(*numbers) for pool, *numbers in connection.execute(_POOLS, (event,))}
-    tickets = dict(connection.execute(_SEATS, (event,)).fetchall())
+    tickets = dict(connection.execute(_TICKET_COUNTS, (event,)).fetchall())
     return Balance(
         event,
         pools,
@@ -104,7 +106,7 @@ def _balance(connection: sqlite3.Connection, event: str) -> Balance | None:
     )
 
 
-def _run(
+def _latest_run(
     connection: sqlite3.Connection,
     partition: int,
     limit: int,

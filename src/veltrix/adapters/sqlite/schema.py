@@ -17,8 +17,8 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.encoding.wire import decode_fact, decode_stored_spec, encode_stored_spec
 
-SHIFT: Final = 48
-NUMBERS: Final = (1 << SHIFT) - 1
+PARTITION_SHIFT: Final = 48
+NUMBER_MASK: Final = (1 << PARTITION_SHIFT) - 1
 
 ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied', 'entered')"
 
@@ -31,7 +31,7 @@ BLOCK_SHIFT: Final = 14
 BLOCK: Final = f"id >> {BLOCK_SHIFT}"
 """SQL expression for a decision's block, a fixed-size range of ids."""
 
-_FOUND: Final = {
+_INDEX_QUERIES: Final = {
     "decisions_by_command": f"SELECT {BLOCK} AS block, command, id FROM decisions WHERE {FIRST}",
     "decisions_by_person": f"SELECT {BLOCK} AS block, person, {HOLDER} AS holder, id FROM decisions "
     "WHERE person IS NOT NULL",
@@ -39,7 +39,7 @@ _FOUND: Final = {
 """The query that fills each index table (`decision_index.py`)."""
 _FILL: Final = tuple(
     f"INSERT INTO {table} {query} {{range}} ORDER BY 1, 2 ON CONFLICT DO NOTHING"
-    for table, query in _FOUND.items()
+    for table, query in _INDEX_QUERIES.items()
 )
 FILL_RANGE: Final = tuple(sql.format(range="AND id >= ? AND id < ?") for sql in _FILL)
 """Statements that add the decisions between two ids to the index tables."""
@@ -53,7 +53,7 @@ _FROM_VERSION_2: Final = (
     ),
 )
 KIND: Final = Kind(
-    "ledger", 0x56_4C_54_02, 3, "ledger", upgrades={1: (), 2: _FROM_VERSION_2}, replaced=_FOUND
+    "ledger", 0x56_4C_54_02, 3, "ledger", upgrades={1: (), 2: _FROM_VERSION_2}, replaced=_INDEX_QUERIES
 )
 
 EVENT_COLUMNS: Final = (
@@ -93,7 +93,7 @@ def fact_of(cell: bytes) -> NumberedFact:
 
 def key_of(partition: int, number: int) -> int:
     """The key of a decision (by offset) or a fact (by sequence number)."""
-    return partition << SHIFT | number
+    return partition << PARTITION_SHIFT | number
 
 
 def event_row(partition: int, event: Event) -> tuple[Any, ...]:
@@ -139,8 +139,8 @@ def decision_of(row: tuple[Any, ...]) -> Decision:
     """The decision in a row of `DECISION_COLUMNS`."""
     key, outcome, log_time_ms, rules_version, command, kind, refusal, *rest = row
     return Decision(
-        key >> SHIFT,
-        key & NUMBERS,
+        key >> PARTITION_SHIFT,
+        key & NUMBER_MASK,
         _OUTCOMES[outcome],
         log_time_ms,
         rules_version,

@@ -28,7 +28,7 @@ class Snapshots:
     def now(self) -> Iterator[sqlite3.Connection]:
         """Open a read transaction on the shared connection. The caller must not await inside it."""
         self._check_open()
-        with _reading(self._name, self._reader) as connection:
+        with _read_transaction(self._name, self._reader) as connection:
             yield connection
 
     def rows(self, query: str, values: Sequence[object]) -> list[Any]:
@@ -48,7 +48,7 @@ class Snapshots:
         self._check_open()
         connection = self._idle.pop() if self._idle else self._database.connect()
         try:
-            with _reading(self._name, connection):
+            with _read_transaction(self._name, connection):
                 yield connection
         finally:
             if self._closed or len(self._idle) >= IDLE_MAX:
@@ -69,7 +69,7 @@ class Snapshots:
 
 
 @contextmanager
-def _reading(name: str, connection: sqlite3.Connection) -> Iterator[sqlite3.Connection]:
+def _read_transaction(name: str, connection: sqlite3.Connection) -> Iterator[sqlite3.Connection]:
     try:
         connection.execute("BEGIN")
         try:

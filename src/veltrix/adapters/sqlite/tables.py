@@ -28,7 +28,7 @@ class TablesFile(FileStore):
         """Commits `_group`. None once the group takes no more statements."""
 
     async def read(self, query: str, *values: Any) -> list[Any]:
-        return self._snapshots.rows(_translated(query), values)
+        return self._snapshots.rows(_to_sqlite(query), values)
 
     async def write(self, statement: str, *values: Any) -> list[Any]:
         """Run one statement, and return its rows once it is durable.
@@ -39,7 +39,7 @@ class TablesFile(FileStore):
             self._group = []
             self._commit = asyncio.create_task(self._commit_group(self._group))
         position = len(self._group)
-        self._group.append((_translated(statement), values))
+        self._group.append((_to_sqlite(statement), values))
         try:
             return (await uninterrupted(self._commit))[position]
         except Rejected:  # nothing was written, perhaps because of another statement
@@ -56,7 +56,7 @@ class TablesFile(FileStore):
         async with self._writer.transaction() as connection:
 
             async def run(statement: str, *values: Any) -> list[Any]:
-                return connection.execute(_translated(statement), values).fetchall()
+                return connection.execute(_to_sqlite(statement), values).fetchall()
 
             return await work(run)
 
@@ -92,6 +92,6 @@ class OutreachFile(TablesFile):
 
 
 @lru_cache(maxsize=256)
-def _translated(statement: str) -> str:
+def _to_sqlite(statement: str) -> str:
     """Translate a PostgreSQL statement: `$1` becomes `?1`, and schema prefixes are removed."""
     return re.sub(r"\b(registration|outreach)\.", "", statement).replace("$", "?")

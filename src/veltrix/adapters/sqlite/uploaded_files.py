@@ -31,14 +31,15 @@ def stored_names(directory: Path) -> set[str]:
 def needed_names(directory: Path) -> set[str]:
     """The files that the directory's `documents.db` refers to."""
     return {
-        _name(*row) for row in rows_of(directory / "documents.db", DocumentsFile.kind, "documents", _UPLOADS)
+        _file_name(*row)
+        for row in rows_of(directory / "documents.db", DocumentsFile.kind, "documents", _UPLOADS)
     }
 
 
 def read_parts(directory: Path, organizer: str, about: str) -> dict[str, bytes]:
     """Return an upload's parts by document id, or an empty dict if its file is missing or damaged."""
     try:
-        content = (directory / FILES / _name(organizer, about)).read_bytes()
+        content = (directory / FILES / _file_name(organizer, about)).read_bytes()
         return msgspec.msgpack.decode(content, type=dict[str, bytes])
     except (FileNotFoundError, msgspec.DecodeError):
         return {}
@@ -65,14 +66,14 @@ def move_out_of_database(directory: Path) -> None:
 def write_parts(directory: Path, organizer: str, about: str, parts: dict[str, bytes]) -> None:
     try:
         (directory / FILES).mkdir(0o700, exist_ok=True)
-        write_durably(directory / FILES / _name(organizer, about), msgspec.msgpack.encode(parts))
+        write_durably(directory / FILES / _file_name(organizer, about), msgspec.msgpack.encode(parts))
     except OSError as error:
         raise Unavailable(f"{directory / FILES} cannot be written: {error.strerror}") from error
 
 
 def delete_parts(directory: Path, organizer: str, about: str) -> None:
-    (directory / FILES / _name(organizer, about)).unlink(missing_ok=True)
+    (directory / FILES / _file_name(organizer, about)).unlink(missing_ok=True)
 
 
-def _name(organizer: str, about: str) -> str:
+def _file_name(organizer: str, about: str) -> str:
     return sha256(f"{organizer}/{about}".encode()).hexdigest()[:32]

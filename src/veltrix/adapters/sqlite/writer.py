@@ -36,7 +36,7 @@ CHECKPOINT_ROWS: Final = 6_000
 
 # After these errors the WAL certainly has no commit record. After any other error of a COMMIT, above all a
 # failed fsync, it may have one, which a restart would apply.
-_SURELY_NOT: Final = frozenset(
+_NOT_COMMITTED_CODES: Final = frozenset(
     {sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED, sqlite3.SQLITE_FULL, sqlite3.SQLITE_NOMEM}
     | {sqlite3.SQLITE_AUTH, sqlite3.SQLITE_INTERRUPT, sqlite3.SQLITE_READONLY}
 )
@@ -49,7 +49,7 @@ _Job = Callable[[], PortError | None]
 Work = Callable[[sqlite3.Connection], object]
 
 
-class Forbidden(Rejected):
+class ConstraintViolation(Rejected):
     """A constraint or a trigger's RAISE refused the statement; the message is SQLite's."""
 
 
@@ -71,11 +71,11 @@ def rows_statement(
     It is padded with ignored rows to one of a few sizes. A connection caches prepared statements, and one for
     every batch size would take a hundred megabytes.
     """
-    width, size = len(rows[0]), _size_for(len(rows))
+    width, size = len(rows[0]), _padded_size(len(rows))
     assert size <= ROWS_MAX and size * width <= VALUES_MAX
     values = list(chain.from_iterable(rows))
     values += [NONE] * ((size - len(rows)) * width)
-    return _text(head, columns, width, size, tail), values
+    return _insert_sql(head, columns, width, size, tail), values
 
 
 def rows_statements(
@@ -85,7 +85,7 @@ def rows_statements(
     if not rows:
         return []
     batch_rows = min(ROWS_MAX, VALUES_MAX // len(rows[0]))
-    while _size_for(batch_rows) > batch_rows:
+    while _padded_size(batch_rows) > batch_rows:
         batch_rows -= batch_rows // 4
     return [
         rows_statement(head, rows[start : start + batch_rows], tail, columns)
@@ -93,14 +93,14 @@ def rows_statements(
     ]
 
 
-def _size_for(rows: int) -> int:
+def _padded_size(rows: int) -> int:
     """Round a row count up to a power of two, or to three quarters of one."""
     size = 1 << (rows - 1).bit_length()
     return size - size // 4 if rows <= size - size // 4 else size
 
 
 @lru_cache(maxsize=256)
-def _text(head: str, columns: str, width: int, size: int, tail: str) -> str:
+def _insert_sql(head: str, columns: str, width: int, size: int, tail: str) -> str:
     """Build the INSERT text. Cached, because prepared statements are looked up by this long string."""
     placeholders = f"({', '.join('?' * width)})"
     all_placeholders = ", ".join([placeholders] * size)
@@ -142,7 +142,7 @@ class Writer:
                 yield self.connection
             except (sqlite3.Error, OverflowError, UnicodeError) as error:
                 self.rollback()
-                raise self._refused(error) from error
+                raise self._to_port_error(error) from error
             except BaseException:
                 self.rollback()
                 raise
@@ -164,7 +164,7 @@ class Writer:
             try:
                 statements = prepared(self.connection)
             except (sqlite3.Error, MemoryError, OverflowError, UnicodeError, TypeError) as error:
-                raise self._refused(error) from error
+                raise self._to_port_error(error) from error
             failure = await _until_done(lambda done: self.run_soon(statements, done))
             if failure is not None:
                 raise failure
@@ -208,7 +208,7 @@ class Writer:
         if error is not None:
             raise error
 
-    def when_rested(self, callback: Callable[[], None]) -> bool:
+    def call_after_checkpoint(self, callback: Callable[[], None]) -> bool:
         """If a checkpoint is running, schedule `callback` for its end and return True."""
         if self._checkpointing is None:
             return False
@@ -238,7 +238,7 @@ class Writer:
         if rows - self._rows_seen >= CHECKPOINT_ROWS:
             self._rows_seen = rows
             self._checkpointing = asyncio.get_running_loop().create_future()
-            self._submit(self._checkpoint, self._checkpointed)
+            self._submit(self._checkpoint, self._on_checkpoint_done)
 
     def _submit(self, job: _Job, done: Done) -> None:
         if self._thread is None:
@@ -259,7 +259,7 @@ class Writer:
             with suppress(RuntimeError):  # the event loop is closed, so nobody waits for the result
                 loop.call_soon_threadsafe(done, outcome)
 
-    def _refused(self, error: Exception) -> PortError:
+    def _to_port_error(self, error: Exception) -> PortError:
         """Convert an error that was raised before the COMMIT to a `PortError`."""
         if isinstance(error, PortError):
             return error
@@ -275,7 +275,7 @@ class Writer:
                 work(self.connection)
         except Exception as error:  # report any error to the event loop and keep the thread alive
             self.rollback()
-            return self._refused(error)
+            return self._to_port_error(error)
         failure = self._run("COMMIT")
         if failure is not None:
             self.rollback()
@@ -295,16 +295,18 @@ class Writer:
         try:
             self.connection.execute(statement, values)
         except sqlite3.IntegrityError as error:
-            return Forbidden(str(error))
+            return ConstraintViolation(str(error))
         except (sqlite3.DataError, sqlite3.InterfaceError, OverflowError, UnicodeError) as error:
             return Rejected(f"{self._name} cannot store it: {error}")
         except (sqlite3.Error, MemoryError) as error:
             code = getattr(error, "sqlite_errorcode", -1) & 0xFF
-            if code in _SURELY_NOT or code == sqlite3.SQLITE_ERROR:  # the latter before anything was written
+            if (
+                code in _NOT_COMMITTED_CODES or code == sqlite3.SQLITE_ERROR
+            ):  # the latter before anything was written
                 return Unavailable(f"{self._name}: {error}")
             return OutcomeUnknown(f"{self._name}: {reason(error)}")
         except Exception as error:  # report any error to the event loop and keep the thread alive
-            return self._refused(error)
+            return self._to_port_error(error)
         return None
 
     def _checkpoint(self) -> PortError | None:
@@ -314,7 +316,7 @@ class Writer:
             _log.warning("checkpoint of %s failed: %s", self._name, error)
         return None
 
-    def _checkpointed(self, _: PortError | None) -> None:
+    def _on_checkpoint_done(self, _: PortError | None) -> None:
         done, self._checkpointing = self._checkpointing, None
         if done is not None:
             done.set_result(None)

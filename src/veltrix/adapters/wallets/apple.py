@@ -19,7 +19,7 @@ _BUSY: Final = 429
 _UNKNOWN_PHONE: Final = ("BadDeviceToken", "DeviceTokenNotForTopic", "Unregistered")
 
 
-class _Refused(msgspec.Struct):
+class _ErrorBody(msgspec.Struct):
     reason: str = ""
 
 
@@ -40,7 +40,7 @@ class ApplePushes:
         import httpx2
 
         try:
-            response = await self._connected().post(
+            response = await self._get_client().post(
                 f"{self._url}/3/device/{phone}", headers={"apns-topic": self._type}, content=b"{}"
             )
         except httpx2.HTTPError as error:
@@ -50,7 +50,7 @@ class ApplePushes:
         if response.status_code == _BUSY or response.is_server_error:
             raise Unavailable(f"Apple's push service is busy ({response.status_code})")
         try:
-            reason = msgspec.json.decode(response.content, type=_Refused).reason
+            reason = msgspec.json.decode(response.content, type=_ErrorBody).reason
         except msgspec.DecodeError:
             reason = ""
         if response.status_code == _GONE or reason in _UNKNOWN_PHONE:
@@ -63,7 +63,7 @@ class ApplePushes:
             await self._client.aclose()
             self._client = None
 
-    def _connected(self) -> httpx2.AsyncClient:
+    def _get_client(self) -> httpx2.AsyncClient:
         if self._client is None:
             tls = default_tls()
             tls.load_cert_chain(*self._files)

@@ -17,10 +17,10 @@ if TYPE_CHECKING:
 
 _SCOPE: Final = "https://www.googleapis.com/auth/wallet_object.issuer"
 _GRANT: Final = "urn:ietf:params:oauth:grant-type:jwt-bearer"
-_LASTS_S: Final = 3_600
-_EARLY_S: Final = 300
+_TOKEN_LIFETIME_S: Final = 3_600
+_RENEW_EARLY_S: Final = 300
 _UNAUTHORIZED: Final = 401
-_MISSING: Final = 404
+_NOT_FOUND: Final = 404
 _EXISTS: Final = 409
 _BUSY: Final = 429
 
@@ -33,7 +33,7 @@ class _Account(msgspec.Struct):
 
 class _Token(msgspec.Struct):
     access_token: str
-    expires_in: int = _LASTS_S
+    expires_in: int = _TOKEN_LIFETIME_S
 
 
 class GoogleObjects:
@@ -46,16 +46,16 @@ class GoogleObjects:
         self._clock = clock
         self._client: httpx2.AsyncClient | None = None
         self._token = ""
-        self._until_s = 0.0
+        self._renew_at_s = 0.0
 
     async def put(self, kind: str, content: Mapping[str, Any]) -> None:
         """Replace an object, or create it if it does not exist."""
         path = f"{self._url}/{kind}"
-        response = await self._ask("PUT", f"{path}/{content['id']}", content)
-        if response.status_code == _MISSING:
-            response = await self._ask("POST", path, content)
+        response = await self._authorized_request("PUT", f"{path}/{content['id']}", content)
+        if response.status_code == _NOT_FOUND:
+            response = await self._authorized_request("POST", path, content)
         if response.status_code == _EXISTS:  # another process was faster
-            response = await self._ask("PUT", f"{path}/{content['id']}", content)
+            response = await self._authorized_request("PUT", f"{path}/{content['id']}", content)
         if response.status_code == _BUSY or response.is_server_error:
             raise Unavailable(f"Google Wallet is busy ({response.status_code})")
         if response.is_error:
@@ -67,7 +67,7 @@ class GoogleObjects:
             await self._client.aclose()
             self._client = None
 
-    async def _ask(self, method: str, url: str, content: Mapping[str, Any]) -> httpx2.Response:
+    async def _authorized_request(self, method: str, url: str, content: Mapping[str, Any]) -> httpx2.Response:
         """Send a request, and retry once with a new access token after a 401."""
         response = await self._send(method, url, headers=await self._headers(), json=content)
         if response.status_code != _UNAUTHORIZED:
@@ -76,10 +76,10 @@ class GoogleObjects:
         return await self._send(method, url, headers=await self._headers(), json=content)
 
     async def _headers(self) -> dict[str, str]:
-        return {"authorization": f"Bearer {await self._access()}"}
+        return {"authorization": f"Bearer {await self._access_token()}"}
 
-    async def _access(self) -> str:
-        if self._token and self._clock.monotonic_s() < self._until_s:
+    async def _access_token(self) -> str:
+        if self._token and self._clock.monotonic_s() < self._renew_at_s:
             return self._token
         form = {"grant_type": _GRANT, "assertion": self._assertion()}
         response = await self._send("POST", self._account.token_uri, data=form)
@@ -90,7 +90,7 @@ class GoogleObjects:
         except msgspec.DecodeError:
             raise Rejected(f"Google does not let the service account in ({response.status_code})") from None
         self._token = token.access_token
-        self._until_s = self._clock.monotonic_s() + token.expires_in - _EARLY_S
+        self._renew_at_s = self._clock.monotonic_s() + token.expires_in - _RENEW_EARLY_S
         return self._token
 
     def _assertion(self) -> str:
@@ -99,7 +99,7 @@ class GoogleObjects:
 
         now_s, account = self._clock.now_ms() // 1000, self._account
         claims: dict[str, Any] = {"iss": account.client_email, "scope": _SCOPE, "aud": account.token_uri}
-        claims |= {"iat": now_s, "exp": now_s + _LASTS_S}
+        claims |= {"iat": now_s, "exp": now_s + _TOKEN_LIFETIME_S}
         return jwt.encode({"alg": "RS256"}, claims, RSAKey.import_key(account.private_key))
 
     async def _send(self, method: str, url: str, **options: Any) -> httpx2.Response:

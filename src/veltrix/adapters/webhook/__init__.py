@@ -2,6 +2,6 @@
 
 from veltrix.adapters.webhook.destinations import WebhookDestinations
 from veltrix.adapters.webhook.poster import WebhookPoster
-from veltrix.outbound.guard import Names
+from veltrix.outbound.guard import HostResolver
 
-__all__ = ["Names", "WebhookDestinations", "WebhookPoster"]
+__all__ = ["HostResolver", "WebhookDestinations", "WebhookPoster"]

@@ -10,46 +10,48 @@ from typing import Final
 from yarl import URL
 
 from veltrix.domain import limits
-from veltrix.outbound.addresses import Allowed, literal
-from veltrix.outbound.guard import Names
-from veltrix.ports.notification.channel import Finding, Unfit
+from veltrix.outbound.addresses import AddressPolicy, parse_ip_literal
+from veltrix.outbound.guard import HostResolver
+from veltrix.ports.notification.channel import UrlRejection, UrlRejectionReason
 
 _LOCAL: Final = re.compile(r"(?:.*\.)?(?:localhost|local|internal|localdomain)\.?", re.IGNORECASE)
-_UNWRITABLE: Final = re.compile(r"[\x00-\x20\x7f\\]")
+_INVALID_CHARACTERS: Final = re.compile(r"[\x00-\x20\x7f\\]")
 _PORT_MAX: Final = 65_535
 
 
 class WebhookDestinations:
     """Applies the rules of `outbound/guard.py`, and parses URLs with the same library as the client."""
 
-    def __init__(self, networks: Iterable[str] = (), *, names: Names | None = None) -> None:
-        self._allowed = Allowed(networks)
+    def __init__(self, networks: Iterable[str] = (), *, names: HostResolver | None = None) -> None:
+        self._allowed = AddressPolicy(networks)
         self._names = names
 
-    async def judge(self, url: str) -> Finding | None:
-        if _UNWRITABLE.search(url):
-            return Finding(Unfit.NO_URL)
+    async def judge(self, url: str) -> UrlRejection | None:
+        if _INVALID_CHARACTERS.search(url):
+            return UrlRejection(UrlRejectionReason.NO_URL)
         try:
             parsed = URL(url)
             host, port = parsed.host, parsed.port
         except ValueError:
-            return Finding(Unfit.NO_URL)
+            return UrlRejection(UrlRejectionReason.NO_URL)
         if parsed.scheme not in ("https", "http") or not host or not 0 < (port or 0) <= _PORT_MAX:
-            return Finding(Unfit.NO_URL)
+            return UrlRejection(UrlRejectionReason.NO_URL)
         if parsed.user is not None or parsed.password is not None:
-            return Finding(Unfit.CREDENTIALS)
+            return UrlRejection(UrlRejectionReason.CREDENTIALS)
         if "#" in url:
-            return Finding(Unfit.FRAGMENT)
-        addresses = await self._addresses(host)
+            return UrlRejection(UrlRejectionReason.FRAGMENT)
+        addresses = await self._resolve(host)
         for address in addresses:
             reason = self._allowed.refusal(address)
             if reason is not None:
-                return Finding(Unfit.NOT_PUBLIC, f"{address} ({reason})")
-        is_allowlisted = bool(addresses) and all(self._allowed.listed(address) for address in addresses)
+                return UrlRejection(UrlRejectionReason.NOT_PUBLIC, f"{address} ({reason})")
+        is_allowlisted = bool(addresses) and all(self._allowed.is_listed(address) for address in addresses)
         if parsed.scheme == "http" and not is_allowlisted:
-            return Finding(Unfit.NOT_HTTPS)
+            return UrlRejection(UrlRejectionReason.NOT_HTTPS)
         if not addresses and _LOCAL.fullmatch(host):
-            return Finding(Unfit.NOT_PUBLIC, f"{host} (a name of this machine or its network)")
+            return UrlRejection(
+                UrlRejectionReason.NOT_PUBLIC, f"{host} (a name of this machine or its network)"
+            )
         return None
 
     async def close(self) -> None:
@@ -58,12 +60,12 @@ class WebhookDestinations:
             await self._names.close()
             self._names = None
 
-    async def _addresses(self, host: str) -> list[str]:
+    async def _resolve(self, host: str) -> list[str]:
         """Return the host's IP addresses, or an empty list if it does not resolve in time."""
-        ip_literal = literal(host)
+        ip_literal = parse_ip_literal(host)
         if ip_literal is not None:
             return [ip_literal]
-        self._names = self._names or Names()
+        self._names = self._names or HostResolver()
         try:
             async with asyncio.timeout(limits.WEBHOOK_LOOKUP_S):
                 return await self._names.addresses(host)

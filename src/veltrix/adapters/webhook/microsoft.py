@@ -14,8 +14,8 @@ from urllib.parse import quote, urlencode
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.outbound.addresses import Allowed
-from veltrix.outbound.client import HttpClient, NotSent, Unanswered
+from veltrix.outbound.addresses import AddressPolicy
+from veltrix.outbound.client import HttpClient, NoResponse, NotSent
 from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.notification.accounts import AccountFault, MicrosoftApp, NoToken
 
@@ -39,7 +39,7 @@ class MicrosoftTokens:
         self, url: str, networks: Iterable[str], app: MicrosoftApp, secret: str, route: Route = DIRECT
     ) -> None:
         self._route = route
-        self._allowed = Allowed(networks)
+        self._allowed = AddressPolicy(networks)
         self._url = f"{url.rstrip('/')}/{quote(app.tenant, safe='')}/oauth2/v2.0/token"
         self._form = {
             "grant_type": "client_credentials",
@@ -66,8 +66,8 @@ class MicrosoftTokens:
             response = await client.request("POST", self._url, _FORM, urlencode(self._form).encode())
             if response.status in _REFUSED:
                 raise NoToken(AccountFault.OAUTH_APP, "check the tenant, the client ID and the client secret")
-            return msgspec.json.decode(response.beginning, type=_Token, strict=False)
-        except (NotSent, Unanswered, ValueError, msgspec.DecodeError) as error:
+            return msgspec.json.decode(response.body, type=_Token, strict=False)
+        except (NotSent, NoResponse, ValueError, msgspec.DecodeError) as error:
             raise NoToken(AccountFault.OAUTH_UNREACHABLE, str(error)) from None
         finally:
             await client.close()

@@ -8,12 +8,12 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from veltrix.adapters.webhook.answers import excerpt, meaning, retry_after_s
+from veltrix.adapters.webhook.responses import classify_status, excerpt, retry_after_s
 from veltrix.adapters.webhook.signing import BadSecret, signatures
 from veltrix.domain import limits
-from veltrix.outbound.addresses import Allowed
-from veltrix.outbound.client import HttpClient, NotSent, Unanswered
-from veltrix.outbound.guard import Names
+from veltrix.outbound.addresses import AddressPolicy
+from veltrix.outbound.client import HttpClient, NoResponse, NotSent
+from veltrix.outbound.guard import HostResolver
 from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.notification.channel import Attempt, Post, Sent
 
@@ -35,13 +35,13 @@ class WebhookPoster:
         networks: Iterable[str] = (),
         route: Route = DIRECT,
         *,
-        names: Names | None = None,
+        names: HostResolver | None = None,
         tls_context: ssl.SSLContext | None = None,
         timeout_s: float = limits.OUTBOUND_TIMEOUT_S,
         clock_s: Callable[[], float] = time.monotonic,
     ) -> None:
         self._client = HttpClient(
-            Allowed(networks), route, names=names, tls_context=tls_context, timeout_s=timeout_s
+            AddressPolicy(networks), route, names=names, tls_context=tls_context, timeout_s=timeout_s
         )
         self._clock_s = clock_s
 
@@ -67,9 +67,9 @@ class WebhookPoster:
             response = await self._client.request("POST", post.url, headers, post.body)
         except NotSent as error:
             return Attempt(Sent.NOT_SENT, str(error), latency_s=self._clock_s() - began_s)
-        except Unanswered as error:
+        except NoResponse as error:
             return Attempt(Sent.UNKNOWN, str(error), latency_s=self._clock_s() - began_s)
-        outcome = meaning(response.status)
+        outcome = classify_status(response.status)
         return Attempt(
             outcome,
             "" if outcome is Sent.ACCEPTED else f"answered {response.status}",
@@ -77,7 +77,7 @@ class WebhookPoster:
             if outcome is Sent.ACCEPTED
             else retry_after_s(response.retry_after, time.time()),
             code=response.status,
-            excerpt=excerpt(response.beginning),
+            excerpt=excerpt(response.body),
             latency_s=self._clock_s() - began_s,
             gone=response.status == _GONE,
         )

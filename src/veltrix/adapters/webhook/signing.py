@@ -23,7 +23,7 @@ V2A: Final = ".v2a"
 """The suffix of a key that signs `v2a`."""
 _SEED_BYTES: Final = 32
 _KEY_BYTES: Final = (_SEED_BYTES, 2 * _SEED_BYTES)  # the seed alone, or followed by the public key
-_KEYS_READY_MAX: Final = 1_024
+_KEY_CACHE_SIZE: Final = 1_024
 
 
 class BadSecret(ValueError):
@@ -49,7 +49,7 @@ def _signature(secret: str, endpoint: str, payload: bytes) -> str:
     return "v1," + base64.b64encode(mac.digest()).decode()
 
 
-@lru_cache(maxsize=_KEYS_READY_MAX)
+@lru_cache(maxsize=_KEY_CACHE_SIZE)
 def _key(secret: str) -> hmac.HMAC | Ed25519PrivateKey:
     """The key of a secret. Cached, because creating an HMAC takes longer than signing a short body."""
     prefix = next((candidate for candidate in (SYMMETRIC, PRIVATE) if secret.startswith(candidate)), None)

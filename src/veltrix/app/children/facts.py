@@ -33,7 +33,7 @@ _decode_replies: Final = msgspec.msgpack.Decoder(list[Reply]).decode
 _decode_batch: Final = msgspec.msgpack.Decoder(_Batch).decode
 
 
-class Outgoing:
+class FactEncoder:
     """Encodes replies and published batches in the main process."""
 
     def __init__(self) -> None:
@@ -74,7 +74,7 @@ class Outgoing:
         ]
 
 
-class Incoming:
+class FactDecoder:
     """Decodes replies and published batches in a child process."""
 
     def __init__(self) -> None:

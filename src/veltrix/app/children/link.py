@@ -20,7 +20,7 @@ from veltrix.ports.errors import Unavailable
 _log = get_logger("serve")
 
 _SIZE: Final = Struct("<I")
-_ANSWER: Final = ""
+_RESPONSE: Final = ""
 _ERROR: Final = "!"
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(list[tuple[str, int, Any]]).decode
@@ -37,12 +37,12 @@ class Link(asyncio.Protocol):
 
     def __init__(self, handlers: Mapping[str, Handler], ended: Callable[[], None]) -> None:
         self._handlers = handlers
-        self._ended = ended
+        self._on_lost = ended
         self._loop = asyncio.get_running_loop()
         self._received = bytearray()
-        self._waiting: list[tuple[str, int, Any]] = []
-        self._asked: dict[int, asyncio.Future[Any]] = {}
-        self._last = 0
+        self._outgoing: list[tuple[str, int, Any]] = []
+        self._pending_requests: dict[int, asyncio.Future[Any]] = {}
+        self._last_request_id = 0
         self._tasks: set[asyncio.Task[None]] = set()
         self._transport: asyncio.Transport | None = None
 
@@ -52,13 +52,13 @@ class Link(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         """Fail all pending requests and cancel running handlers."""
         self._transport = None
-        for future in self._asked.values():
+        for future in self._pending_requests.values():
             if not future.done():
                 future.set_exception(Unavailable("the other process has ended"))
-        self._asked.clear()
+        self._pending_requests.clear()
         for task in self._tasks:
             task.cancel()
-        self._ended()
+        self._on_lost()
 
     @property
     def unsent_bytes(self) -> int:
@@ -73,7 +73,7 @@ class Link(asyncio.Protocol):
 
     def tell(self, kind: str, value: Any) -> None:
         """Send a one-way message. Does nothing once the connection is lost."""
-        self._put((kind, 0, value))
+        self._enqueue((kind, 0, value))
 
     def ask(self, kind: str, value: Any) -> asyncio.Future[Any]:
         """Send a request. The returned future has the response, the handler's error, or `Unavailable`."""
@@ -81,9 +81,9 @@ class Link(asyncio.Protocol):
         if self._transport is None:
             future.set_exception(Unavailable("the other process has ended"))
             return future
-        self._last = request_id = self._last + 1
-        self._asked[request_id] = future
-        self._put((kind, request_id, value))
+        self._last_request_id = request_id = self._last_request_id + 1
+        self._pending_requests[request_id] = future
+        self._enqueue((kind, request_id, value))
         return future
 
     def data_received(self, data: bytes) -> None:
@@ -102,20 +102,20 @@ class Link(asyncio.Protocol):
         if offset:
             del received[:offset]
 
-    def _put(self, item: tuple[str, int, Any]) -> None:
-        if not self._waiting:
+    def _enqueue(self, item: tuple[str, int, Any]) -> None:
+        if not self._outgoing:
             self._loop.call_soon(self._flush)
-        self._waiting.append(item)
+        self._outgoing.append(item)
 
     def _flush(self) -> None:
-        if self._waiting and self._transport is not None:
-            content = _encode(self._waiting)
+        if self._outgoing and self._transport is not None:
+            content = _encode(self._outgoing)
             self._transport.write(_SIZE.pack(len(content)) + content)
-        self._waiting = []
+        self._outgoing = []
 
     def _handle(self, kind: str, request_id: int, value: Any) -> None:
-        if kind in (_ANSWER, _ERROR):
-            future = self._asked.pop(request_id, None)
+        if kind in (_RESPONSE, _ERROR):
+            future = self._pending_requests.pop(request_id, None)
             if future is None or future.done():
                 return
             if kind == _ERROR:
@@ -126,24 +126,24 @@ class Link(asyncio.Protocol):
         try:
             response = self._handlers[kind](value)
         except Exception as error:
-            self._failed(kind, request_id, error)
+            self._report_failure(kind, request_id, error)
             return
         if request_id and isinstance(response, Awaitable):
-            task = self._loop.create_task(self._answer(kind, request_id, response))
+            task = self._loop.create_task(self._respond(kind, request_id, response))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
         elif request_id:
-            self._put((_ANSWER, request_id, response))
+            self._enqueue((_RESPONSE, request_id, response))
 
-    async def _answer(self, kind: str, request_id: int, response: Awaitable[Any]) -> None:
+    async def _respond(self, kind: str, request_id: int, response: Awaitable[Any]) -> None:
         try:
-            self._put((_ANSWER, request_id, await response))
+            self._enqueue((_RESPONSE, request_id, await response))
         except Exception as error:
-            self._failed(kind, request_id, error)
+            self._report_failure(kind, request_id, error)
 
-    def _failed(self, kind: str, request_id: int, error: Exception) -> None:
+    def _report_failure(self, kind: str, request_id: int, error: Exception) -> None:
         if request_id:
-            self._put((_ERROR, request_id, pickled(error)))
+            self._enqueue((_ERROR, request_id, pickled(error)))
         else:
             _log.error("message_failed", kind=kind, error=f"{type(error).__name__}: {error}")
 
@@ -156,7 +156,7 @@ def unpickled(content: bytes) -> Any:
     return pickle.loads(content)  # noqa: S301 - both processes are parts of one platform
 
 
-class Far:
+class RemotePort:
     """Proxy that calls the async methods of a named port in the other process."""
 
     def __init__(self, link: Link, name: str) -> None:
@@ -171,7 +171,7 @@ class Far:
         return call
 
 
-async def call_near(ports: object, content: bytes) -> bytes:
+async def handle_remote_call(ports: object, content: bytes) -> bytes:
     """Run a call from a `RemotePort` on the local `ports`, and return the pickled result."""
     name, method, args, options = unpickled(content)
     return pickled(await getattr(getattr(ports, name), method)(*args, **options))

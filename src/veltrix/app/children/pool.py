@@ -31,7 +31,7 @@ class Child:
     serving: bool = False
     values: Values = field(default_factory=dict)
 
-    async def measure(self) -> None:
+    async def refresh_metrics(self) -> None:
         """Fetch the child's metrics into `values`, keeping the old ones on a timeout."""
         if self.serving:
             with suppress(TimeoutError, Unavailable):
@@ -75,13 +75,13 @@ class Pool:
             asyncio.create_task(self._keep_running(), name=f"{self._kind.name}-process/{number}")
             for number in range(self._count)
         ]
-        await self._reached(self._launched)
+        await self._wait_for(self._launched)
 
-    async def serving(self) -> bool:
+    async def wait_until_serving(self) -> bool:
         """Wait until a child is ready. Return False if the children fail to start."""
-        return await self._reached(self._ready)
+        return await self._wait_for(self._ready)
 
-    async def ended(self) -> None:
+    async def wait_until_ended(self) -> None:
         """Wait until the pool has stopped restarting all of its children."""
         await asyncio.wait(self._tasks)
 
@@ -105,7 +105,7 @@ class Pool:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    async def _reached(self, event: asyncio.Event) -> bool:
+    async def _wait_for(self, event: asyncio.Event) -> bool:
         """Wait until the event is set or a supervising task ends, and return whether it is set."""
         waiting = asyncio.create_task(event.wait())
         await asyncio.wait([waiting, *self._tasks], return_when=asyncio.FIRST_COMPLETED)

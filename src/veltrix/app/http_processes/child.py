@@ -15,15 +15,20 @@ from veltrix.adapters.memory import MemoryFeed
 from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sqlite import DocumentsFile, JournalFile
 from veltrix.adapters.system import SystemClock, SystemEntropy
-from veltrix.app.children.facts import Incoming
-from veltrix.app.children.inside import SharedDocuments, connected, inherited, ledger_and_vault
-from veltrix.app.children.link import Far, Handler, Link, unpickled
+from veltrix.app.children.bootstrap import (
+    SharedDocuments,
+    connect_to_parent,
+    inherited_socket,
+    open_ledger_and_vault,
+)
+from veltrix.app.children.facts import FactDecoder
+from veltrix.app.children.link import Handler, Link, RemotePort, unpickled
 from veltrix.app.data_directory import signer_of
 from veltrix.app.http_processes.messages import Setup, Status
 from veltrix.app.http_processes.shared_times import SharedTimes
-from veltrix.app.http_server import connections_of, open_to, served
+from veltrix.app.http_server import connections_of, serve_http, with_cors
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
-from veltrix.app.registration import RegistrationPorts, registration_of
+from veltrix.app.registration import RegistrationPorts, build_registration_service
 from veltrix.app.service_settings import registration_settings
 from veltrix.app.telemetry import embedded_metrics, tracer_of, watch_registration
 from veltrix.config import Config
@@ -37,7 +42,7 @@ _Append = tuple[bytes, str, asyncio.Future[Appended]]
 """A record's value and trace context, and the future for its log position."""
 
 
-class FarLog:
+class RemoteLog:
     """Proxy for the main process's log. Appends of one event loop iteration are sent as a batch."""
 
     def __init__(self, link: Link, identity: LogIdentity) -> None:
@@ -66,7 +71,7 @@ class FarLog:
                 response = self._link.ask(
                     "append", (partition, [(value, trace) for value, trace, _ in batch])
                 )
-                response.add_done_callback(partial(_appended, partition, batch))
+                response.add_done_callback(partial(_resolve_appends, partition, batch))
 
     async def bounds(self, partition: int) -> tuple[int, int]:
         """Return the partition's first offset and its next offset to write."""
@@ -82,7 +87,7 @@ class FarLog:
         """Do nothing, because the main process owns the log."""
 
 
-def _appended(partition: int, appends: Sequence[_Append], response: asyncio.Future[Any]) -> None:
+def _resolve_appends(partition: int, appends: Sequence[_Append], response: asyncio.Future[Any]) -> None:
     """Complete the futures of a batch of appends with their offsets, or with the error."""
     error = response.exception()
     first, append_ms = (0, 0) if error is not None else response.result()
@@ -95,7 +100,7 @@ def _appended(partition: int, appends: Sequence[_Append], response: asyncio.Futu
             done.set_exception(type(error)(str(error)))
 
 
-class FarReplies:
+class RemoteReplies:
     """Receives replies to commands from the main process."""
 
     def __init__(self, address: str) -> None:
@@ -121,7 +126,7 @@ class _HttpProcess:
         self._listeners = listeners
         self._times = times
         self._feed = MemoryFeed()
-        self._replies = FarReplies("")
+        self._replies = RemoteReplies("")
         self._metrics: Metrics = embedded_metrics(SystemClock())
         self._halted: dict[int, str] = {}
         self._status = Status({}, "", ())
@@ -129,13 +134,13 @@ class _HttpProcess:
 
     async def run(self, connection: int) -> None:
         """Serve until the main process requests a stop or exits."""
-        facts = Incoming()
+        facts = FactDecoder()
         handlers: dict[str, Handler] = {
             "replies": lambda content: self._replies.receive(facts.replies(content)),
             "facts": lambda content: self._feed.hand_out(facts.published(content)),
-            "status": lambda content: self._learn(unpickled(content)),
+            "status": lambda content: self._update_status(unpickled(content)),
         }
-        link = await connected(connection, handlers, self._metrics, self._stop)
+        link = await connect_to_parent(connection, handlers, self._metrics, self._stop)
         setup: Setup = unpickled(await link.ask("setup", None))
         logging = setup.config.logging
         configure(logging.level, logging.format, sys.stderr)
@@ -143,9 +148,9 @@ class _HttpProcess:
             await self._serve(link, setup, stack)
 
     async def _serve(self, link: Link, setup: Setup, stack: AsyncExitStack) -> None:
-        config, metrics = _share_of(setup.config, setup.share), self._metrics
+        config, metrics = _per_process_config(setup.config, setup.share), self._metrics
         self._replies.address = setup.address
-        self._learn(setup.status)
+        self._update_status(setup.status)
         connections = connections_of(config.http, metrics)
         settings = registration_settings(
             config,
@@ -162,18 +167,18 @@ class _HttpProcess:
             metrics_page=lambda accept: link.ask("metrics", accept),
             hot_events=lambda: _unpickled(link.ask("hot_events", None)),
         )
-        ports = await _ports(link, setup, self._feed, self._replies, stack)
+        ports = await _open_ports(link, setup, self._feed, self._replies, stack)
         tracer = tracer_of(config, "embedded", ports.clock, ports.entropy, metrics, stack)
-        service = registration_of(config, setup.port, ports, settings, metrics, tracer, stack)
+        service = build_registration_service(config, setup.port, ports, settings, metrics, tracer, stack)
         watch_registration(metrics, service)
         await service.start()
-        app = open_to(service.app, config.http.allowed_origins)
-        async with served(app, self._listeners, config.http.backlog, metrics, connections):
+        app = with_cors(service.app, config.http.allowed_origins)
+        async with serve_http(app, self._listeners, config.http.backlog, metrics, connections):
             link.tell("serving", None)
             await self._stop.wait()
             await service.stop()
 
-    def _learn(self, status: Status) -> None:
+    def _update_status(self, status: Status) -> None:
         self._status = status
         self._halted.clear()
         self._halted.update(status.halted)
@@ -183,11 +188,11 @@ async def _unpickled(response: asyncio.Future[Any]) -> Any:
     return unpickled(await response)
 
 
-async def _ports(
-    link: Link, setup: Setup, feed: MemoryFeed, replies: FarReplies, stack: AsyncExitStack
+async def _open_ports(
+    link: Link, setup: Setup, feed: MemoryFeed, replies: RemoteReplies, stack: AsyncExitStack
 ) -> RegistrationPorts:
     config, clock = setup.config, SystemClock()
-    ledger, vault = await ledger_and_vault(config.data.directory, link, clock, stack)
+    ledger, vault = await open_ledger_and_vault(config.data.directory, link, clock, stack)
     documents_file = DocumentsFile.for_reading(config.data.directory / "documents.db")
     stack.push_async_callback(documents_file.close)
     documents: Any = SharedDocuments(link, documents_file, config.data.directory)
@@ -195,10 +200,10 @@ async def _ports(
     stack.push_async_callback(journal.close)
 
     def remote(name: str) -> Any:
-        return Far(link, name)
+        return RemotePort(link, name)
 
     return RegistrationPorts(
-        log=FarLog(link, setup.identity),
+        log=RemoteLog(link, setup.identity),
         queries=ledger,
         vault=vault,
         feed=feed,
@@ -216,7 +221,7 @@ async def _ports(
     )
 
 
-def _share_of(config: Config, processes: int) -> Config:
+def _per_process_config(config: Config, processes: int) -> Config:
     """Return the configuration with the platform-wide limits divided among the processes."""
     http = config.http
     held, streams = (-(-total // processes) for total in (http.held_requests_max, http.streams_max))
@@ -229,7 +234,7 @@ def main() -> None:
     raise_file_limit()
 
     async def run() -> None:
-        process = _HttpProcess([inherited(descriptor) for descriptor in listeners], SharedTimes(times))
+        process = _HttpProcess([inherited_socket(descriptor) for descriptor in listeners], SharedTimes(times))
         await process.run(connection)
 
     run_on_fast_loop(run())

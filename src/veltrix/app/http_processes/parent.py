@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from veltrix.adapters.memory import MemoryReplies
-from veltrix.app.children.facts import Outgoing
-from veltrix.app.children.link import Handler, call_near, pickled
+from veltrix.app.children.facts import FactEncoder
+from veltrix.app.children.link import Handler, handle_remote_call, pickled
 from veltrix.app.children.pool import Child, Kind, Pool
 from veltrix.app.http_processes.messages import Setup, Status
 from veltrix.app.http_processes.shared_times import shared_file
-from veltrix.app.http_server import listen_beside
+from veltrix.app.http_server import reuse_port_socket
 from veltrix.app.notice_process.parent import NoticeProcess
 from veltrix.config import Config
 from veltrix.domain import limits
@@ -34,15 +34,15 @@ if TYPE_CHECKING:
 
 _log = get_logger("http_processes")
 
-_STATUS_S: Final = 1.0
-_BUSY_S: Final = 0.5
+_STATUS_INTERVAL_S: Final = 1.0
+_PEAK_WINDOW_S: Final = 0.5
 _UNSENT_MAX_BYTES: Final = 32 * 1024 * 1024
-_STOPPING_S: Final = 30.0
+_STOP_TIMEOUT_S: Final = 30.0
 _MODULE: Final = "veltrix.app.http_processes.child"
 
 
 @dataclass(frozen=True, slots=True)
-class Served:
+class ParentResources:
     """The main process's resources that HTTP processes use. `addresses` routes replies to them.
 
     `append_all` appends records to the log, and returns the position of the first one.
@@ -62,26 +62,26 @@ class OpenCommands:
     """Counts the commands of an HTTP process that have no reply yet."""
 
     _count: int = 0
-    _most: int = 0
-    _most_s: float = float("-inf")
+    _peak: int = 0
+    _peak_at_s: float = float("-inf")
 
     def add(self, now_s: float, count: int = 1) -> None:
         """Count newly received commands."""
         self._count += count
-        if self._count >= self._most or now_s - self._most_s > _BUSY_S:
-            self._most, self._most_s = self._count, now_s
+        if self._count >= self._peak or now_s - self._peak_at_s > _PEAK_WINDOW_S:
+            self._peak, self._peak_at_s = self._count, now_s
 
     def remove(self, count: int) -> None:
         """Subtract commands that have received a reply."""
         self._count = max(0, self._count - count)
 
-    def most(self, now_s: float) -> int:
+    def recent_peak(self, now_s: float) -> int:
         """Return the peak number of open commands in the last half second.
 
         Commands arrive in bursts, so the current count would understate the load. The peak expires, so a lost
         reply does not make an idle process look busy.
         """
-        return self._most if now_s - self._most_s <= _BUSY_S else 0
+        return self._peak if now_s - self._peak_at_s <= _PEAK_WINDOW_S else 0
 
 
 class HttpProcesses:
@@ -96,15 +96,23 @@ class HttpProcesses:
         self.notices = notices
         self._listener = listener
         self._count = count
-        self._served: asyncio.Future[Served] = asyncio.get_running_loop().create_future()
+        self._resources: asyncio.Future[ParentResources] = asyncio.get_running_loop().create_future()
         seed = {"PYTHONHASHSEED": str(int.from_bytes(os.urandom(4), "big"))}
-        kind = Kind("http", _MODULE, _STOPPING_S, self._handlers, self._ended, self._files, seed)
+        kind = Kind(
+            "http",
+            _MODULE,
+            _STOP_TIMEOUT_S,
+            self._handlers,
+            self._on_child_exit,
+            self._inherited_descriptors,
+            seed,
+        )
         self._pool = Pool(kind, count)
         self._commands: dict[str, OpenCommands] = {}
         self._tasks: list[asyncio.Task[None]] = []
         self._page: MergedPage | None = None
-        self._facts = Outgoing()
-        self._times = shared_file(directory)
+        self._facts = FactEncoder()
+        self._rate_limit_file = shared_file(directory)
 
     async def launch(self) -> None:
         """Start the processes, which wait for `offer`."""
@@ -112,28 +120,28 @@ class HttpProcesses:
         if self.notices is not None:
             await self.notices.pool.launch()
 
-    def offer(self, resources: Served) -> None:
+    def offer(self, resources: ParentResources) -> None:
         """Provide the resources that the children are waiting for, and start sending facts and status."""
-        self._served.set_result(resources)
+        self._resources.set_result(resources)
         self._tasks = [
             asyncio.create_task(self._publish(resources.ports.feed), name="http-processes/facts"),
-            asyncio.create_task(self._tell_status(resources), name="http-processes/status"),
+            asyncio.create_task(self._broadcast_status(resources), name="http-processes/status"),
         ]
 
     @property
     def held(self) -> int:
         """The approximate number of requests that are waiting for a decision."""
         now_s = time.monotonic()
-        return sum(commands.most(now_s) for commands in self._commands.values())
+        return sum(commands.recent_peak(now_s) for commands in self._commands.values())
 
     async def start(self) -> None:
         """Wait until a child serves requests. Raises `Unavailable` if none can start."""
-        if not await self._pool.serving():
+        if not await self._pool.wait_until_serving():
             raise Unavailable("no HTTP process can start; see the log")
 
     async def ended(self) -> None:
         """Wait until the pool has stopped restarting its processes."""
-        await self._pool.ended()
+        await self._pool.wait_until_ended()
 
     async def stop(self) -> None:
         """Stop the children after they finish their pending requests. Safe to call twice."""
@@ -142,34 +150,34 @@ class HttpProcesses:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         if self._tasks:
-            os.close(self._times)
+            os.close(self._rate_limit_file)
         self._tasks = []
 
     @contextmanager
-    def _files(self) -> Iterator[Sequence[int]]:
-        shared = self._times, self._listener.fileno()
-        extra_listener = listen_beside(self._listener) if self._count > 1 else None
+    def _inherited_descriptors(self) -> Iterator[Sequence[int]]:
+        shared = self._rate_limit_file, self._listener.fileno()
+        extra_listener = reuse_port_socket(self._listener) if self._count > 1 else None
         with extra_listener or nullcontext():  # close our copy, so that it closes with the child
             yield shared if extra_listener is None else (*shared, extra_listener.fileno())
 
-    def _ended(self, address: str, reason: str) -> None:
+    def _on_child_exit(self, address: str, reason: str) -> None:
         self._commands.pop(address, None)
-        if self._served.done():
-            self._served.result().addresses.pop(address, None)
+        if self._resources.done():
+            self._resources.result().addresses.pop(address, None)
         if reason:
             _log.error("http_process_ended", member=address, reason=reason)
 
-    def _senders(self) -> list[Child]:
+    def _notice_children(self) -> list[Child]:
         return [] if self.notices is None else list(self.notices.pool.children.values())
 
-    def _all(self) -> list[Child]:
-        return [*self._pool.children.values(), *self._senders()]
+    def _all_children(self) -> list[Child]:
+        return [*self._pool.children.values(), *self._notice_children()]
 
     def _handlers(self, address: str) -> Mapping[str, Handler]:
         commands = self._commands[address] = OpenCommands()
 
         async def setup(_: Any) -> bytes:
-            resources = await asyncio.shield(self._served)
+            resources = await asyncio.shield(self._resources)
             replies = MemoryReplies(address, resources.addresses)
             replies.listen(lambda batch: self._reply(address, batch))
             log = resources.ports.log.identity
@@ -181,21 +189,21 @@ class HttpProcesses:
             partition, items = value
             commands.add(time.monotonic(), len(items))
             records = [Record(command, trace, address) for command, trace in items]
-            appended = await self._served.result().append_all(partition, records)
+            appended = await self._resources.result().append_all(partition, records)
             return appended.offset, appended.append_ms
 
         async def bounds(partition: int) -> tuple[int, int]:
-            return await self._served.result().ports.log.bounds(partition)
+            return await self._resources.result().ports.log.bounds(partition)
 
         async def read(arguments: Sequence[Any]) -> list[tuple[Any, ...]]:
-            return [astuple(record) for record in await self._served.result().ports.log.read(*arguments)]
+            return [astuple(record) for record in await self._resources.result().ports.log.read(*arguments)]
 
         async def call(content: bytes) -> bytes:
-            result: bytes = await call_near(self._served.result().ports, content)
+            result: bytes = await handle_remote_call(self._resources.result().ports, content)
             return result
 
         def hot_events(_: Any) -> bytes:
-            return pickled(self._served.result().metrics.hot.document(limits.HOT_EVENTS_SHOWN))
+            return pickled(self._resources.result().metrics.hot.document(limits.HOT_EVENTS_SHOWN))
 
         return {
             "setup": setup,
@@ -216,25 +224,29 @@ class HttpProcesses:
     async def _publish(self, feed: Feed) -> None:
         """Forward published facts to the children. A slow child is skipped, and later notices the gap."""
         async for batch in feed.subscribe():
-            for child in self._senders():
+            for child in self._notice_children():
                 if child.link.unsent_bytes < _UNSENT_MAX_BYTES:
                     child.link.tell("held", self.held)
-            recipients = [child for child in self._all() if child.link.unsent_bytes < _UNSENT_MAX_BYTES]
+            recipients = [
+                child for child in self._all_children() if child.link.unsent_bytes < _UNSENT_MAX_BYTES
+            ]
             contents = self._facts.published(batch, [child.address for child in recipients])
             for child, content in zip(recipients, contents, strict=True):
                 child.link.tell("facts", content)
 
-    async def _tell_status(self, resources: Served) -> None:
+    async def _broadcast_status(self, resources: ParentResources) -> None:
         while True:
-            await asyncio.sleep(_STATUS_S)
+            await asyncio.sleep(_STATUS_INTERVAL_S)
             content = pickled(resources.status())
             for child in self._pool.children.values():
                 child.link.tell("status", content)
 
     async def _metrics(self, accept: str) -> tuple[bytes, str]:
         """The metrics of all processes, added up."""
-        resources = self._served.result()
-        await asyncio.gather(*(child.measure() for child in self._all()))
+        resources = self._resources.result()
+        await asyncio.gather(*(child.refresh_metrics() for child in self._all_children()))
         if self._page is None:
-            self._page = MergedPage(resources.metrics, lambda: [child.process.pid for child in self._all()])
-        return self._page.render(accept, {child.address: child.values for child in self._all()})
+            self._page = MergedPage(
+                resources.metrics, lambda: [child.process.pid for child in self._all_children()]
+            )
+        return self._page.render(accept, {child.address: child.values for child in self._all_children()})

@@ -13,10 +13,10 @@ from typing import Final
 
 from veltrix.domain import limits
 
-_PLACES: Final = 8
+_SLOTS_PER_BUCKET: Final = 8
 """The number of slots in which a given key can be stored."""
-_GROUPS: Final = 1 << (limits.RATE_ADDRESSES_MAX // _PLACES).bit_length()
-_SIZE: Final = _GROUPS * _PLACES * 8
+_BUCKETS: Final = 1 << (limits.RATE_ADDRESSES_MAX // _SLOTS_PER_BUCKET).bit_length()
+_ARRAY_BYTES: Final = _BUCKETS * _SLOTS_PER_BUCKET * 8
 
 
 class SharedTimes:
@@ -26,24 +26,24 @@ class SharedTimes:
     """
 
     def __init__(self, file: int) -> None:
-        self._memory = mmap.mmap(file, 2 * _SIZE)
+        self._memory = mmap.mmap(file, 2 * _ARRAY_BYTES)
         view = memoryview(self._memory)
-        self._keys = view[:_SIZE].cast("q")
-        self._times = view[_SIZE:].cast("d")
+        self._keys = view[:_ARRAY_BYTES].cast("q")
+        self._times = view[_ARRAY_BYTES:].cast("d")
 
     def get(self, key: str, default: float) -> float:
         key_hash = hash(key) or 1
-        first = (key_hash % _GROUPS) * _PLACES
-        for slot in range(first, first + _PLACES):
+        first = (key_hash % _BUCKETS) * _SLOTS_PER_BUCKET
+        for slot in range(first, first + _SLOTS_PER_BUCKET):
             if self._keys[slot] == key_hash:
                 return self._times[slot]
         return default
 
     def put(self, key: str, time_s: float) -> None:
         key_hash = hash(key) or 1
-        first = (key_hash % _GROUPS) * _PLACES
+        first = (key_hash % _BUCKETS) * _SLOTS_PER_BUCKET
         target = first
-        for slot in range(first, first + _PLACES):
+        for slot in range(first, first + _SLOTS_PER_BUCKET):
             if self._keys[slot] == key_hash:
                 target = slot
                 break
@@ -64,9 +64,9 @@ def shared_file(directory: Path) -> int:
     """
     if hasattr(os, "memfd_create"):
         file = os.memfd_create("veltrix-rate-limits")
-        os.ftruncate(file, 2 * _SIZE)
+        os.ftruncate(file, 2 * _ARRAY_BYTES)
         return file
     with tempfile.TemporaryFile(dir=directory) as temporary:
-        temporary.write(bytes(2 * _SIZE))
+        temporary.write(bytes(2 * _ARRAY_BYTES))
         temporary.flush()
         return os.dup(temporary.fileno())

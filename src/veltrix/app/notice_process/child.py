@@ -12,58 +12,58 @@ from typing import Any, Final
 from veltrix.adapters.memory import MemoryFeed
 from veltrix.adapters.sqlite import SqliteNotices
 from veltrix.adapters.system import SystemClock, SystemEntropy
-from veltrix.app.children.facts import Incoming
-from veltrix.app.children.inside import connected, ledger_and_vault
-from veltrix.app.children.link import Far, Handler, unpickled
+from veltrix.app.children.bootstrap import connect_to_parent, open_ledger_and_vault
+from veltrix.app.children.facts import FactDecoder
+from veltrix.app.children.link import Handler, RemotePort, unpickled
 from veltrix.app.data_directory import signer_of
-from veltrix.app.http_server import steady_loop
-from veltrix.app.notification import NoticePorts, notification_of
+from veltrix.app.http_server import monitored_event_loop
+from veltrix.app.notification import NoticePorts, build_notification_service
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
 from veltrix.app.service_settings import channel_of
 from veltrix.app.telemetry import embedded_metrics, tracer_of
 from veltrix.observability.logging import configure
 
-_HELD_S: Final = 0.5
+_COUNT_TTL_S: Final = 0.5
 
 
 @dataclass(slots=True)
-class Held:
+class HeldRequestCount:
     """The number of requests waiting for a decision, as last reported by the main process.
 
     Every batch of facts comes with a report, so a stale count means that no request is waiting.
     """
 
     _count: int = 0
-    _told_s: float = float("-inf")
+    _updated_s: float = float("-inf")
 
-    def tell(self, count: int, now_s: float) -> None:
-        self._count, self._told_s = count, now_s
+    def update(self, count: int, now_s: float) -> None:
+        self._count, self._updated_s = count, now_s
 
     def count(self, now_s: float) -> int:
         """Return the last reported count, or 0 if it is stale."""
-        return self._count if now_s - self._told_s <= _HELD_S else 0
+        return self._count if now_s - self._updated_s <= _COUNT_TTL_S else 0
 
 
 async def _run(connection: int) -> None:
     """Plan and send notices until the main process requests a stop or exits."""
     clock, entropy = SystemClock(), SystemEntropy()
-    metrics, feed, facts, held = embedded_metrics(clock), MemoryFeed(), Incoming(), Held()
+    metrics, feed, facts, held = embedded_metrics(clock), MemoryFeed(), FactDecoder(), HeldRequestCount()
     stop = asyncio.Event()
     handlers: dict[str, Handler] = {
         "facts": lambda content: feed.hand_out(facts.published(content)),
-        "held": lambda count: held.tell(count, time.monotonic()),
+        "held": lambda count: held.update(count, time.monotonic()),
     }
-    link = await connected(connection, handlers, metrics, stop)
+    link = await connect_to_parent(connection, handlers, metrics, stop)
     config, port = unpickled(await link.ask("setup", None))
     configure(config.logging.level, config.logging.format, sys.stderr)
 
     def remote(name: str) -> Any:
-        return Far(link, name)
+        return RemotePort(link, name)
 
     async with AsyncExitStack() as stack:
         channel = channel_of(config)
         stack.push_async_callback(channel.close)
-        ledger, vault = await ledger_and_vault(config.data.directory, link, clock, stack)
+        ledger, vault = await open_ledger_and_vault(config.data.directory, link, clock, stack)
         notices = await SqliteNotices.open(config.data.directory / "notices.db", clock=clock)
         stack.push_async_callback(notices.close)
         ports = NoticePorts(
@@ -71,11 +71,11 @@ async def _run(connection: int) -> None:
             *(clock, entropy, signer_of(config)),
         )
         tracer = tracer_of(config, "embedded", clock, entropy, metrics, stack)
-        service = notification_of(
+        service = build_notification_service(
             config, port, ports, lambda: held.count(time.monotonic()), metrics, tracer, stack
         )
         await service.start()
-        async with steady_loop(metrics):
+        async with monitored_event_loop(metrics):
             link.tell("serving", None)
             await stop.wait()
             await service.stop()

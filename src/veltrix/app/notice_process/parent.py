@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from veltrix.app.children.link import Handler, call_near, pickled
+from veltrix.app.children.link import Handler, handle_remote_call, pickled
 from veltrix.app.children.pool import Kind, Pool
 from veltrix.config import Config
 from veltrix.domain import limits
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 _log = get_logger("notification")
 
-_STOPPING_S: Final = 2 * (limits.DRAIN_MAX_S + limits.BACKOFF_MAX_S)
+_STOP_TIMEOUT_S: Final = 2 * (limits.DRAIN_MAX_S + limits.BACKOFF_MAX_S)
 """The longest time that the service may need to stop planning and then stop sending."""
 
 
@@ -27,7 +27,7 @@ class NoticeProcess:
 
     def __init__(self) -> None:
         module = "veltrix.app.notice_process.child"
-        self.pool = Pool(Kind("notices", module, _STOPPING_S, self._handlers, _ended), 1)
+        self.pool = Pool(Kind("notices", module, _STOP_TIMEOUT_S, self._handlers, _on_child_exit), 1)
         self._setup = b""
         self._ports: RegistrationPorts | None = None
         self._started = asyncio.Event()
@@ -39,7 +39,7 @@ class NoticeProcess:
     async def start(self) -> None:
         """Let the child start working; until then it reads no vault keys. Raises `Unavailable` on failure."""
         self._started.set()
-        if not await self.pool.serving():
+        if not await self.pool.wait_until_serving():
             raise Unavailable("the process for notices cannot start; see the log")
 
     async def stop(self) -> None:
@@ -51,9 +51,9 @@ class NoticeProcess:
             await self._started.wait()
             return self._setup
 
-        return {"setup": setup, "call": lambda content: call_near(self._ports, content)}
+        return {"setup": setup, "call": lambda content: handle_remote_call(self._ports, content)}
 
 
-def _ended(address: str, reason: str) -> None:
+def _on_child_exit(address: str, reason: str) -> None:
     if reason:
         _log.error("notice_process_ended", member=address, reason=reason)

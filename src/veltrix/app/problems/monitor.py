@@ -27,19 +27,19 @@ class ProblemMonitor:
     def __init__(self, checks: Checks, diagnose_process: Callable[[], Iterable[Diagnosis]]) -> None:
         self._checks = checks
         self._diagnose_process = diagnose_process
-        self._found: dict[ProblemKind, list[Diagnosis]] = {}
+        self._results: dict[ProblemKind, list[Diagnosis]] = {}
 
-    def found(self) -> list[Diagnosis]:
+    def check_results(self) -> list[Diagnosis]:
         """The latest results of the checks."""
-        return [problem for problems in self._found.values() for problem in problems]
+        return [problem for problems in self._results.values() for problem in problems]
 
     def diagnose(self) -> list[Diagnosis]:
         """All current problems, each once."""
-        return list(dict.fromkeys([*self._diagnose_process(), *self.found()]))
+        return list(dict.fromkeys([*self._diagnose_process(), *self.check_results()]))
 
     def is_unknown(self, kind: ProblemKind) -> bool:
         """Whether the check of this kind has had no result since the start."""
-        return kind in self._checks and kind not in self._found
+        return kind in self._checks and kind not in self._results
 
     async def run(self) -> None:
         """Repeat the checks until cancelled. A slow check delays no other."""
@@ -48,7 +48,7 @@ class ProblemMonitor:
     async def _repeat(self, kind: ProblemKind) -> None:
         while True:
             try:
-                self._found[kind] = [problem async for problem in self._checks[kind]()]
+                self._results[kind] = [problem async for problem in self._checks[kind]()]
             except (PortError, OSError) as error:  # the last result stays
                 _log.debug("not_checked", error=str(error))
             except Exception:

@@ -107,7 +107,7 @@ class PaymentCheck:
                 continue
             self._failing.add(organizer)
             try:
-                await self._providers[account.provider].check(account.opened)
+                await self._providers[account.provider].check(account.credentials)
             except Rejected:
                 yield Diagnosis(
                     ProblemKind.PAYMENTS,

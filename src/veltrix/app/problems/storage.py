@@ -76,10 +76,10 @@ class StorageChecks:
         now_ms, cause = self._clock.now_ms(), status.error or "no error"
         remedy = "check the storage in replica.url, its credentials, and the network to it"
         if now_ms - status.emptied_ms < limits.REPLICA_EMPTIED_S * 1000:
-            problem = f"the replica was deleted: noticed at {_time(status.emptied_ms)}"
+            problem = f"the replica was deleted: noticed at {_format_time(status.emptied_ms)}"
             remedy = "find out what deleted it. Veltrix uploads a new copy, but earlier times are lost"
         elif now_ms - status.synced_ms > limits.REPLICA_BEHIND_S * 1000:
-            problem = f"the replica is behind: {replica_evidence(status)} ({cause})"
+            problem = f"the replica is behind: {describe_replica(status)} ({cause})"
         elif status.restore_error:
             problem = f"the replica could not be restored on trial: {status.restore_error}"
             remedy = "run veltrix backup, and restart Veltrix, which uploads a new copy and tries again"
@@ -90,14 +90,15 @@ class StorageChecks:
         yield Diagnosis(ProblemKind.REPLICA, problem, remedy)
 
 
-def replica_evidence(status: Status) -> str:
+def describe_replica(status: Status) -> str:
     if not status.synced_ms:
         return "no complete copy yet"
-    trial = f"last restored on trial {_time(status.restored_ms)}"
+    trial = f"last restored on trial {_format_time(status.restored_ms)}"
     return (
-        f"complete until {_time(status.synced_ms)}, {trial if status.restored_ms else 'no trial restore yet'}"
+        f"complete until {_format_time(status.synced_ms)}, "
+        f"{trial if status.restored_ms else 'no trial restore yet'}"
     )
 
 
-def _time(at_ms: int) -> str:
+def _format_time(at_ms: int) -> str:
     return time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(at_ms / 1000))

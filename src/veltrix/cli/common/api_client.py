@@ -27,16 +27,16 @@ Key = Annotated[
 URL_DEFAULT: Final = "http://127.0.0.1:8080"
 
 
-def ask(method: str, path: str, url: str, key: str, body: Any = None) -> Any:
+def request_json(method: str, path: str, url: str, key: str, body: Any = None) -> Any:
     """Send a request and return the JSON response, or None. Raises `Failure` with the platform's error."""
     import json
 
-    with _answered(method, path, url, key, body) as response:
+    with _open_response(method, path, url, key, body) as response:
         raw = response.read()
     return json.loads(raw) if raw else None
 
 
-def ask_lines(path: str, url: str, key: str) -> Iterator[Any]:
+def stream_json_lines(path: str, url: str, key: str) -> Iterator[Any]:
     """Yield the JSON lines of a response as they arrive.
 
     Raises `Failure` on an error, or if the last line does not mark the response as `complete`.
@@ -46,7 +46,7 @@ def ask_lines(path: str, url: str, key: str) -> Iterator[Any]:
     from veltrix.cli.common.failures import Failure
 
     complete = False
-    with _answered("GET", path, url, key, None) as response:
+    with _open_response("GET", path, url, key, None) as response:
         for raw in response:
             line = json.loads(raw)
             complete = bool(line.get("complete"))
@@ -56,7 +56,7 @@ def ask_lines(path: str, url: str, key: str) -> Iterator[Any]:
 
 
 @contextmanager
-def _answered(method: str, path: str, url: str, key: str, body: Any) -> Iterator[IO[bytes]]:
+def _open_response(method: str, path: str, url: str, key: str, body: Any) -> Iterator[IO[bytes]]:
     """Send a request and yield the response body as a stream. Raises `Failure`."""
     import json
     import urllib.error
@@ -82,12 +82,12 @@ def _answered(method: str, path: str, url: str, key: str, body: Any) -> Iterator
             yield response
     except urllib.error.HTTPError as error:
         with error:
-            raise _refused(error.code, error.read()) from None
+            raise _failure_from_response(error.code, error.read()) from None
     except (OSError, ValueError) as error:
         raise Failure(f"cannot reach {base}: {error}", "check that it runs, and --url") from None
 
 
-def _refused(status: int, raw: bytes) -> Exception:
+def _failure_from_response(status: int, raw: bytes) -> Exception:
     import json
 
     from veltrix.cli.common.failures import Failure

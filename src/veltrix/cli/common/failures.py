@@ -55,7 +55,7 @@ _SYSTEM_ERRORS: Final[dict[int, _Message]] = {
 _NO_MEMORY: Final = Failure(
     "there is not enough memory", "stop other programs, or raise the limit (ulimit -v, MemoryMax in systemd)"
 )
-_NO_MEMORY_SAID: Final = ("can't start new thread", "failed to map segment from shared object")
+_NO_MEMORY_MESSAGES: Final = ("can't start new thread", "failed to map segment from shared object")
 _DATABASE_ERRORS: Final = (
     ("disk is full", "the disk is full", "free some space; no acknowledged data is lost"),
     ("no space left", "the disk is full", "free some space; no acknowledged data is lost"),
@@ -73,7 +73,7 @@ _DATABASE_ERRORS: Final = (
 )
 
 
-NAME_THE_DATA: Final = "set the data directory with --data, or a configuration file with --config"
+DATA_OPTION_REMEDY: Final = "set the data directory with --data, or a configuration file with --config"
 
 
 def no_data(directory: Path, name: str) -> Failure:
@@ -93,42 +93,42 @@ def no_data(directory: Path, name: str) -> Failure:
             f"put it back from a backup; if it is lost, run: {restore_command}",
             ExitCode.USAGE,
         )
-    return Failure(f"there is no data in {directory}", NAME_THE_DATA, ExitCode.USAGE)
+    return Failure(f"there is no data in {directory}", DATA_OPTION_REMEDY, ExitCode.USAGE)
 
 
 def explain(error: BaseException) -> Failure | None:
     """Convert a known error to a `Failure`. Return None for an unexpected one."""
     if isinstance(error, Failure):
         return error
-    if isinstance(error, MemoryError) or str(error).endswith(_NO_MEMORY_SAID):
+    if isinstance(error, MemoryError) or str(error).endswith(_NO_MEMORY_MESSAGES):
         return _NO_MEMORY
     if isinstance(error, OSError):
-        return _of_system(error)
+        return _from_os_error(error)
     if isinstance(error, ExceptionGroup):
         known = [explain(inner) for inner in error.exceptions]
         return known[0] if all(known) else None
     if type(error).__module__.startswith("sqlite3"):
-        return _of_database(str(error))
-    return _of_ours(error)
+        return _from_database_message(str(error))
+    return _from_veltrix_error(error)
 
 
-def _of_ours(error: BaseException) -> Failure | None:
+def _from_veltrix_error(error: BaseException) -> Failure | None:
     """Convert errors of Veltrix, whose text includes the remedy."""
     from veltrix.config import ConfigError
     from veltrix.ports.errors import PortError
 
     if isinstance(error, ConfigError):
-        return Failure(listed(error), "", ExitCode.USAGE)
+        return Failure(format_config_error(error), "", ExitCode.USAGE)
     if isinstance(error, PortError):
         text = str(error) or type(error).__name__
-        known = None if "; " in text or ". " in text else _of_database(text)
+        known = None if "; " in text or ". " in text else _from_database_message(text)
         if known is None:
             return Failure(text)
         return Failure(text if ": " in text else known.message, known.remedy)  # driver errors lack a remedy
     return None
 
 
-def listed(error: Exception) -> str:
+def format_config_error(error: Exception) -> str:
     """All problems of a configuration, one per line."""
     problems = str(error).splitlines()
     if len(problems) == 1:
@@ -137,16 +137,18 @@ def listed(error: Exception) -> str:
     return f"The configuration is invalid: {len(problems)} problems.\n{lines}"
 
 
-def _of_system(error: OSError) -> Failure | None:
+def _from_os_error(error: OSError) -> Failure | None:
     known_error = _SYSTEM_ERRORS.get(error.errno or 0)
     if type(error).__name__ == "gaierror":
         return Failure(f"a host name cannot be resolved ({error.strerror})", "check http.host")
     if known_error is None:
         return None
     if isinstance(error, PermissionError) and error.filename:
-        from veltrix.adapters.sqlite.faults import whose
+        from veltrix.adapters.sqlite.faults import permission_advice
 
-        return Failure(f"{error.filename} {known_error.message}", whose(Path(str(error.filename)).absolute()))
+        return Failure(
+            f"{error.filename} {known_error.message}", permission_advice(Path(str(error.filename)).absolute())
+        )
     subject = str(error.filename) if error.filename else _SUBJECTS.get(error.errno or 0, "something")
     return Failure(f"{subject} {known_error.message}", known_error.remedy)
 
@@ -165,7 +167,7 @@ _SUBJECTS: Final = {
 }
 
 
-def _of_database(text: str) -> Failure | None:
+def _from_database_message(text: str) -> Failure | None:
     for part, message, remedy in _DATABASE_ERRORS:
         if part in text.lower():
             return Failure(message, remedy)
@@ -208,7 +210,7 @@ def report(error: BaseException, arguments: list[str]) -> Path | None:
     return None
 
 
-def tell(failure: Failure) -> None:
+def print_failure(failure: Failure) -> None:
     """Print an error on standard error."""
     from veltrix.cli.common.output import console, escape
 
@@ -216,17 +218,17 @@ def tell(failure: Failure) -> None:
     console(stderr=True).print(f"[bold red]Error:[/] {escape(failure.message)}{remedy}", soft_wrap=True)
 
 
-def tell_crash(error: BaseException, arguments: list[str]) -> None:
+def print_crash(error: BaseException, arguments: list[str]) -> None:
     """Print a short message with the path of the crash report, and the traceback if configured."""
     path = report(error, arguments)
     where = f"A report is in {path}" if path else "No report could be written"
     name = f"{type(error).__module__}.{type(error).__qualname__}".removeprefix("builtins.")
-    tell(Failure(f"Unexpected error ({name}). {where}"))
-    if Wanted.tracebacks:
+    print_failure(Failure(f"Unexpected error ({name}). {where}"))
+    if ErrorOutput.tracebacks:
         traceback.print_exception(error, file=sys.stderr)
 
 
-class Wanted:
+class ErrorOutput:
     """Process-wide options for printing errors, set from the configuration."""
 
     tracebacks: bool = False

@@ -42,7 +42,7 @@ def configured(
     isolate_trial: bool = True,
 ) -> Loaded:
     """Load the configuration with these options; raises `ConfigError`."""
-    from veltrix.cli.common.failures import Wanted
+    from veltrix.cli.common.failures import ErrorOutput
     from veltrix.config import load
     from veltrix.config.trial import is_trial, isolated
 
@@ -57,7 +57,7 @@ def configured(
         from veltrix.cli.common.file_ownership import hand_over_at_exit
 
         hand_over_at_exit(loaded.config.data.directory)
-    Wanted.tracebacks = loaded.config.logging.tracebacks
+    ErrorOutput.tracebacks = loaded.config.logging.tracebacks
     if isolate_trial and is_trial(loaded.config):
         remark = "this is a trial copy, which contacts no mail server, payment provider or other service"
         return replace(loaded, config=isolated(loaded.config), remarks=(remark,))
@@ -68,7 +68,7 @@ SERVED_FROM: Final = (Path("/var/lib/veltrix"), Path("/etc/systemd/system/veltri
 """Paths that show that Veltrix is installed as a system service (docs/operators/index.md)."""
 
 
-def of_platform(file: Path | None, data: str | None) -> Config:
+def platform_config(file: Path | None, data: str | None) -> Config:
     """Load the configuration for a command that may create the data directory.
 
     Fails if the default directory has no data although a system service is installed. Otherwise the command
@@ -85,7 +85,7 @@ def of_platform(file: Path | None, data: str | None) -> Config:
     return config
 
 
-def running_at(config: Config) -> tuple[str, str]:
+def platform_urls(config: Config) -> tuple[str, str]:
     """Return the public and the local URL, preferring those that the server wrote to its lock file."""
     from veltrix.adapters.sqlite import published_urls
 

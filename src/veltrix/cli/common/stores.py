@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from veltrix.web.problems import Problem
 
 T = TypeVar("T")
-BY: Final = "command line"
+CLI_AUTHOR: Final = "command line"
 """Recorded as the author of admin actions."""
 
 
@@ -22,11 +22,11 @@ def with_notification_ports(config: Config, use: Callable[[NotificationPorts], A
     """Call `use` with the notification ports. Problems of the API become a `Failure`."""
     import asyncio
 
-    from veltrix.app.notification_ports import opened_notification_ports
+    from veltrix.app.notification_ports import open_notification_ports
     from veltrix.web.problems import Problem
 
     async def main() -> T:
-        async with opened_notification_ports(config) as ports:
+        async with open_notification_ports(config) as ports:
             try:
                 return await use(ports)
             except Problem as problem:

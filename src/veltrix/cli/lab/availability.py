@@ -39,18 +39,19 @@ def availability(
     Exit code 1 if one of the two is below 99.99 % in the first profile.
     """
     from veltrix.cli.common.output import console, print_json, print_table
-    from veltrix.lab.simulator.availability.profile import Malformed, load
+    from veltrix.lab.simulator.availability.profile import ProfileError, load
 
     try:
         profiles = [load(name) for name in faults or ("ha", "as-found")]
-    except Malformed as error:
+    except ProfileError as error:
         raise typer.BadParameter(str(error), param_hint="--faults") from None
-    outcomes = [(profile, _all(profile, seed, months, runs)) for profile in profiles]
+    outcomes = [(profile, _simulate_runs(profile, seed, months, runs)) for profile in profiles]
     variants = [
-        (title, _all(variant, seed, months, runs, slower)) for title, variant, slower in _varied(profiles[0])
+        (title, _simulate_runs(variant, seed, months, runs, slower))
+        for title, variant, slower in _what_if_variants(profiles[0])
     ]
     first = outcomes[0][1]
-    passed = _holds(first)
+    passed = _meets_target(first)
     if as_json:
         print_json(
             {
@@ -58,16 +59,16 @@ def availability(
                 "months": months,
                 "runs": runs,
                 "seed": seed,
-                "profiles": [_document(profile.title, outcome) for profile, outcome in outcomes],
-                "what_if": [_document(title, outcome) for title, outcome in variants],
+                "profiles": [_outcome_json(profile.title, outcome) for profile, outcome in outcomes],
+                "what_if": [_outcome_json(title, outcome) for title, outcome in variants],
             }
         )
     else:
-        print_table(_main(outcomes, months, runs))
+        print_table(_summary_table(outcomes, months, runs))
         for profile, outcome in outcomes:
-            print_table(_budget(profile, outcome))
+            print_table(_error_budget_table(profile, outcome))
         if variants:
-            print_table(_breaking(profiles[0], outcomes[0][1], variants))
+            print_table(_what_if_table(profiles[0], outcomes[0][1], variants))
         verdict = "PASS" if passed else "FAIL"
         console().print(
             f"VERDICT {verdict}: {_percent(first.accepted)} accepted, "
@@ -76,11 +77,11 @@ def availability(
     raise typer.Exit(ExitCode.OK if passed else ExitCode.NEGATIVE)
 
 
-def _holds(outcome: Outcome) -> bool:
+def _meets_target(outcome: Outcome) -> bool:
     return min(outcome.accepted, outcome.completed) >= TARGET
 
 
-def _all(profile: Profile, seed: int, months: float, runs: int, slower: float = 1.0) -> Outcome:
+def _simulate_runs(profile: Profile, seed: int, months: float, runs: int, slower: float = 1.0) -> Outcome:
     from veltrix.lab.simulator.availability.model import Outcome, simulate
 
     total = Outcome(0.0)
@@ -89,7 +90,7 @@ def _all(profile: Profile, seed: int, months: float, runs: int, slower: float = 
     return total
 
 
-def _varied(profile: Profile) -> list[tuple[str, Profile, float]]:
+def _what_if_variants(profile: Profile) -> list[tuple[str, Profile, float]]:
     from msgspec.structs import replace
 
     return [
@@ -121,7 +122,7 @@ def _table(title: str, first: str, *others: str) -> Table:
     return table
 
 
-def _main(outcomes: Rows, months: float, runs: int) -> Table:
+def _summary_table(outcomes: Rows, months: float, runs: int) -> Table:
     years = months * runs / 12
     table = _table(
         f"{runs:,} × {months:g} months ({years:,.0f} years), a light load",
@@ -147,7 +148,7 @@ def _main(outcomes: Rows, months: float, runs: int) -> Table:
     return table
 
 
-def _budget(profile: Profile, outcome: Outcome) -> Table:
+def _error_budget_table(profile: Profile, outcome: Outcome) -> Table:
     budget = max(1.0, outcome.commands * (1 - TARGET))
     table = _table(
         f"Where it goes: {profile.title}", "cause", "a month", "refused", "of the 0.01 %", "decided late"
@@ -169,19 +170,19 @@ def _budget(profile: Profile, outcome: Outcome) -> Table:
     return table
 
 
-def _breaking(profile: Profile, baseline: Outcome, variants: list[tuple[str, Outcome]]) -> Table:
+def _what_if_table(profile: Profile, baseline: Outcome, variants: list[tuple[str, Outcome]]) -> Table:
     table = _table(
         f"What would break it: {profile.title}", "", "accepted", "and decided within 1 s", "journeys", ""
     )
     for title, outcome in [("as it is", baseline), *variants]:
-        holds = "holds" if _holds(outcome) else "broken"
+        holds = "holds" if _meets_target(outcome) else "broken"
         table.add_row(
             title, _percent(outcome.accepted), _percent(outcome.in_time), _percent(outcome.completed), holds
         )
     return table
 
 
-def _document(title: str, outcome: Outcome) -> dict[str, Any]:
+def _outcome_json(title: str, outcome: Outcome) -> dict[str, Any]:
     from dataclasses import fields
 
     counts = {field.name: getattr(outcome, field.name) for field in fields(outcome)}

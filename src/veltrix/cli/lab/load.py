@@ -145,7 +145,7 @@ def load(  # noqa: PLR0913 - one parameter per CLI option
     options = _options(
         url=urls[0] if urls else "",
         also=tuple(urls[1:] if urls else ()),
-        api_key=_key(api_key, api_key_file),
+        api_key=_read_api_key(api_key, api_key_file),
         registrants=registrants,
         concurrency=concurrency,
         connections=connections,
@@ -160,7 +160,7 @@ def load(  # noqa: PLR0913 - one parameter per CLI option
         waitlist=waitlist or None,
         pools=pools,
         access_code=access_code,
-        mix=_mix(mix or [], singles_only),
+        mix=_parse_mix(mix or [], singles_only),
         tolerate_unanswered=tolerate_unanswered,
         json=as_json,
     )
@@ -212,7 +212,7 @@ def _options(**values: Any) -> LoadOptions:
         raise typer.BadParameter(str(error)) from None
 
 
-def _key(key: str | None, path: Path | None) -> str | None:
+def _read_api_key(key: str | None, path: Path | None) -> str | None:
     if path is None:
         return key
     if key is not None:
@@ -223,7 +223,7 @@ def _key(key: str | None, path: Path | None) -> str | None:
         raise typer.BadParameter(f"{path} cannot be read ({error})") from None
 
 
-def _mix(items: list[str], singles_only: bool) -> Mix:
+def _parse_mix(items: list[str], singles_only: bool) -> Mix:
     """Parse the `--mix` options into the shares of simulated user behaviours."""
     from veltrix.lab.load.options import SINGLES_ONLY, Mix
 

@@ -7,7 +7,13 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from veltrix.cli.cluster import DEFAULT_DIRECTORY, Directory, ProfileName, made_or_new, told
+from veltrix.cli.cluster import (
+    DEFAULT_DIRECTORY,
+    Directory,
+    ProfileName,
+    cluster_errors_as_failures,
+    open_or_create_cluster,
+)
 from veltrix.cli.cluster import app as cluster_app
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import Json
@@ -79,14 +85,14 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     from veltrix.lab.rehearsal import report
     from veltrix.lab.rehearsal.rehearse import Rehearsal
 
-    with told():
+    with cluster_errors_as_failures():
         _check_names(fault or [])
-        cluster, was_started = _cluster(directory.resolve(), profile, hosts, processing)
+        cluster, was_started = _ensure_cluster(directory.resolve(), profile, hosts, processing)
         results_file = cluster.directory / report.RESULTS_FILE
         results = report.read_results(results_file) if more else []
         if not more:
             results_file.unlink(missing_ok=True)
-        faults = _chosen(fault or [], cluster)
+        faults = _select_faults(fault or [], cluster)
         out, errors = console(), console(stderr=True)
 
         def record_result(result: Result) -> None:
@@ -100,7 +106,7 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
 
         try:
             rehearsal = Rehearsal(rate_per_s=rate, events=events)
-            run_on_fast_loop(_all(cluster, faults, repeat, rehearsal, print_step, record_result))
+            run_on_fast_loop(_run_faults(cluster, faults, repeat, rehearsal, print_step, record_result))
         finally:
             if was_started and not keep:
                 cluster.down()
@@ -108,10 +114,10 @@ def rehearse(  # noqa: PLR0913 - one parameter per CLI option
     setup_note = remark or f"`{plan.profile}`, {len(plan.hosts) or 'no'} test hosts, {rate:g} people a second"
     snippet = markdown or cluster.directory / "rehearsed.md"
     report.write_markdown(snippet, report.markdown(results, setup_note))
-    _end(results, as_json=as_json)
+    _print_and_exit(results, as_json=as_json)
 
 
-def _end(results: Sequence[Result], *, as_json: bool) -> None:
+def _print_and_exit(results: Sequence[Result], *, as_json: bool) -> None:
     from veltrix.cli.common.output import console, print_json
     from veltrix.lab.rehearsal import report
 
@@ -123,7 +129,7 @@ def _end(results: Sequence[Result], *, as_json: bool) -> None:
     raise typer.Exit(ExitCode.OK if passed else ExitCode.NEGATIVE)
 
 
-async def _all(
+async def _run_faults(
     cluster: LocalCluster,
     faults: Sequence[Fault],
     repeat: int,
@@ -143,7 +149,7 @@ async def _all(
     raise_file_limit()
     async with staged(cluster) as stage:
         for number, fault in product(range(1, repeat + 1), faults):
-            report_step = partial(_tell, print_step, f"{fault.name} ({number} of {repeat})")
+            report_step = partial(_report_step, print_step, f"{fault.name} ({number} of {repeat})")
             try:
                 result = await rehearse(stage, fault, replace(rehearsal, seed=number), report_step)
             except ClusterError as error:
@@ -151,17 +157,17 @@ async def _all(
             on_result(result)
 
 
-def _tell(print_step: Callable[[str], None], title: str, text: str) -> None:
+def _report_step(print_step: Callable[[str], None], title: str, text: str) -> None:
     print_step(f"{title}: {text}")
 
 
-def _cluster(
+def _ensure_cluster(
     directory: Path, profile: ProfileName | None, hosts: int, processing: int
 ) -> tuple[LocalCluster, bool]:
     """Start the directory's cluster if necessary. Return it, and whether this call started it."""
     from veltrix.cli.common.output import warn
 
-    cluster, no_hosts_reason = made_or_new(directory, profile, ProfileName.HA, hosts, processing)
+    cluster, no_hosts_reason = open_or_create_cluster(directory, profile, ProfileName.HA, hosts, processing)
     is_running = any(cluster.registry.find(node.name) for node in cluster.plan.nodes)
     if no_hosts_reason:
         warn(f"No test hosts: {no_hosts_reason}. Network faults are skipped.")
@@ -179,7 +185,7 @@ def _check_names(names: Sequence[str]) -> None:
             raise typer.BadParameter(f"there is no fault {name}; there are {', '.join(BY_NAME)}")
 
 
-def _chosen(names: Sequence[str], cluster: LocalCluster) -> list[Fault]:
+def _select_faults(names: Sequence[str], cluster: LocalCluster) -> list[Fault]:
     """The named faults, or all that this cluster supports."""
     from veltrix.lab.cluster.plan import Profile
     from veltrix.lab.rehearsal.faults import BY_NAME, FAULTS

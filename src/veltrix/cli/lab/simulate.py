@@ -60,8 +60,8 @@ def explore(
     """
     deadline_s = time.monotonic() + minutes * 60 if minutes else float("inf")
     chosen = islice(_seeds(base, features), seeds)
-    sweep, took_s = _sweep(chosen, seconds, jobs, deadline_s, most=seeds, quiet=as_json)
-    _tell(sweep, base, took_s, as_json=as_json)
+    sweep, took_s = _sweep(chosen, seconds, jobs, deadline_s, total=seeds, quiet=as_json)
+    _print_sweep(sweep, base, took_s, as_json=as_json)
     raise typer.Exit(ExitCode.NEGATIVE if sweep.failed else ExitCode.OK)
 
 
@@ -91,7 +91,7 @@ def soak(
         seeds = _seeds(first, features)
         sweep, took_s = _sweep(seeds, seconds, jobs, deadline_s, quiet=as_json, until_one_fails=True)
         failures_file.writelines(f"{run.seed}\t{seconds:g} s\t{run.complaints[0]}\n" for run in sweep.failed)
-    _tell(sweep, first, took_s, as_json=as_json)
+    _print_sweep(sweep, first, took_s, as_json=as_json)
     raise typer.Exit(ExitCode.NEGATIVE if sweep.failed else ExitCode.OK)
 
 
@@ -125,7 +125,7 @@ def replay(
             out.print(f"… {skipped:,} earlier lines (--lines; all of them with --json)")
         for line in result.timeline[-lines:] if lines else ():
             out.print(line, soft_wrap=True, markup=False)
-        _complain(result)
+        _print_violations(result)
         out.print(
             f"{result.requests:,} requests, {result.simulated_s:,.1f} simulated s, {result.steps:,} steps"
         )
@@ -153,7 +153,7 @@ def shrink(
     from veltrix.cli.common.output import Progress, console
     from veltrix.lab.simulator.explore import run, run_plan
     from veltrix.lab.simulator.scenarios import Scenario, to_text
-    from veltrix.lab.simulator.shrink import shrunk
+    from veltrix.lab.simulator.shrink import shrink_run
 
     result = run(int(what), seconds) if what.isdecimal() else run_plan(_read(Path(what)).plan)
     assert result.plan is not None, "a run has its plan"
@@ -163,24 +163,26 @@ def shrink(
     path = Path(f"scenario-{result.seed}.json") if out is None else out
     path.touch()  # fail early if the file is not writable
     with Progress("Shrinking") as progress:
-        shrunk_plan, complaint = shrunk(
+        shrunk_plan, complaint = shrink_run(
             result,
             run_plan,
-            most=most,
-            told=lambda tried, plan: progress.step(_size(plan.size()), tried, most),
+            max_runs=most,
+            on_progress=lambda tried, plan: progress.step(_describe_size(plan.size()), tried, most),
         )
     path.write_text(
         to_text(Scenario(shrunk_plan, found=why or complaint, complaint=complaint)), encoding="utf-8"
     )
     terminal = console()
-    terminal.print(f"From {_size(result.plan.size())}, {result.plan.seconds:g} s", markup=False)
+    terminal.print(f"From {_describe_size(result.plan.size())}, {result.plan.seconds:g} s", markup=False)
     terminal.print(
-        f"to {_size(shrunk_plan.size())}, {shrunk_plan.seconds:g} s: {path}", markup=False, soft_wrap=True
+        f"to {_describe_size(shrunk_plan.size())}, {shrunk_plan.seconds:g} s: {path}",
+        markup=False,
+        soft_wrap=True,
     )
     terminal.print(complaint, markup=False, soft_wrap=True)
 
 
-def _size(size: tuple[int, int]) -> str:
+def _describe_size(size: tuple[int, int]) -> str:
     return f"{size[0]:,} faults, {size[1]:,} clients"
 
 
@@ -231,7 +233,7 @@ def _sweep(
     deadline_s: float,
     *,
     quiet: bool,
-    most: int = 0,
+    total: int = 0,
     until_one_fails: bool = False,
 ) -> tuple[Sweep, float]:
     """Run seeds until they run out, the deadline or Ctrl-C. Return the results and the elapsed seconds.
@@ -248,7 +250,7 @@ def _sweep(
                 sweep.add(run)
                 took_s = time.monotonic() - began_s
                 speed = f"{sweep.runs / took_s:.1f} seeds/s, {sweep.simulated_s:,.0f} simulated s"
-                progress.step(f"{speed}, {len(sweep.failed)} failed", sweep.runs, most or sweep.runs + 1)
+                progress.step(f"{speed}, {len(sweep.failed)} failed", sweep.runs, total or sweep.runs + 1)
                 if time.monotonic() > deadline_s or (until_one_fails and sweep.failed):
                     break
         except KeyboardInterrupt:
@@ -257,7 +259,7 @@ def _sweep(
     return sweep, time.monotonic() - began_s
 
 
-def _tell(sweep: Sweep, base: int, took_s: float, *, as_json: bool) -> None:
+def _print_sweep(sweep: Sweep, base: int, took_s: float, *, as_json: bool) -> None:
     from veltrix.cli.common.output import console, print_json
 
     if as_json:
@@ -287,7 +289,7 @@ def _tell(sweep: Sweep, base: int, took_s: float, *, as_json: bool) -> None:
     out.print(f"Reached: {counted}", soft_wrap=True)
     out.print(f"Not reached: {', '.join(sweep.missed()) or 'nothing'}", soft_wrap=True)
     for run in sweep.failed:
-        _complain(run)
+        _print_violations(run)
     if sweep.failed:
         seed = sweep.failed[0].seed
         out.print(f"VERDICT FAIL: seed {seed}; see `veltrix simulate replay {seed}`")
@@ -295,7 +297,7 @@ def _tell(sweep: Sweep, base: int, took_s: float, *, as_json: bool) -> None:
         out.print("VERDICT PASS: nothing was found")
 
 
-def _complain(run: Run) -> None:
+def _print_violations(run: Run) -> None:
     from veltrix.cli.common.output import console
 
     for complaint in run.complaints[:_COMPLAINTS_SHOWN]:

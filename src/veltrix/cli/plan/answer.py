@@ -26,7 +26,7 @@ from veltrix.cli.common.stores import store_exists
 from veltrix.config import Config
 from veltrix.domain.mail.budget import UNLIMITED
 from veltrix.lab.calibration.machine import machine_name, measure_fsync_s, recovery_in, setup_of
-from veltrix.ops.stores import documents, opened_paths
+from veltrix.ops.stores import documents, opened_trace_stores
 from veltrix.planning.events import arrival_at, situation_of
 from veltrix.planning.inputs import CLUSTER_PARTITIONS, Arrival, Calibration, Costs, Setup, Situation
 from veltrix.planning.prediction import predict, with_cores
@@ -35,8 +35,8 @@ from veltrix.planning.store import load_calibration, save_calibration
 from veltrix.ports.queries import EventView, Queries
 
 _EVENT: Final = re.compile(r"(?:(?:.*/)?(?:e|events)/(?=evt_|[^/]+/))?([^/]+)(?:/([^/]+))?/?")
-_KEPT: Final = ("tls", "has_cache", "bandwidth_mbit", "payments_per_s")
-_KEPT_OF_CLUSTER: Final = (
+_SAVED_FIELDS: Final = ("tls", "has_cache", "bandwidth_mbit", "payments_per_s")
+_SAVED_CLUSTER_FIELDS: Final = (
     "cores",
     "memory_bytes",
     "http_processes",
@@ -75,7 +75,7 @@ def answer(config: Config, question: Question, rehearsed: Path, *, calibrate: bo
         raise Failure("what is on sale?", "name an event, or give --seats", ExitCode.USAGE)
     if question.like is not None and question.over_s is not None:
         raise Failure("--over and --like both say how people arrive", "give one of them", ExitCode.USAGE)
-    if keep and not config.clustered and not question.setup.keys() & set(_KEPT):
+    if keep and not config.clustered and not question.setup.keys() & set(_SAVED_FIELDS):
         raise Failure(
             "there is nothing to keep", "give --tls, --cache, --bandwidth or --payments-per-s", ExitCode.USAGE
         )
@@ -96,7 +96,7 @@ async def _answer(
         recovery = recovery_in(rehearsed)
     async with documents(config) as store:
         saved = await load_calibration(store)
-        names = (*_KEPT, *(_KEPT_OF_CLUSTER if config.clustered else ()))
+        names = (*_SAVED_FIELDS, *(_SAVED_CLUSTER_FIELDS if config.clustered else ()))
         actual = setup_of(config)
         if saved is not None:
             stored = saved.setup.with_provider(actual.configured_payments_per_s)
@@ -108,7 +108,9 @@ async def _answer(
         if keep:
             actual = replace(actual, **{name: getattr(setup, name) for name in names})
         calibration = replace(
-            await _current(config, saved, actual, again=calibrate), setup=actual, recovery=recovery
+            await _current_calibration(config, saved, actual, force=calibrate),
+            setup=actual,
+            recovery=recovery,
         )
         if calibration != saved:
             await save_calibration(store, calibration)
@@ -139,11 +141,11 @@ async def _situation(config: Config, question: Question) -> Situation:
     if question.event is not None or question.like is not None:
         if not store_exists(config, "ledger.db"):
             raise no_data(config.data.directory, "ledger.db")
-        async with opened_paths(config) as (_, queries, _, _):
+        async with opened_trace_stores(config) as (_, queries, _, _):
             if question.event is not None:
-                situation = situation_of(await _find(queries, question.event), question.people)
+                situation = situation_of(await _find_event(queries, question.event), question.people)
             if question.like is not None:
-                arrival = await arrival_at(queries, (await _find(queries, question.like)).event.id)
+                arrival = await arrival_at(queries, (await _find_event(queries, question.like)).event.id)
                 if arrival is None:
                     raise Failure(
                         f"nobody has registered for {question.like}", "give --over instead", ExitCode.USAGE
@@ -154,7 +156,7 @@ async def _situation(config: Config, question: Question) -> Situation:
         return replace(situation, events=question.events, arrival=arrival, **{**totals, **question.sale})
 
 
-async def _find(queries: Queries, name: str) -> EventView:
+async def _find_event(queries: Queries, name: str) -> EventView:
     with _as_usage_error(f"{name} is no event: "):
         match = _EVENT.fullmatch(urlsplit(name).path)
     view = None
@@ -165,13 +167,15 @@ async def _find(queries: Queries, name: str) -> EventView:
     return view
 
 
-async def _current(config: Config, saved: Calibration | None, setup: Setup, *, again: bool) -> Calibration:
+async def _current_calibration(
+    config: Config, saved: Calibration | None, setup: Setup, *, force: bool
+) -> Calibration:
     """Return the saved calibration if it is current, or else measure a new one.
 
     If the platform is too busy for measuring, fall back to an outdated calibration.
     """
     machine = machine_name()
-    if saved is not None and not again and (saved.version, saved.machine) == (__version__, machine):
+    if saved is not None and not force and (saved.version, saved.machine) == (__version__, machine):
         return saved
     is_loaded = os.getloadavg()[0] > (os.cpu_count() or 1)
     costs = await _measure(config)
@@ -187,7 +191,7 @@ async def _current(config: Config, saved: Calibration | None, setup: Setup, *, a
             costs=replace(costs, fsync_s=measure_fsync_s(config.data.directory)),
             setup=setup,
         )
-    if saved is None or again:
+    if saved is None or force:
         raise Failure("the platform is busy, and measuring would slow it down", "try again when it is calm")
     warn(f"the platform is busy, so the measurements of version {saved.version} on {saved.machine} are used")
     return saved
@@ -209,13 +213,13 @@ async def _measure(config: Config) -> Costs | None:
     )
     async with AsyncExitStack() as stack:
         log = (
-            (await stack.enter_async_context(opened_paths(config)))[0]
+            (await stack.enter_async_context(opened_trace_stores(config)))[0]
             if store_exists(config, "log.db")
             else None
         )
         activity = guard.activity_of(log, None if config.clustered else owner_pid(config.data.directory))
         try:
-            return await guard.unless_rush(activity, guard.measure_aside)
+            return await guard.unless_rush(activity, guard.measure_on_temporary_platform)
         except guard.RushError:
             return None
         except (ClientError, ConnectionLost, ErrorPage, PlatformError) as error:

@@ -9,7 +9,7 @@ from typing import Annotated, Any, Final
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, DataDirectory, of_platform
+from veltrix.cli.common.options import ConfigFile, DataDirectory, platform_config
 from veltrix.domain import limits
 from veltrix.planning.inputs import Payment, Tls
 
@@ -17,9 +17,9 @@ _REHEARSALS: Final = Path("var/cluster")
 
 
 def _option(
-    text: str, metavar: str | None = None, least: float | None = None, most: float | None = None
+    text: str, metavar: str | None = None, minimum: float | None = None, maximum: float | None = None
 ) -> Any:
-    return typer.Option(help=text, metavar=metavar, min=least, max=most, show_default=False)
+    return typer.Option(help=text, metavar=metavar, min=minimum, max=maximum, show_default=False)
 
 
 def _decimal_option(text: str, metavar: str, minimum: float, maximum: float) -> Any:
@@ -167,7 +167,7 @@ def plan(  # noqa: PLR0913 - one parameter per CLI option
 
     The first run measures this machine for half a minute, never during a rush. Exit code 1: it does not hold.
     """
-    from veltrix.app.connections import connections_of
+    from veltrix.app.connections import max_connections
     from veltrix.cli.plan import answer, wording
 
     sale = {"seats": seats, "waitlist": waitlist, "seats_per_order": seats_per_order, "questions": questions}
@@ -176,7 +176,7 @@ def plan(  # noqa: PLR0913 - one parameter per CLI option
     setup |= {"cores": cores, "http_processes": processes, "deciders": deciders}
     setup |= {
         "memory_bytes": memory and memory * 2**30,
-        "connections": open_files and connections_of(open_files),
+        "connections": open_files and max_connections(open_files),
     }
     question = answer.Question(
         people,
@@ -184,13 +184,13 @@ def plan(  # noqa: PLR0913 - one parameter per CLI option
         event,
         like,
         over,
-        _given(**sale, payment=payment),
-        _given(**setup, tls=tls, has_cache=cache, database_cores=database_cores),
+        _without_none(**sale, payment=payment),
+        _without_none(**setup, tls=tls, has_cache=cache, database_cores=database_cores),
     )
-    result = answer.answer(of_platform(file, data), question, rehearsed, calibrate=calibrate, keep=keep)
-    (wording.print_as_json if as_json else wording.print_for_people)(result)
+    result = answer.answer(platform_config(file, data), question, rehearsed, calibrate=calibrate, keep=keep)
+    (wording.print_as_json if as_json else wording.print_as_text)(result)
     raise typer.Exit(ExitCode.OK if result.prediction.holds else ExitCode.NEGATIVE)
 
 
-def _given(**options: Any) -> dict[str, Any]:
+def _without_none(**options: Any) -> dict[str, Any]:
     return {name: value for name, value in options.items() if value is not None}

@@ -46,7 +46,7 @@ _CHANGES: Final = {
     ChangeKind.MAIL_LIMIT: "Raise the mail limit (--mails-per-s {value})",
     ChangeKind.PAY_LATER: "Take bank transfers, or payment at the door (--payment later)",
 }
-_THEN: Final = {
+_VERDICT_AFTER_CHANGE: Final = {
     Verdict.HOLDS: "Then it holds.",
     Verdict.SLOW: "Then it works, but slowly.",
     Verdict.CLOSE: "Then it is close.",
@@ -75,7 +75,7 @@ def print_as_json(answer: Answer) -> None:
     print_json(prediction | msgspec.to_builtins(inputs))
 
 
-def print_for_people(answer: Answer) -> None:
+def print_as_text(answer: Answer) -> None:
     prediction = answer.prediction
     print_text(_verdict(answer) + "\n")
     table = Table("", "likely", "range", box=None)
@@ -200,7 +200,11 @@ def _change(change: Change, prediction: Prediction) -> str:
     after, before = _after_and_before(change.after_s, before_s)
     if after != before:
         text += f": {metric} {after} instead of {before}"
-    return f"{text}." if prediction.verdict is Verdict.HOLDS else f"{text}. {_THEN[change.verdict]}"
+    return (
+        f"{text}."
+        if prediction.verdict is Verdict.HOLDS
+        else f"{text}. {_VERDICT_AFTER_CHANGE[change.verdict]}"
+    )
 
 
 def _draw(answer: Answer) -> str:
@@ -216,7 +220,7 @@ def _draw(answer: Answer) -> str:
     if draw.longest_wait_s + 1 <= prediction.longest_wait_s.likely:
         after, before = _after_and_before(draw.longest_wait_s, prediction.longest_wait_s)
         text += f" If they enter over a day, the longest wait is {after} instead of {before}."
-    return text if prediction.holds else f"{text} {_THEN[draw.verdict]}"
+    return text if prediction.holds else f"{text} {_VERDICT_AFTER_CHANGE[draw.verdict]}"
 
 
 def _basis(answer: Answer) -> str:

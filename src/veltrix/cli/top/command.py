@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from veltrix.cli.common.exit_codes import ExitCode
-from veltrix.cli.common.options import ConfigFile, Json, configured, running_at
+from veltrix.cli.common.options import ConfigFile, Json, configured, platform_urls
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -71,7 +71,7 @@ def _urls(urls: Sequence[str], file: Path | None, directory: Path | None) -> dic
     from veltrix.cli.common.failures import Failure
 
     if directory is not None:
-        return _of_cluster(directory) | dict.fromkeys(map(_base, urls), "")
+        return _cluster_urls(directory) | dict.fromkeys(map(_base_url, urls), "")
     if urls:
         for url in urls:
             parts = urlsplit(url if "://" in url else f"http://{url}")
@@ -81,20 +81,20 @@ def _urls(urls: Sequence[str], file: Path | None, directory: Path | None) -> dic
                     "use a URL such as http://127.0.0.1:9090",
                     ExitCode.USAGE,
                 )
-        return dict.fromkeys(map(_base, urls), "")
+        return dict.fromkeys(map(_base_url, urls), "")
     config = configured(file).config
-    default_urls = [running_at(config)[1]]
+    default_urls = [platform_urls(config)[1]]
     if config.clustered:
         default_urls.append(f"http://{config.operations.host}:{config.operations.port}")
     return dict.fromkeys(default_urls, "")
 
 
-def _base(url: str) -> str:
+def _base_url(url: str) -> str:
     full = url if "://" in url else f"http://{url}"
     return full.removesuffix("/metrics").rstrip("/")
 
 
-def _of_cluster(directory: Path) -> dict[str, str]:
+def _cluster_urls(directory: Path) -> dict[str, str]:
     from veltrix.cli.common.failures import Failure
     from veltrix.lab.cluster.local import PLAN_FILE
     from veltrix.lab.cluster.plan import Plan
@@ -125,12 +125,12 @@ def _print(frame: Frame, count: int, *, as_json: bool) -> None:
     if as_json:
         print_json(frame.to_json())
         return
-    from veltrix.cli.top.rendering import rendered
+    from veltrix.cli.top.rendering import render_frame
 
     out = console()
     if not out.is_terminal:
         out.width = 160
-    out.print(rendered(frame, f"Veltrix, {count} process{'es' if count != 1 else ''} at {_clock()}"))
+    out.print(render_frame(frame, f"Veltrix, {count} process{'es' if count != 1 else ''} at {_clock()}"))
 
 
 def _live(view: View, urls: Collection[str], interval: float) -> None:
@@ -140,7 +140,7 @@ def _live(view: View, urls: Collection[str], interval: float) -> None:
     from rich.live import Live
 
     from veltrix.cli.common.output import console
-    from veltrix.cli.top.rendering import rendered
+    from veltrix.cli.top.rendering import render_frame
     from veltrix.cli.top.scraping import fetch_all
 
     out = console()
@@ -150,6 +150,6 @@ def _live(view: View, urls: Collection[str], interval: float) -> None:
     with suppress(KeyboardInterrupt), Live(console=out, screen=out.is_terminal, auto_refresh=False) as live:
         while True:
             live.update(
-                rendered(view.frame(fetch_all(urls), _clock()), f"{title}    {_clock()}"), refresh=True
+                render_frame(view.frame(fetch_all(urls), _clock()), f"{title}    {_clock()}"), refresh=True
             )
             time.sleep(interval)

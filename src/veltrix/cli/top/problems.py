@@ -22,12 +22,12 @@ _BROKERS_NEEDED: Final = 2
 def problems(pages: Sequence[Page], partitions: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
     """All current problems, each with the processes that report it."""
     rows: dict[tuple[str, str], dict[str, Any]] = {}
-    reports = [(diagnosis, [page.name]) for page in pages for diagnosis in _of_process(page)]
+    reports = [(diagnosis, [page.name]) for page in pages for diagnosis in _process_problems(page)]
     cluster_wide = (
-        *_brokers(pages),
-        *_late(partitions),
-        *_failing(pages),
-        *_expiring(pages),
+        *_unreachable_brokers(pages),
+        *_lagging_partitions(partitions),
+        *_failing_targets(pages),
+        *_expiring_certificates(pages),
         *money_problems(money_figures(pages)),
     )
     reports += [(diagnosis, []) for diagnosis in cluster_wide]
@@ -38,7 +38,7 @@ def problems(pages: Sequence[Page], partitions: Sequence[Mapping[str, Any]]) -> 
     return [row | {"processes": list(dict.fromkeys(row["processes"]))} for row in rows.values()]
 
 
-def _of_process(page: Page) -> list[Diagnosis]:
+def _process_problems(page: Page) -> list[Diagnosis]:
     """Return a process's problems from `/readyz`, or from its metrics for an older version."""
     if page.error:
         return [Diagnosis("gone", f"the process does not answer: {page.error}", "start it, and read its log")]
@@ -47,7 +47,7 @@ def _of_process(page: Page) -> list[Diagnosis]:
     return diagnosed({check: bool(passes) for check, passes in page.by("veltrix_ready", "check").items()})
 
 
-def _brokers(pages: Sequence[Page]) -> Iterator[Diagnosis]:
+def _unreachable_brokers(pages: Sequence[Page]) -> Iterator[Diagnosis]:
     """Report Kafka brokers to which no process is connected."""
     connected: dict[str, bool] = {}
     for page in pages:
@@ -66,7 +66,7 @@ def _brokers(pages: Sequence[Page]) -> Iterator[Diagnosis]:
         yield Diagnosis("brokers", f"{subject} gone: one more, and requests get 503", "start it again")
 
 
-def _failing(pages: Sequence[Page]) -> Iterator[Diagnosis]:
+def _failing_targets(pages: Sequence[Page]) -> Iterator[Diagnosis]:
     """Report mail servers and webhook endpoints whose circuit breaker is open."""
     failing = max((page.sum("veltrix_notice_targets", state="open") for page in pages), default=0)
     if failing:
@@ -77,7 +77,7 @@ def _failing(pages: Sequence[Page]) -> Iterator[Diagnosis]:
         )
 
 
-def _expiring(pages: Sequence[Page]) -> Iterator[Diagnosis]:
+def _expiring_certificates(pages: Sequence[Page]) -> Iterator[Diagnosis]:
     """Report certificates that have expired, or expire within a few days."""
     expiries: dict[str, float] = {}
     for page in pages:
@@ -94,7 +94,7 @@ def _expiring(pages: Sequence[Page]) -> Iterator[Diagnosis]:
             )
 
 
-def _late(partitions: Sequence[Mapping[str, Any]]) -> Iterator[Diagnosis]:
+def _lagging_partitions(partitions: Sequence[Mapping[str, Any]]) -> Iterator[Diagnosis]:
     """Report partitions whose oldest undecided command has waited at least `LATE_S`."""
     late = [row for row in partitions if row["oldest_s"] >= LATE_S]
     if not late:

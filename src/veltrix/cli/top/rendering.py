@@ -33,9 +33,9 @@ _WORDING: Final = {
 """Display replacements for names and states whose spelling in `--json` must not change."""
 
 
-def rendered(frame: Frame, title: str) -> RenderableType:
+def render_frame(frame: Frame, title: str) -> RenderableType:
     parts: list[RenderableType] = [Text(title, style="bold"), Text(), _problems(frame), Text()]
-    parts += [_services(frame), Text(), _flow(frame)]
+    parts += [_services(frame), Text(), _throughput(frame)]
     parts += [Text(), _partitions(frame)]
     if frame.hot_events:
         parts += [Text(), _hot(frame)]
@@ -43,7 +43,7 @@ def rendered(frame: Frame, title: str) -> RenderableType:
     return Group(*parts)
 
 
-def _worded(text: str) -> str:
+def _display_text(text: str) -> str:
     for pattern, words in _WORDING.items():
         text = re.sub(pattern, words, text)
     return text
@@ -76,22 +76,22 @@ def _services(frame: Frame) -> Table:
     for row in frame.services:
         table.add_row(
             Text(row["name"]),
-            Text(_worded(row["state"]), style=_STATES[row["state"]]),
+            Text(_display_text(row["state"]), style=_STATES[row["state"]]),
             "" if row["cpu"] is None else f"{row['cpu']:.0%}",
             _size(row["memory_bytes"]),
             "" if row["partitions"] is None else f"{row['partitions']:g}",
             "" if row["lease_s"] is None else f"{row['lease_s']:.1f} s",
-            Text(_worded(row["why"])),
+            Text(_display_text(row["why"])),
         )
     return table
 
 
-def _flow(frame: Frame) -> Table:
-    table = _table("per second", *(f">{_worded(name)}" for name in frame.rates))
+def _throughput(frame: Frame) -> Table:
+    table = _table("per second", *(f">{_display_text(name)}" for name in frame.rates))
     table.add_row("", *("" if rate is None else f"{rate:,.1f}" for rate in frame.rates.values()))
     times = Table(box=None, pad_edge=False, header_style="dim", padding=(0, 2, 0, 0))
     for name in ("latency", *frame.latencies):
-        times.add_column(_worded(name), justify="left" if name == "latency" else "right")
+        times.add_column(_display_text(name), justify="left" if name == "latency" else "right")
     for percentile in ("p50", "p99"):
         times.add_row(
             percentile, *(_time(percentiles[percentile]) for percentiles in frame.latencies.values())
@@ -171,7 +171,7 @@ def _incidents(frame: Frame) -> RenderableType:
     for row in frame.incidents:
         until = "" if row["at"] == row["since"] else row["at"]
         count = f" ({row['count']:,})" if row["count"] > 1 else ""
-        table.add_row(row["since"], until, row["process"], Text(f"{_worded(row['what'])}{count}"))
+        table.add_row(row["since"], until, row["process"], Text(f"{_display_text(row['what'])}{count}"))
     return table
 
 

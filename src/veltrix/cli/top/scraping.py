@@ -92,9 +92,9 @@ def fetch(url: str) -> Page:
     try:
         with opener.open(f"{url}/metrics", timeout=TIMEOUT_S) as response:
             text = response.read(PAGE_MAX_BYTES).decode("utf-8", "replace")
-        page = Page(url, at_s, parsed(text))
+        page = Page(url, at_s, parse_metrics(text))
     except (OSError, ValueError) as error:
-        return Page(url, at_s, error=_said(error))
+        return Page(url, at_s, error=_describe_error(error))
     if not page.samples:
         page.error = "answers, but is no process of Veltrix"
         return page
@@ -124,7 +124,7 @@ def _problems(opener: OpenerDirector, url: str) -> list[Diagnosis] | None:
         return None
 
 
-def parsed(text: str) -> Samples:
+def parse_metrics(text: str) -> Samples:
     """The displayed samples by name and labels. Raises `ValueError` for an invalid page."""
     from prometheus_client.parser import text_string_to_metric_families
 
@@ -137,7 +137,7 @@ def parsed(text: str) -> Samples:
     return samples
 
 
-def _said(error: Exception) -> str:
+def _describe_error(error: Exception) -> str:
     if isinstance(error, HTTPError):
         error.close()
         return f"answers {error.code} {error.reason}"

@@ -110,8 +110,10 @@ class View:
         pairs = [(self.before.get(page.url), page) for page in pages]
         for before, page in pairs:
             for incident in _incidents(before, page):
-                self._keep(incident, clock)
-        comparable = [(before, now) for before, now in pairs if before is not None and _same(before, now)]
+                self._add_incident(incident, clock)
+        comparable = [
+            (before, now) for before, now in pairs if before is not None and _is_same_run(before, now)
+        ]
         partitions = _partitions(pairs)
         frame = Frame(
             [_service(before, page) for before, page in pairs],
@@ -128,7 +130,7 @@ class View:
         self.before = {page.url: page for page in pages}
         return frame
 
-    def _keep(self, incident: Incident, clock: str) -> None:
+    def _add_incident(self, incident: Incident, clock: str) -> None:
         """Add an incident, newest first. Repeated ones are merged, so that their cause stays visible."""
         since, count = clock, incident.times
         for earlier in list(self.incidents):
@@ -140,7 +142,7 @@ class View:
         )
 
 
-def _same(before: Page, now: Page) -> bool:
+def _is_same_run(before: Page, now: Page) -> bool:
     """Whether the process was not restarted between the pages."""
     started = "process_start_time_seconds"
     return not before.error and not now.error and before.sum(started) == now.sum(started)
@@ -192,7 +194,7 @@ def _service(before: Page | None, page: Page) -> dict[str, Any]:
         for engine, up in page.by("veltrix_engine_up", "engine").items()
         if not up
     ]
-    alive = before is not None and _same(before, page)
+    alive = before is not None and _is_same_run(before, page)
     span_s = page.at_s - before.at_s if before is not None and alive else 0.0
     cpu = _delta(before, page, "process_cpu_seconds_total") / span_s if before and span_s > 0 else None
     return {
@@ -220,7 +222,7 @@ def _partitions(pairs: Sequence[tuple[Page | None, Page]]) -> list[dict[str, Any
     for _, page in pairs:
         oldest = page.by("veltrix_oldest_undecided_estimate_seconds", "partition")
         for partition, undecided in page.by("veltrix_undecided_estimate", "partition").items():
-            row = rows.setdefault(partition, _partition(partition))
+            row = rows.setdefault(partition, _empty_partition_row(partition))
             row["undecided"] = max(row["undecided"], undecided)
             row["oldest_s"] = max(row["oldest_s"], oldest.get(partition, 0.0))
     for before, page in pairs:
@@ -228,7 +230,7 @@ def _partitions(pairs: Sequence[tuple[Page | None, Page]]) -> list[dict[str, Any
         oldest = page.by("veltrix_oldest_undecided_seconds", "partition")
         unpublished = page.by("veltrix_facts_unpublished", "partition")
         for partition, undecided in page.by("veltrix_undecided_commands", "partition").items():
-            row = rows.setdefault(partition, _partition(partition))
+            row = rows.setdefault(partition, _empty_partition_row(partition))
             previous = (
                 before.by("veltrix_next_offset", "partition").get(partition) if before is not None else None
             )
@@ -247,7 +249,7 @@ def _partitions(pairs: Sequence[tuple[Page | None, Page]]) -> list[dict[str, Any
     return sorted(rows.values(), key=lambda row: int(row["partition"]))
 
 
-def _partition(partition: str) -> dict[str, Any]:
+def _empty_partition_row(partition: str) -> dict[str, Any]:
     return {"partition": partition, "owner": "", "undecided": 0.0, "oldest_s": 0.0, "unpublished": 0.0,
             "next_offset": None, "per_second": None}  # fmt: skip
 
@@ -299,7 +301,7 @@ def _incidents(before: Page | None, page: Page) -> list[Incident]:
         return []
     if before.error:
         return [Incident(name, "answers")]
-    if not _same(before, page):
+    if not _is_same_run(before, page):
         return [Incident(name, "was started anew")]
     incidents = [
         Incident(name, description, round(count))

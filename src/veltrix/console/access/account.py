@@ -33,7 +33,7 @@ _SYSTEMS: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class SignedIn:
+class SessionRow:
     """A session as its member sees it. `browser` and `system` are empty if they are unknown."""
 
     token: str
@@ -65,18 +65,18 @@ class AccountPages:
         if "session" not in fields:
             raise Problem("invalid_body")
         await self.console.sign_ins.end_others(visitor.visit, fields["session"])
-        return visitor.go("/console/account", "sessions_ended")
+        return visitor.redirect("/console/account", "sessions_ended")
 
     @console_page("GET", "/account/passkey", "passkeyOptions", ANY_ROLE)
     async def passkey_options(self, visitor: Visitor) -> HttpResponse:
         """Return the WebAuthn options for creating a passkey."""
-        return HttpResponse(200, (await self._passkeys.options_to_add(visitor.member)).encode())
+        return HttpResponse(200, (await self._passkeys.registration_options(visitor.member)).encode())
 
     @console_page("GET", "/account/passkey/name", "passkeyName", ANY_ROLE)
     async def passkey_name(self, visitor: Visitor) -> HttpResponse:
         """The dialog that adds a passkey, or renames the one in the query."""
         passkey_id = visitor.query.get("passkey")
-        passkeys = {passkey.id: passkey for passkey in await self._passkeys.of(visitor.member)}
+        passkeys = {passkey.id: passkey for passkey in await self._passkeys.for_member(visitor.member)}
         if passkey_id and passkey_id not in passkeys:
             raise Problem("not_found")
         return visitor.page("passkey.html", passkey=passkeys[passkey_id] if passkey_id else None)
@@ -89,31 +89,31 @@ class AccountPages:
         with on_problem(self._page, visitor):
             if fields.get("action") == "remove":
                 await self._passkeys.remove(member, fields.get("passkey", ""))
-                return visitor.go("/console/account", "passkey_removed")
+                return visitor.redirect("/console/account", "passkey_removed")
             if fields.get("action") == "rename":
                 await self._passkeys.rename(member, fields.get("passkey", ""), name)
-                return visitor.go("/console/account", "saved")
+                return visitor.redirect("/console/account", "saved")
             await self._passkeys.add(member, name, fields.get("credential", ""))
-        return visitor.go("/console/account", "passkey_added")
+        return visitor.redirect("/console/account", "passkey_added")
 
     async def _page(self, visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
         sessions = await self.console.sign_ins.sessions(visitor.member.id)
         return visitor.page(
             "account.html",
             problem,
-            sessions=[_shown(session) for session in sessions],
+            sessions=[_session_row(session) for session in sessions],
             wanted=self.console.sign_ins.notifications(visitor.member),
             current=visitor.visit.session,
-            passkeys=await self._passkeys.of(visitor.member),
-            offers_passkeys=self._passkeys.possible,
+            passkeys=await self._passkeys.for_member(visitor.member),
+            offers_passkeys=self._passkeys.is_supported,
             provider=self._provider,
-            accounts=await self._identities.of(visitor.member) if self._provider else [],
+            accounts=await self._identities.for_member(visitor.member) if self._provider else [],
         )
 
 
-def _shown(session: Session) -> SignedIn:
+def _session_row(session: Session) -> SessionRow:
     browser, system = (
         next((name for marker, name in markers if marker in session.agent), "")
         for markers in (_BROWSERS, _SYSTEMS)
     )
-    return SignedIn(session.token, session.seen_ms, browser, system)
+    return SessionRow(session.token, session.seen_ms, browser, system)

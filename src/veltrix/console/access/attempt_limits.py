@@ -14,7 +14,7 @@ from veltrix.ports.documents import Documents
 from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
 
-_EVERYBODY: Final = "-"  # no organizer has this name
+_NO_ORGANIZER: Final = "-"  # no organizer has this name
 _TRIES: Final = 10
 _WINDOW_MS: Final = limits.SIGN_IN_WINDOW_S * 1000
 
@@ -52,19 +52,19 @@ class Attempts:
                 return self._wait_s(times_ms)
             now_ms = self._clock.now_ms()
             value, expires_ms = Recent([*times_ms, now_ms]), now_ms + _WINDOW_MS
-            identity = self._identity(name)
-            if await self._records.put(_EVERYBODY, identity, record, value, now_ms, expires_ms=expires_ms):
+            identity = self._record_id(name)
+            if await self._records.put(_NO_ORGANIZER, identity, record, value, now_ms, expires_ms=expires_ms):
                 return 0
         return 1
 
     async def _recent(self, name: str) -> tuple[Record[Recent] | None, list[int]]:
         """Return a counter's record and the attempt times within the window."""
-        record, now_ms = await self._records.get(_EVERYBODY, self._identity(name)), self._clock.now_ms()
+        record, now_ms = await self._records.get(_NO_ORGANIZER, self._record_id(name)), self._clock.now_ms()
         times_ms = [] if record is None else record.value.times_ms
         return record, [time_ms for time_ms in times_ms if time_ms > now_ms - _WINDOW_MS]
 
     def _wait_s(self, times_ms: list[int]) -> int:
         return max(1, math.ceil((times_ms[0] + _WINDOW_MS - self._clock.now_ms()) / 1000))
 
-    def _identity(self, name: str) -> str:
+    def _record_id(self, name: str) -> str:
         return hashlib.blake2b(name.encode(), key=self._key, digest_size=16).hexdigest()

@@ -24,7 +24,7 @@ class AuditPages:
         self.console = console
 
     @console_page("GET", "/changes", "changes", Scope.WRITE)
-    async def listed(self, visitor: Visitor) -> HttpResponse:
+    async def list_changes(self, visitor: Visitor) -> HttpResponse:
         """List the changes that match the filters in the query string."""
         query = visitor.query
         filters = {name: query[name] for name in _FILTERS if query.get(name)}

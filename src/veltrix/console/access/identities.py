@@ -19,7 +19,7 @@ from veltrix.ports.members import Member
 from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
 
-_EVERYBODY: Final = "-"  # no organizer has this name
+_NO_ORGANIZER: Final = "-"  # no organizer has this name
 _LINKED_MAX: Final = 50
 
 
@@ -42,14 +42,14 @@ class Identities:
         self._records = RecordStore(documents, signer, entropy, "identity", Linked)
         self._index = RecordStore(documents, signer, entropy, "identity-member", str)
 
-    async def of(self, member: Member) -> list[Record[Linked]]:
+    async def for_member(self, member: Member) -> list[Record[Linked]]:
         """The accounts that a member is linked with."""
         return await self._records.page(member.organizer, _LINKED_MAX, about=member.id)
 
     async def members(self, identity: Identity) -> list[Member]:
         """The members who are linked with an account, in all organizers."""
         key, members = _key(identity), []
-        for record in await self._index.page(_EVERYBODY, _LINKED_MAX, about=key):
+        for record in await self._index.page(_NO_ORGANIZER, _LINKED_MAX, about=key):
             member = await self._sign_ins.members.member(record.value)
             if member is not None and await self._records.get(member.organizer, f"{key}.{member.id}"):
                 members.append(member)
@@ -60,14 +60,14 @@ class Identities:
         key, now_ms = _key(identity), self._clock.now_ms()
         value = Linked(identity.issuer, identity.subject, identity.name)
         name = f"{key}.{member.id}"
-        await self._index.add(self._index.new(_EVERYBODY, name, member.id, now_ms, about=key))
+        await self._index.add(self._index.new(_NO_ORGANIZER, name, member.id, now_ms, about=key))
         await self._records.add(self._records.new(member.organizer, name, value, now_ms, about=member.id))
 
     async def unlink(self, member: Member, name: str) -> None:
         """Remove the link between a member and an account."""
-        if any(record.id == name for record in await self.of(member)):
+        if any(record.id == name for record in await self.for_member(member)):
             await self._records.remove(member.organizer, name)
-            await self._index.remove(_EVERYBODY, name)
+            await self._index.remove(_NO_ORGANIZER, name)
 
 
 def _key(identity: Identity) -> str:

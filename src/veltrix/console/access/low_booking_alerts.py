@@ -48,4 +48,4 @@ class SeriesWarnings:
         deduplication_key = f"few {series} {' '.join(view.event.id for view in dates)}"
         for member in await self._sign_ins.members.members(organizer):
             if member.role in (Role.OWNER, Role.MANAGER) and (not member.events or series in member.events):
-                await self._mails.tell(member, mail, deduplication_key)
+                await self._mails.send(member, mail, deduplication_key)

@@ -111,10 +111,10 @@ class MemberHandlers:
         scope=Scope.READ,
         returns="All members",
     )
-    async def listed(self, organizer: str) -> MemberPage:
+    async def list_members(self, organizer: str) -> MemberPage:
         """All members of the organizer."""
         members = await self._sign_ins.members.members(organizer)
-        return MemberPage([await self._shown(member) for member in members])
+        return MemberPage([await self._member_out(member) for member in members])
 
     @Operation(
         "POST",
@@ -149,7 +149,7 @@ class MemberHandlers:
             raise Problem("already_member")
         invitee = replace(invitee, events=tuple(dict.fromkeys(body.events)))
         await self._sign_ins.members.save(invitee)
-        if body.email and await self._sign_ins.waiting(_link_token(request)) is None:
+        if body.email and await self._sign_ins.find_valid_link(_link_token(request)) is None:
             await self._mails.invite(invitee, request.language)
         return created_response(await self._link(request, invitee), f"/v1/members/{invitee.id}")
 
@@ -165,7 +165,7 @@ class MemberHandlers:
     )
     async def read(self, request: HttpRequest) -> MemberOut:
         """One member."""
-        return await self._shown(await self._member(request))
+        return await self._member_out(await self._member(request))
 
     @Operation(
         "PATCH",
@@ -195,12 +195,12 @@ class MemberHandlers:
             member.organizer, [event_id for event_id in events if event_id not in member.events]
         )
         if role is not Role.OWNER:
-            await self._keep_an_owner(member)
+            await self._require_other_owner(member)
         changed = replace(member, role=role, events=tuple(dict.fromkeys(events)))
         if body.notifications is not UNSET:
             changed = self._sign_ins.with_notifications(changed, body.notifications)
         await self._sign_ins.members.save(changed)
-        return await self._shown(changed)
+        return await self._member_out(changed)
 
     @Operation(
         "DELETE",
@@ -215,7 +215,7 @@ class MemberHandlers:
     async def remove(self, request: HttpRequest) -> None:
         """Remove a member with everything that signs them in."""
         member = await self._member(request)
-        await self._keep_an_owner(member)
+        await self._require_other_owner(member)
         await self._sign_ins.members.remove(member.id)
         await self._mails.forget(member)
         await self._documents.forget(member.organizer, member.id)
@@ -238,8 +238,8 @@ class MemberHandlers:
 
     async def _link(self, request: HttpRequest, member: Member) -> SignInLink:
         request.result, token = member.id, _link_token(request)
-        if await self._sign_ins.waiting(token) is None:
-            await self._sign_ins.link_by(request.organizer_key.id, member, token)
+        if await self._sign_ins.find_valid_link(token) is None:
+            await self._sign_ins.create_delegated_link(request.organizer_key.id, member, token)
         return await self._link_out(member, token)
 
     async def _replay_link(self, request: HttpRequest) -> SignInLink:
@@ -248,10 +248,10 @@ class MemberHandlers:
 
     async def _link_out(self, member: Member, token: str) -> SignInLink:
         """Build the response for a sign-in link. A used or expired link is reported as expiring now."""
-        link = await self._sign_ins.waiting(token)
+        link = await self._sign_ins.find_valid_link(token)
         expires_ms = self._clock.now_ms() if link is None else link.expires_ms
         url = f"{self._settings.current.base_url}/console/sign-in/{token}"
-        return SignInLink(await self._shown(member), url, format_timestamp(expires_ms))
+        return SignInLink(await self._member_out(member), url, format_timestamp(expires_ms))
 
     async def _member(self, request: HttpRequest) -> Member:
         member = await self._sign_ins.members.member(request.params["member"])
@@ -259,7 +259,7 @@ class MemberHandlers:
             raise Problem("unknown_member")
         return member
 
-    async def _keep_an_owner(self, member: Member) -> None:
+    async def _require_other_owner(self, member: Member) -> None:
         """Raise `Problem` if nobody else is an owner."""
         team = await self._sign_ins.members.members(member.organizer)
         if member.role is Role.OWNER and sum(teammate.role is Role.OWNER for teammate in team) < 2:
@@ -274,7 +274,7 @@ class MemberHandlers:
             if (await self._event_cache.find(event_id)).event.organizer != organizer:
                 raise Problem("unknown_event")
 
-    async def _shown(self, member: Member) -> MemberOut:
+    async def _member_out(self, member: Member) -> MemberOut:
         profile = self._sign_ins.profile(member)
         sessions = await self._sign_ins.members.sessions(member.id)
         return MemberOut(

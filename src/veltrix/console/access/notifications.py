@@ -32,7 +32,7 @@ class Subscribers:
         return subscribers
 
     async def tell(self, member: Member, mail: DirectMail, once: str) -> None:
-        await self.mails.tell(member, mail, once)
+        await self.mails.send(member, mail, once)
 
 
 class NotificationPages:
@@ -49,4 +49,4 @@ class NotificationPages:
         preferences = Notifications(bool(fields.get("tasks")), bool(fields.get("summary")), visitor.language)
         if member := await sign_ins.members.member(visitor.member.id):  # without the dates of their series
             await sign_ins.members.save(sign_ins.with_notifications(member, preferences))
-        return visitor.go("/console/account", "saved")
+        return visitor.redirect("/console/account", "saved")

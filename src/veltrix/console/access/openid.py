@@ -75,10 +75,10 @@ class OpenIdPages:
     @open_page("GET", "/sign-in/openid/begin", "openIdBegin", Audience.EVERYBODY)
     async def begin(self, request: HttpRequest) -> HttpResponse:
         """Start signing in with the identity provider."""
-        return await self.lead(request)
+        return await self.redirect_to_provider(request)
 
     @open_page("GET", "/sign-in/openid", "openIdBack", Audience.EVERYBODY)
-    async def back(self, request: HttpRequest) -> HttpResponse:
+    async def callback(self, request: HttpRequest) -> HttpResponse:
         """Handle the provider's redirect by signing in or linking the account."""
         attempt, query = self._attempt(request), lenient_query(request.scope)
         if attempt is None or not hmac.compare_digest(
@@ -90,7 +90,7 @@ class OpenIdPages:
         except Rejected as error:
             _log.warning("openid_refused", error=str(error)[: limits.DETAIL_MAX_CHARS])
             raise Problem("openid_refused") from None
-        response = await self._enter(request, attempt, identity)
+        response = await self._complete_attempt(request, attempt, identity)
         response.headers.append(self.console.cookie(_COOKIE, "", 0))
         return response
 
@@ -98,11 +98,13 @@ class OpenIdPages:
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Link an account with the member, or end a link."""
         if fields.get("action") != "remove":
-            return await self.lead(visitor.call, member=visitor.member.id)
+            return await self.redirect_to_provider(visitor.call, member=visitor.member.id)
         await self._identities.unlink(visitor.member, fields.get("account", ""))
-        return visitor.go("/console/account", "openid_removed")
+        return visitor.redirect("/console/account", "openid_removed")
 
-    async def lead(self, request: HttpRequest, *, member: str = "", link: str = "") -> HttpResponse:
+    async def redirect_to_provider(
+        self, request: HttpRequest, *, member: str = "", link: str = ""
+    ) -> HttpResponse:
         """Render a page that redirects to the provider, since browsers block a form's cross-site redirect."""
         state, nonce, verifier = (self._random_bytes.token(_TOKEN_BYTES).hex() for _ in range(3))
         until_ms = self.console.clock.now_ms() + limits.SIGN_IN_LINK_S * 1000
@@ -116,7 +118,9 @@ class OpenIdPages:
         response.headers += [cookie, (b"refresh", f"0; url={address}".encode("ascii", "ignore"))]
         return response
 
-    async def _enter(self, request: HttpRequest, attempt: Attempt, identity: Identity) -> HttpResponse:
+    async def _complete_attempt(
+        self, request: HttpRequest, attempt: Attempt, identity: Identity
+    ) -> HttpResponse:
         sign_ins = self.console.sign_ins
         if attempt.member:
             visit = await sign_ins.visit(request)
@@ -126,7 +130,7 @@ class OpenIdPages:
             location = b"/console/account?done=openid_linked"
             return HttpResponse(303, b"", [(b"location", location), *SECURITY_HEADERS], HTML)
         if attempt.link:
-            link = await sign_ins.waiting(attempt.link)
+            link = await sign_ins.find_valid_link(attempt.link)
             members = [] if link is None else await sign_ins.of_link(link)
             if len(members) != 1 or not await sign_ins.use(attempt.link):
                 raise Problem("openid_refused")
@@ -137,9 +141,9 @@ class OpenIdPages:
             raise Problem("openid_unknown")
         if len(members) == 1:
             return await self.console.begin_session(request, members[0])
-        return await self._choice(request, members)
+        return await self._team_choice_page(request, members)
 
-    async def _choice(self, request: HttpRequest, members: list[Member]) -> HttpResponse:
+    async def _team_choice_page(self, request: HttpRequest, members: list[Member]) -> HttpResponse:
         """A page to choose a team. Each choice is a sign-in link."""
         links = [(member, await self.console.sign_ins.link(member.id)) for member in members]
         return self.console.render(request, "choose_team.html", links=links)

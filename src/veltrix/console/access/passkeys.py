@@ -29,7 +29,7 @@ _log = get_logger("registration")
 _SIGN_IN: Final = ""
 _RANDOM_BYTES: Final = 16
 _TIME_BYTES: Final = 8
-_NOBODY: Final = "-"  # no organizer has this name
+_NO_ORGANIZER: Final = "-"  # no organizer has this name
 
 
 class Passkey(msgspec.Struct):
@@ -42,7 +42,7 @@ class Passkey(msgspec.Struct):
     used_ms: int = 0
 
 
-class _Answer(msgspec.Struct, rename="camel"):
+class _AuthenticatorResponse(msgspec.Struct, rename="camel"):
     """The fields of a WebAuthn response that identify the challenge and the user."""
 
     client_data_json: str = msgspec.field(name="clientDataJSON")
@@ -51,7 +51,7 @@ class _Answer(msgspec.Struct, rename="camel"):
 
 class _Credential(msgspec.Struct, rename="camel"):
     raw_id: str
-    response: _Answer
+    response: _AuthenticatorResponse
 
 
 class _ClientData(msgspec.Struct):
@@ -77,10 +77,10 @@ class Passkeys:
         self._clock = clock
         self._key = hashlib.blake2b(signer.secret, digest_size=32, person=b"veltrix-passkeys").digest()
         self._records = RecordStore(documents, signer, entropy, "passkey", Passkey)
-        self._answered = RecordStore(documents, signer, entropy, "passkey-answer", bytes)
+        self._used_challenges = RecordStore(documents, signer, entropy, "passkey-answer", bytes)
 
     @property
-    def possible(self) -> bool:
+    def is_supported(self) -> bool:
         """Whether browsers allow passkeys for the public URL: a host name with HTTPS, or localhost."""
         url = urlsplit(self._settings.current.base_url)
         try:
@@ -89,12 +89,12 @@ class Passkeys:
             return url.scheme == "https" or url.hostname == "localhost"
         return False
 
-    async def of(self, member: Member) -> list[Record[Passkey]]:
+    async def for_member(self, member: Member) -> list[Record[Passkey]]:
         """A member's passkeys, the newest first."""
         limit = limits.PASSKEYS_PER_MEMBER_MAX
         return await self._records.page(member.organizer, limit, about=member.id)
 
-    async def options_to_add(self, member: Member) -> str:
+    async def registration_options(self, member: Member) -> str:
         """Return the WebAuthn options for creating a passkey, as JSON."""
         from webauthn import generate_registration_options, options_to_json
         from webauthn.helpers import structs
@@ -114,12 +114,12 @@ class Passkeys:
             ),
             exclude_credentials=[
                 structs.PublicKeyCredentialDescriptor(passkey.value.credential)
-                for passkey in await self.of(member)
+                for passkey in await self.for_member(member)
             ],
         )
         return options_to_json(options)
 
-    def options_to_sign_in(self) -> str:
+    def authentication_options(self) -> str:
         """Return the WebAuthn options for signing in, as JSON."""
         from webauthn import generate_authentication_options, options_to_json
         from webauthn.helpers import structs
@@ -137,9 +137,9 @@ class Passkeys:
         from webauthn import verify_registration_response
         from webauthn.helpers.exceptions import WebAuthnException
 
-        if len(await self.of(member)) >= limits.PASSKEYS_PER_MEMBER_MAX:
+        if len(await self.for_member(member)) >= limits.PASSKEYS_PER_MEMBER_MAX:
             raise Problem("too_many_passkeys", params={"most": limits.PASSKEYS_PER_MEMBER_MAX})
-        _, challenge = await self._asked(credential_json, member.id)
+        _, challenge = await self._consume_challenge(credential_json, member.id)
         try:
             verified = verify_registration_response(
                 credential=credential_json,
@@ -151,21 +151,21 @@ class Passkeys:
         except (WebAuthnException, ValueError) as error:
             raise _refused(error) from None
         value = Passkey(name, verified.credential_id, verified.credential_public_key, verified.sign_count)
-        identity, now_ms = _identity(verified.credential_id), self._clock.now_ms()
+        identity, now_ms = _record_id(verified.credential_id), self._clock.now_ms()
         record = self._records.new(member.organizer, identity, value, now_ms, about=member.id)
         if not all(await self._records.add(record)):
             raise Problem("passkey_refused")
 
-    async def signed_in(self, credential_json: str) -> Member:
+    async def authenticate(self, credential_json: str) -> Member:
         """The member whose passkey a browser used. Raises `Problem` passkey_refused."""
         from webauthn import verify_authentication_response
         from webauthn.helpers.exceptions import WebAuthnException
 
-        credential, challenge = await self._asked(credential_json, _SIGN_IN)
+        credential, challenge = await self._consume_challenge(credential_json, _SIGN_IN)
         member = await self._sign_ins.members.member(_text(credential.response.user_handle or ""))
         record = None
         if member is not None:
-            record = await self._records.get(member.organizer, _identity(_bytes(credential.raw_id)))
+            record = await self._records.get(member.organizer, _record_id(_bytes(credential.raw_id)))
         if member is None or record is None or record.document.about != member.id:
             raise Problem("passkey_refused")
         try:
@@ -188,20 +188,20 @@ class Passkeys:
         return member
 
     async def rename(self, member: Member, passkey: str, name: str) -> None:
-        record = await self._own(member, passkey)
+        record = await self._member_passkey(member, passkey)
         await self._records.change(record, msgspec.structs.replace(record.value, name=name))
 
     async def remove(self, member: Member, passkey: str) -> None:
-        record = await self._own(member, passkey)
+        record = await self._member_passkey(member, passkey)
         await self._records.remove(member.organizer, record.id)
 
-    async def _own(self, member: Member, passkey: str) -> Record[Passkey]:
+    async def _member_passkey(self, member: Member, passkey: str) -> Record[Passkey]:
         record = await self._records.get(member.organizer, passkey)
         if record is None or record.document.about != member.id:
             raise Problem("not_found")
         return record
 
-    async def _asked(self, credential_json: str, purpose: str) -> tuple[_Credential, bytes]:
+    async def _consume_challenge(self, credential_json: str, purpose: str) -> tuple[_Credential, bytes]:
         """Parse a credential, verify its challenge and mark the challenge as used. Raises `Problem`."""
         try:
             credential = msgspec.json.decode(credential_json, type=_Credential)
@@ -213,8 +213,8 @@ class Passkeys:
         until_ms, now_ms = int.from_bytes(content[:_TIME_BYTES], "big"), self._clock.now_ms()
         if not hmac.compare_digest(tag, self._tag(content, purpose)) or until_ms <= now_ms:
             raise Problem("passkey_refused")
-        answered = self._answered.new(_NOBODY, challenge.hex(), b"", now_ms, expires_ms=until_ms)
-        if not all(await self._answered.add(answered)):
+        answered = self._used_challenges.new(_NO_ORGANIZER, challenge.hex(), b"", now_ms, expires_ms=until_ms)
+        if not all(await self._used_challenges.add(answered)):
             raise Problem("passkey_refused")
         return credential, challenge
 
@@ -241,7 +241,7 @@ def _refused(error: Exception) -> Problem:
     return Problem("passkey_refused")
 
 
-def _identity(credential: bytes) -> str:
+def _record_id(credential: bytes) -> str:
     """The id of a passkey's record. Credential ids may be too long."""
     return hashlib.sha256(credential).hexdigest()
 

@@ -79,7 +79,7 @@ class SignInMails:
         self._attempts = attempts
         self._tasks: set[asyncio.Task[None]] = set()
 
-    async def ask(self, request: HttpRequest, email: str, language: str) -> None:
+    async def request_link(self, request: HttpRequest, email: str, language: str) -> None:
         """Mail a sign-in link to an address, if it belongs to a member.
 
         Raises `Problem` if the address or the network asked too often, whether or not there is a member.
@@ -100,7 +100,7 @@ class SignInMails:
         """Mail an invitation to a new member."""
         token = await self._sign_ins.link(member.id, limits.INVITATION_S)
         organizer = (await self._brandings.find(member.organizer)).name or member.organizer
-        await self.tell(member, InvitationMail(language, self._url(token), organizer))
+        await self.send(member, InvitationMail(language, self._url(token), organizer))
 
     async def forget(self, member: Member) -> None:
         """Delete the mails to a member who was removed."""
@@ -118,21 +118,21 @@ class SignInMails:
             members = await self._sign_ins.of_mailbox(email)
             if not members:
                 return
-            url = self._url(await self._sign_ins.link_to(members[0]))
-            await self.tell(members[0], SignInMail(language, url))
+            url = self._url(await self._sign_ins.create_mailbox_link(members[0]))
+            await self.send(members[0], SignInMail(language, url))
             if await self._mail_states.of_deployment() is MailState.WORKING:
                 return
             for member in members:
                 if await self._mail_states.has_account(member.organizer):
                     url = self._url(await self._sign_ins.link(member.id))
-                    await self.tell(member, TeamSignInMail(language, url))
+                    await self.send(member, TeamSignInMail(language, url))
         except PortError as error:
             _log.warning("sign_in_not_mailed", error=str(error))
 
     def _url(self, token: str) -> str:
         return f"{self._settings.current.base_url}/console/sign-in/{token}"
 
-    async def tell(self, member: Member, mail: DirectMail, once: str = "") -> None:
+    async def send(self, member: Member, mail: DirectMail, once: str = "") -> None:
         """Mail a member. `once` is an optional deduplication key."""
         profile = self._sign_ins.profile(member)
         await self._mailer.send_to_member(member, profile.email, profile.name, mail, once)

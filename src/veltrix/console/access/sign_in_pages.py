@@ -38,7 +38,7 @@ _ORGANIZER: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,62}[a-z0-9])?", re.ASCII
 _OWN_SITE: Final = frozenset({b"same-origin", b"none"})
 
 
-class Welcome:
+class SignInPages:
     """Handlers to sign in and out."""
 
     def __init__(
@@ -58,11 +58,11 @@ class Welcome:
         self._mails = mails
 
     @open_page("GET", "/sign-in", "signInPage", Audience.EVERYBODY)
-    async def ask(self, request: HttpRequest) -> HttpResponse:
+    async def sign_in_page(self, request: HttpRequest) -> HttpResponse:
         return await self._page(request)
 
     @open_page("POST", "/sign-in", "signInMail", Audience.EVERYBODY)
-    async def mail(self, request: HttpRequest) -> HttpResponse:
+    async def mail_link(self, request: HttpRequest) -> HttpResponse:
         """Mail a sign-in link. The response does not reveal whether the address belongs to a member."""
         fields = await self._fields(request)
         email = fields.get("email", "").strip()
@@ -70,7 +70,7 @@ class Welcome:
         try:
             if faults:
                 raise invalid_body(*faults)
-            await self._mails.ask(request, email, self.console.language(request))
+            await self._mails.request_link(request, email, self.console.language(request))
         except Problem as problem:
             return await self._page(request, problem=problem, fields=fields)
         return HttpResponse(
@@ -80,50 +80,50 @@ class Welcome:
     @open_page("GET", "/sign-in/passkey", "signInOptions", Audience.EVERYBODY)
     async def passkey_options(self, _: HttpRequest) -> HttpResponse:
         """Return the WebAuthn options for signing in."""
-        return HttpResponse(200, self._passkeys.options_to_sign_in().encode())
+        return HttpResponse(200, self._passkeys.authentication_options().encode())
 
     @open_page("POST", "/sign-in/passkey", "signInPasskey", Audience.EVERYBODY)
     async def passkey(self, request: HttpRequest) -> HttpResponse:
         """Sign in with a passkey."""
         fields = await self._fields(request)
         try:
-            member = await self._passkeys.signed_in(fields.get("credential", ""))
+            member = await self._passkeys.authenticate(fields.get("credential", ""))
         except Problem as problem:
             return await self._page(request, problem=problem)
         return await self.console.begin_session(request, member)
 
     @open_page("GET", "/sign-in/{token}", "signInLink", Audience.INVITED)
-    async def offer(self, request: HttpRequest) -> HttpResponse:
+    async def link_page(self, request: HttpRequest) -> HttpResponse:
         """The page of a sign-in link. It only shows a button, because mail scanners open links."""
-        link = await self.console.sign_ins.waiting(request.params["token"])
+        link = await self.console.sign_ins.find_valid_link(request.params["token"])
         response = await self._page(request, link=link, expired=link is None)
         response.status = 410 if link is None else 200
         return response
 
     @open_page("POST", "/sign-in/{token}", "signInForm", Audience.INVITED)
-    async def enter(self, request: HttpRequest) -> HttpResponse:
+    async def sign_in(self, request: HttpRequest) -> HttpResponse:
         """Sign the member in, and make the first owner if there is none."""
         sign_ins, token = self.console.sign_ins, request.params["token"]
         fields = await self._fields(request)
-        link = await sign_ins.waiting(token)
+        link = await sign_ins.find_valid_link(token)
         if link is None:
-            return await self.offer(request)
+            return await self.link_page(request)
         if self._openid is not None and fields.get("with") == "openid":
-            return await self._openid.lead(request, link=token)
+            return await self._openid.redirect_to_provider(request, link=token)
         try:
             member = await self._member(link, fields)
         except Problem as problem:
             return await self._page(request, link=link, problem=problem, fields=fields)
         if member is None or not await sign_ins.use(token):
-            return await self.offer(request)
+            return await self.link_page(request)
         if not link.member:
-            await self._name(member.organizer, fields.get("organizer", "").strip())
+            await self._save_organizer_name(member.organizer, fields.get("organizer", "").strip())
         return await self.console.begin_session(request, member)
 
     @console_form("/sign-out", "signOut", ANY_ROLE)
-    async def leave(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
+    async def sign_out(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
         await self.console.sign_ins.end(visitor.visit)
-        response = visitor.go("/console/sign-in")
+        response = visitor.redirect("/console/sign-in")
         response.headers.append(self.console.cookie(COOKIE, "", 0))
         return response
 
@@ -147,7 +147,7 @@ class Welcome:
         await sign_ins.members.save(member)
         return member
 
-    async def _name(self, organizer: str, entered_name: str) -> None:
+    async def _save_organizer_name(self, organizer: str, entered_name: str) -> None:
         """Keep the name of a new organization as it was typed, for its pages and mails."""
         brandings = self.console.brandings
         branding = await brandings.stored(organizer)
@@ -189,7 +189,7 @@ class Welcome:
             members=[] if link is None else await console.sign_ins.of_link(link),
             organizers=[] if link is None or link.member else await self._organizers(),
             expired=expired,
-            by_passkey=self._passkeys.possible,
+            by_passkey=self._passkeys.is_supported,
             provider="" if self._openid is None else self._openid.provider.name,
             problem=None if problem is None or faults else problem.body(language, request.trace_id),
             fields=fields or {},

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from veltrix.console.access.member_operations import MemberOut, MemberPage, SignInLink
-from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
 from veltrix.console.common.events import text_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.domain.identifiers import EVENT, is_id
@@ -20,7 +20,7 @@ from veltrix.series.schemas import SeriesPage
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_CHOSEN: Final = "event."
+_EVENT_FIELD_PREFIX: Final = "event."
 
 
 class TeamPages:
@@ -53,7 +53,7 @@ class TeamPages:
         if fields.get("door"):
             event, _, door = fields["door"].partition("/")
             await visitor.api.delete(f"/v1/events/{event}/doors/{door}")
-            return visitor.go("/console/team", "saved")
+            return visitor.redirect("/console/team", "saved")
         body = {name: fields.get(name, "").strip() for name in ("name", "email", "role")}
         try:
             link = await visitor.api.call(
@@ -78,21 +78,23 @@ class TeamPages:
         path = f"/v1/members/{visitor.call.params['member']}"
         member, action = await visitor.api.read(MemberOut, path), fields.get("action")
         if action == "remove" and not confirmed(fields):
-            return ask(visitor, None, fields, "remove_member", 0, who=member.name or member.email)
+            return ask_confirmation(
+                visitor, None, fields, "remove_member", 0, who=member.name or member.email
+            )
         try:
             if action == "link":
                 link = await visitor.api.call(SignInLink, "POST", f"{path}/links")
                 return visitor.page("sign_in_link.html", link=link, mailed=False)
             if action == "remove":
                 await visitor.api.delete(path)
-                return visitor.go("/console/team", "member_removed")
+                return visitor.redirect("/console/team", "member_removed")
             await visitor.api.patch(path, {"role": fields.get("role", ""), "events": _events_in(fields)})
         except Problem as problem:
             if problem.code in ("forbidden", "unknown_member"):
                 raise
             typed = _fields_of(member) if action else fields
             return await _access_form(visitor, "member.html", typed, problem, shown=member)
-        return visitor.go("/console/team", "saved")
+        return visitor.redirect("/console/team", "saved")
 
     @console_page("GET", "/keys", "keys", Scope.ADMIN)
     async def keys(self, visitor: Visitor) -> HttpResponse:
@@ -107,9 +109,9 @@ class TeamPages:
         """Create or revoke a key."""
         if fields.get("action") == "revoke":
             if not confirmed(fields):
-                return ask(visitor, None, fields, "revoke_key", 0)
+                return ask_confirmation(visitor, None, fields, "revoke_key", 0)
             await visitor.api.delete(f"/v1/keys/{fields.get('key', '')}")
-            return visitor.go("/console/keys", "key_revoked")
+            return visitor.redirect("/console/keys", "key_revoked")
         body = {
             "scopes": [scope.value for scope in Scope if fields.get(scope.value)],
             "label": fields.get("label", ""),
@@ -176,13 +178,15 @@ async def _find_event(visitor: Visitor, event_id: str) -> EventOut | None:
 
 
 def _fields_of(member: MemberOut) -> Fields:
-    return {"role": member.role.value} | {_CHOSEN + event: "1" for event in member.events}
+    return {"role": member.role.value} | {_EVENT_FIELD_PREFIX + event: "1" for event in member.events}
 
 
 def _events_in(fields: Fields) -> list[str]:
     """Return the selected event ids. An empty list grants access to all events."""
     return [
-        name.removeprefix(_CHOSEN) for name, value in fields.items() if name.startswith(_CHOSEN) and value
+        name.removeprefix(_EVENT_FIELD_PREFIX)
+        for name, value in fields.items()
+        if name.startswith(_EVENT_FIELD_PREFIX) and value
     ]
 
 

@@ -46,7 +46,7 @@ class MemberApi:
 
     def __init__(self, router: InProcessRouter, member: Member, request: HttpRequest) -> None:
         self._router = router
-        self._call = request
+        self._request = request
         self._key = key_of(member)
 
     def may(self, scope: Scope) -> bool:
@@ -107,10 +107,10 @@ class MemberApi:
         headers: Mapping[str, str] | None = None,
     ) -> Any:
         """Send a request and return the decoded JSON. Raises `Problem`, also if the decision times out."""
-        if faults := list(_unread(body)):
+        if faults := list(_parse_faults(body)):
             raise invalid_body(*faults)
         encoded_body = b"" if body is None else msgspec.json.encode(body)
-        patience = self._call.patience
+        patience = self._request.patience
         key = key or patience.new_key()
         attempt = partial(self.send, method, path, encoded_body, key=key, query=query, headers=headers)
         response = await patience.retry(attempt, lambda response: response.status == 202)
@@ -135,8 +135,8 @@ class MemberApi:
         operation = endpoint.operations.get(method)
         if operation is None:
             raise Problem("not_found")
-        accepted = parse_accept_language(self._call.headers.get(b"accept-language", b""))
-        query_language = lenient_query(self._call.scope).get("lang", "")
+        accepted = parse_accept_language(self._request.headers.get(b"accept-language", b""))
+        query_language = lenient_query(self._request.scope).get("lang", "")
         request_headers = {
             "accept-language": language_of(query_language, *accepted, among=CONSOLE_LANGUAGES),
             **(headers or {}),
@@ -146,7 +146,7 @@ class MemberApi:
         if body:
             request_headers.setdefault("content-type", "application/json")
         scope = {
-            **self._call.scope,
+            **self._request.scope,
             "method": method,
             "path": path,
             "query_string": urlencode(query or {}).encode(),
@@ -157,9 +157,9 @@ class MemberApi:
         messages = [{"type": "http.request", "body": body, "more_body": False}]
 
         async def receive() -> Any:
-            return messages.pop() if messages else await self._call.receive()
+            return messages.pop() if messages else await self._request.receive()
 
-        request = HttpRequest(scope, receive, params, self._call.trace_id, self._call.trace)
+        request = HttpRequest(scope, receive, params, self._request.trace_id, self._request.trace)
         return await call_as(self._key, operation, request)
 
 
@@ -167,13 +167,13 @@ def _if_match(version: int | None) -> dict[str, str]:
     return {} if version is None else {"if-match": f'"{version}"'}
 
 
-def _unread(value: object, pointer: str = "") -> Iterator[FieldFault]:
+def _parse_faults(value: object, pointer: str = "") -> Iterator[FieldFault]:
     """Yield a field error for each `ParseFailure` in a request body."""
     if isinstance(value, ParseFailure):
         yield FieldFault(pointer, value.code, value.params)
     elif isinstance(value, dict):
         for name, item in value.items():
-            yield from _unread(item, f"{pointer}/{name}")
+            yield from _parse_faults(item, f"{pointer}/{name}")
     elif isinstance(value, list):
         for index, item in enumerate(value):
-            yield from _unread(item, f"{pointer}/{index}")
+            yield from _parse_faults(item, f"{pointer}/{index}")

@@ -19,7 +19,7 @@ from veltrix.schemas.events import EventOut
 from veltrix.web.requests import HttpResponse
 
 ANNOUNCED_FIELDS: Final = ("starts_at", "ends_at", "time_zone", "venue", "days")
-_OWN: Final = ("csrf", "lang", "sure")
+_CONTROL_FIELDS: Final = ("csrf", "lang", "sure")
 _ACTIVE: Final = ("confirmed", "held", "waitlisted", "applied", "entered")
 _HARMLESS: Final = (
     "open_event",
@@ -41,7 +41,7 @@ def confirmed(fields: Fields) -> bool:
     return "sure" in fields
 
 
-def ask(  # noqa: PLR0913 - one parameter per optional part of the page
+def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the page
     visitor: Visitor,
     event: EventOut | None,
     fields: Fields,
@@ -76,7 +76,7 @@ def ask(  # noqa: PLR0913 - one parameter per optional part of the page
         mail_notice = words["mails_zero"]
     elif people or custom_notice:
         mail_notice = visitor.promise(f"{mail_notice} {words[name].get('mail_content', '')}".strip())
-    control_fields = _OWN if announced is None else (*_OWN, "change_note")
+    control_fields = _CONTROL_FIELDS if announced is None else (*_CONTROL_FIELDS, "change_note")
     return visitor.page(
         "confirmation.html",
         event=event,
@@ -99,7 +99,7 @@ def ask(  # noqa: PLR0913 - one parameter per optional part of the page
     )
 
 
-async def people_of(visitor: Visitor, event: EventOut, statuses: Sequence[str] = _ACTIVE) -> int:
+async def count_recipients(visitor: Visitor, event: EventOut, statuses: Sequence[str] = _ACTIVE) -> int:
     """Count the registrations that are notified about changes to the event."""
     if event.status == "draft":
         return 0
@@ -124,7 +124,7 @@ async def settings_question(
     """
     if event.status not in ("open", "closed"):  # a draft concerns nobody, and the API refuses the others
         return None
-    people = await people_of(visitor, event)
+    people = await count_recipients(visitor, event)
     current, now_ms = event_json(event), visitor.console.clock.now_ms()
     windows = changes.get("windows", current["windows"])
     closes = _open_at(current["windows"], now_ms) and not _open_at(windows, now_ms)
@@ -141,12 +141,12 @@ async def settings_question(
     answered = sure.split()
     has_new_link = "join_url" in changes and changes["join_url"] != current.get("join_url")
     if has_new_link and not moves and "new_join_url" not in answered:
-        holders = await people_of(visitor, event, ["confirmed"])
+        holders = await count_recipients(visitor, event, ["confirmed"])
         if holders:
             return "new_join_url", holders
     before, after = current.get("draw"), changes.get("draw")
     if before and after and before["closes_at"] != after["closes_at"] and "move_draw" not in answered:
-        entrants = await people_of(visitor, event, ["entered"])
+        entrants = await count_recipients(visitor, event, ["entered"])
         if entrants:
             return "move_draw", entrants
     return next(

@@ -16,30 +16,30 @@ CHANGED: Final = Problem(OUTDATED[0])
 """The problem shown for conflicting edits; `layout.html` has a dedicated message for it."""
 
 
-class Contradiction(Problem):
+class EditConflict(Problem):
     """Two people changed the same field. `merge` holds both versions."""
 
     def __init__(self, merge: MergeResult) -> None:
         super().__init__(OUTDATED[0])
-        self.both = merge
+        self.merge = merge
 
 
-def together(submitted: Mapping[str, str], current: Mapping[str, str]) -> Fields:
+def merge_edits(submitted: Mapping[str, str], current: Mapping[str, str]) -> Fields:
     """Merge the submitted fields with concurrent changes. Raises `EditConflict`."""
     merge = merge_form(submitted, current)
     if not merge.is_conflict_free:
-        raise Contradiction(merge)
+        raise EditConflict(merge)
     return merge.fields
 
 
 def faults_in(visitor: Visitor, problem: Problem | None) -> dict[str, str]:
     """Return error messages by JSON pointer or, for an edit conflict, by field name."""
-    if isinstance(problem, Contradiction):
-        return faults_of(visitor, problem.both)
+    if isinstance(problem, EditConflict):
+        return conflict_messages(visitor, problem.merge)
     return visitor.faults(problem)
 
 
-def faults_of(visitor: Visitor, merge: MergeResult) -> dict[str, str]:
+def conflict_messages(visitor: Visitor, merge: MergeResult) -> dict[str, str]:
     """Return a message for each conflicting field, quoting the other person's value."""
     words = visitor.text["merging"]
     faults = {

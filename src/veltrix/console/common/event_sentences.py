@@ -56,7 +56,7 @@ class EventSentences:
         return self.say("until", time=self.before_start(hours)) if hours else self.say("until_start")
 
     def tickets(self) -> str:
-        return self._some(
+        return self._join_truncated(
             f"{self.translated(ticket_type.title)} "
             f"{self._fmt.money(ticket_type.price.amount_minor, ticket_type.price.currency)}"
             if ticket_type.price.amount_minor
@@ -79,7 +79,7 @@ class EventSentences:
 
     def questions(self) -> str:
         labels = (self.translated(question.label) for question in self._event.form.questions)
-        return self._some(labels, " · ") or self.say("no_questions")
+        return self._join_truncated(labels, " · ") or self.say("no_questions")
 
     def waitlist(self) -> str:
         waitlist = self._event.waitlist
@@ -138,9 +138,11 @@ class EventSentences:
 
     def check_in(self) -> str:
         titles = (self.translated(check_in_list.title) for check_in_list in self._event.check_in_lists)
-        return self._some(titles) or self.say("check_in_daily" if self._event.days else "check_in_once")
+        return self._join_truncated(titles) or self.say(
+            "check_in_daily" if self._event.days else "check_in_once"
+        )
 
-    def _some(self, names: Iterable[str], separator: str = ", ") -> str:
+    def _join_truncated(self, names: Iterable[str], separator: str = ", ") -> str:
         listed = list(names)
         text = separator.join(listed[:_NAMED_MAX])
         rest = len(listed) - _NAMED_MAX

@@ -44,7 +44,7 @@ def text_of(text: TextOut, visitor: Visitor) -> str:
     return Text(text.default, text.values).best(visitor.language)
 
 
-def titles_of(visitor: Visitor, event: EventOut) -> dict[str, str]:
+def ticket_type_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
     """Return ticket type names by key, adding the price to names that are not unique."""
     ticket_types = event.categories
     names = {ticket_type.key: text_of(ticket_type.title, visitor) for ticket_type in ticket_types}
@@ -57,7 +57,7 @@ def titles_of(visitor: Visitor, event: EventOut) -> dict[str, str]:
     return names
 
 
-def best(text: dict[str, Any], visitor: Visitor) -> str:
+def localize_text(text: dict[str, Any], visitor: Visitor) -> str:
     """A text of the API in the member's language."""
     return Text(text["default"], text["values"]).best(visitor.language)
 
@@ -81,7 +81,7 @@ async def payment_account(visitor: Visitor, event: EventOut) -> AccountOut | Non
     return await visitor.api.find(AccountOut, "/v1/payment-account", "no_payment_account")
 
 
-async def practises(visitor: Visitor, event: EventOut) -> bool:
+async def uses_test_payments(visitor: Visitor, event: EventOut) -> bool:
     """Whether the event's online payments are in test mode."""
     account = await payment_account(visitor, event)
     return account is not None and account.provider == "practice"

@@ -25,7 +25,7 @@ _REASONS: Final = {
 """Text keys by Stripe error code or internal failure message."""
 
 
-def why_failed(detail: str, language: str) -> str:
+def describe_refund_failure(detail: str, language: str) -> str:
     """Explain a failed refund's `detail` to the organizer; empty if there is no detail.
 
     If the provider rejected the request, its error code follows a colon.

@@ -27,7 +27,7 @@ def returning_until(fields: Fields) -> int | ParseFailure | None:
     return parse_count(text) if text else None
 
 
-def steps_of(event: dict[str, Any]) -> Fields:
+def refund_step_fields(event: dict[str, Any]) -> Fields:
     """Convert an event's refund steps to form fields, one row per step."""
     return {
         f"back.{row}.{name}": str(step[name])
@@ -47,7 +47,7 @@ def refund_steps(fields: Fields) -> list[dict[str, Any]]:
     return sorted(rows, key=lambda step: -step["hours"]) if are_hours_valid else rows
 
 
-def unique(key: str, taken: set[str]) -> str:
+def unique_key(key: str, taken: set[str]) -> str:
     """Return `key`, with a numeric suffix if it is already taken."""
     candidate, number = key, 2
     while candidate in taken:

@@ -7,7 +7,7 @@ from typing import Any
 from veltrix.console.common.pages import Visitor
 
 
-def owed_to_giver(visitor: Visitor, payer: dict[str, Any]) -> str:
+def describe_owed_to_payer(visitor: Visitor, payer: dict[str, Any]) -> str:
     """Return a sentence naming the refund's recipient. `payer` is the refund's `owed_to`."""
     words = visitor.text["online_payment"]
     return str(words["owed_to" if payer["email"] else "owed_to_unknown"].format(**payer))

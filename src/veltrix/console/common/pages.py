@@ -54,9 +54,9 @@ from veltrix.web.url_repair import lenient_query
 
 HTML: Final = b"text/html; charset=utf-8"
 _MAILED: Final = ("invited", "invited_reminded", "sent", "message_sent", "link_mailed")
-_WANTED: Final = "veltrix_wanted"
+_RETURN_TO_COOKIE: Final = "veltrix_wanted"
 """Cookie with the page that somebody asked for before they signed in."""
-_OWN_PAGE: Final = re.compile(r"/console/[\w/?=&%.~+-]*", re.ASCII)
+_CONSOLE_PATH: Final = re.compile(r"/console/[\w/?=&%.~+-]*", re.ASCII)
 ANY_ROLE: Final = None
 """The scope of pages for all members."""
 Fields = dict[str, str]
@@ -137,14 +137,14 @@ class Visitor:
             standing_notice=None if problem else self.navigation.standing_notice(self.call.mail_state),
             csrf=self.visit.csrf,
             may_write=self.api.may(Scope.WRITE),
-            problem=None if problem is None else self._explained(problem),
+            problem=None if problem is None else self._problem_body(problem),
             **values,
         )
         if problem is not None:
             response.status = problem.status
         return response
 
-    def _explained(self, problem: Problem) -> ProblemBody:
+    def _problem_body(self, problem: Problem) -> ProblemBody:
         """Localize a problem. Validation errors get a generic text, as details appear at the fields."""
         body = problem.body(self.language, self.call.trace_id)
         if problem.code == "invalid_body":
@@ -152,9 +152,9 @@ class Visitor:
         return body
 
     def promise(self, text: str) -> str:
-        return _promise(self.text, self.call.mail_state, text)
+        return _mail_notice(self.text, self.call.mail_state, text)
 
-    def go(self, path: str, done: str = "") -> HttpResponse:
+    def redirect(self, path: str, done: str = "") -> HttpResponse:
         """Redirect after a form; `done` names the text that confirms it."""
         location = path + (("&" if "?" in path else "?") + f"done={done}" if done else "")
         return HttpResponse(303, b"", [(b"location", location.encode()), *SECURITY_HEADERS], HTML)
@@ -169,7 +169,7 @@ class Visitor:
         is_same_origin = (
             self.call.headers.get(b"sec-fetch-site") == b"same-origin"
         )  # maybe from an earlier session
-        if not is_same_origin and not self.visit.sent_by_us(fields.get("csrf", "")):
+        if not is_same_origin and not self.visit.is_valid_csrf(fields.get("csrf", "")):
             raise Problem("form_expired")
         self._submitted_key = fields.get("key", "")
         return fields | {"lang": self.language}
@@ -237,9 +237,9 @@ def _signed_in(method: TypedHandler, form_max_bytes: int | None = None) -> Handl
         visitor = Visitor(console, request, visit, console.router)
         visitor.check()
         request.mail_state = await console.mail_states.of(visit.member.organizer)
-        request.still = partial(_still_open, console, request)
+        request.still = partial(_recheck_access, console, request)
         if request.params.get("event", "").startswith(SERIES) and not await _act_on_series(visitor):
-            return visitor.go(f"/console/series/{quote(request.params['event'])}")
+            return visitor.redirect(f"/console/series/{quote(request.params['event'])}")
         form = () if form_max_bytes is None else (await visitor.form(form_max_bytes),)
         try:
             response: Sendable = await method(visitor, *form)
@@ -264,7 +264,7 @@ async def _act_on_series(visitor: Visitor) -> bool:
     return whole.model is not None
 
 
-async def _still_open(console: ConsolePages, request: HttpRequest) -> None:
+async def _recheck_access(console: ConsolePages, request: HttpRequest) -> None:
     """Raise `Problem` if the member has signed out or may not open the page any more."""
     visit = await console.sign_ins.visit(request)
     if visit is None:
@@ -339,10 +339,10 @@ class ConsolePages:
         secret = await self.sign_ins.begin(member, request.headers.get(b"user-agent", b"").decode("latin-1"))
         cookie, return_to = (
             self.cookie(COOKIE, secret, SESSION_S),
-            unquote(cookies_of(request).get(_WANTED, "")),
+            unquote(cookies_of(request).get(_RETURN_TO_COOKIE, "")),
         )
-        location = return_to if _OWN_PAGE.fullmatch(return_to) else "/console"
-        headers = [cookie, self.cookie(_WANTED, "", 0), (b"location", location.encode())]
+        location = return_to if _CONSOLE_PATH.fullmatch(return_to) else "/console"
+        headers = [cookie, self.cookie(_RETURN_TO_COOKIE, "", 0), (b"location", location.encode())]
         return HttpResponse(303, b"", [*headers, *SECURITY_HEADERS], HTML)
 
     async def sign_in_first(self, request: HttpRequest) -> HttpResponse:
@@ -359,7 +359,7 @@ class ConsolePages:
                 response.status = 403
                 return response
         return_to = _address(request) if request.scope["method"] == "GET" else ""
-        cookie = self.cookie(_WANTED, quote(return_to), limits.SIGN_IN_LINK_S if return_to else 0)
+        cookie = self.cookie(_RETURN_TO_COOKIE, quote(return_to), limits.SIGN_IN_LINK_S if return_to else 0)
         return HttpResponse(303, b"", [cookie, (b"location", b"/console/sign-in"), *SECURITY_HEADERS], HTML)
 
     async def is_upgraded(self, event_id: str) -> bool:
@@ -397,7 +397,7 @@ class ConsolePages:
                 "navigation": None,
                 "standing_notice": None,
                 "branding": request.branding,
-                "promise": partial(_promise, words, request.mail_state),
+                "promise": partial(_mail_notice, words, request.mail_state),
                 "mail_state": request.mail_state.value,
                 **values,
             },
@@ -426,7 +426,7 @@ def _confirmation(words: Mapping[str, Any], name: str, mail_state: MailState) ->
     return str(words["done"].get(name, ""))
 
 
-def _promise(words: Mapping[str, Any], mail_state: MailState, text: str) -> str:
+def _mail_notice(words: Mapping[str, Any], mail_state: MailState, text: str) -> str:
     """Return `text`, which announces a mail, or a warning if mail delivery is not working."""
     return text if mail_state is MailState.WORKING else str(words["mail"]["instead"][mail_state.value])
 

@@ -19,7 +19,7 @@ class Sale(NamedTuple):
     opens_ms: int = 0
 
 
-class Room(NamedTuple):
+class Occupancy(NamedTuple):
     """The number of seats taken, and the event's capacity."""
 
     taken: int
@@ -38,11 +38,11 @@ def sale_of(event: EventOut, now_ms: int) -> Sale:
     return Sale("over")
 
 
-def room_of(event: EventOut, seats: Seats) -> Room:
+def occupancy_of(event: EventOut, seats: Seats) -> Occupancy:
     """Return the event's occupancy, ignoring add-on pools and pools that are subsets of another."""
     keys = set(counted_pools(ticket.pools for ticket in _tickets(event)))
     pools = [pool for pool in seats.pools if pool.key in keys]
-    return Room(sum(pool.taken for pool in pools), sum(pool.capacity for pool in pools))
+    return Occupancy(sum(pool.taken for pool in pools), sum(pool.capacity for pool in pools))
 
 
 def _tickets(event: EventOut) -> list[CategoryOut]:

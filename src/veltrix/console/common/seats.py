@@ -15,17 +15,21 @@ from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.seats.hall import Hall, parse_hall
 from veltrix.events.seat_availability import SpotsOut
-from veltrix.formatting.seat_labels import spots_label
+from veltrix.formatting.seat_labels import reserved_seats_label
 from veltrix.organizers.privacy.export_schemas import KeptSeat
 from veltrix.schemas.events import EventOut, EventPage
 from veltrix.schemas.registration_responses import SeatOut
 
 
-def spot_names(visitor: Visitor, tickets: Iterable[SeatOut | KeptSeat]) -> dict[str, str]:
-    return {ticket.spot: spots_label([ticket.spot], visitor.language) for ticket in tickets if ticket.spot}
+def seat_labels(visitor: Visitor, tickets: Iterable[SeatOut | KeptSeat]) -> dict[str, str]:
+    return {
+        ticket.spot: reserved_seats_label([ticket.spot], visitor.language)
+        for ticket in tickets
+        if ticket.spot
+    }
 
 
-async def taken_spots(visitor: Visitor, event: EventOut) -> set[str]:
+async def taken_seat_keys(visitor: Visitor, event: EventOut) -> set[str]:
     """Return the keys of taken seats and their companion seats; empty for a whole series."""
     if not event.hall or event.id.startswith(SERIES):
         return set()
@@ -35,13 +39,13 @@ async def taken_spots(visitor: Visitor, event: EventOut) -> set[str]:
     return {seat.key for seat in (*taken, *map(hall.companion_of, taken)) if seat}
 
 
-async def spot_options(visitor: Visitor, event: EventOut) -> dict[str, list[tuple[str, str]]]:
+async def free_seat_options(visitor: Visitor, event: EventOut) -> dict[str, list[tuple[str, str]]]:
     """Return the keys and labels of the free seats, by price area."""
     options: dict[str, list[tuple[str, str]]] = {}
-    taken = await taken_spots(visitor, event)
+    taken = await taken_seat_keys(visitor, event)
     for key, seat in parse_hall(event.hall).spots.items() if event.hall else ():
         if seat.is_for_sale and key not in taken:
-            options.setdefault(seat.pool, []).append((key, spots_label([key], visitor.language)))
+            options.setdefault(seat.pool, []).append((key, reserved_seats_label([key], visitor.language)))
     return options
 
 

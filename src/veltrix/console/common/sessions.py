@@ -42,9 +42,9 @@ _SEEN_EVERY_MS: Final = 5 * 60 * 1000
 _TOKEN_BYTES: Final = 32
 _AGENT_CHARS: Final = 200
 _TOKEN: Final = re.compile(r"[A-Za-z0-9_-]{43}", re.ASCII)
-_MAILBOX: Final = "mailbox "
+_MAILBOX_PREFIX: Final = "mailbox "
 """Prefix of `SignIn.member` for links that were sent by mail."""
-_BY: Final = " by "
+_CREATOR_SEPARATOR: Final = " by "
 """Separates the member from the link's creator in `SignIn.member`."""
 
 
@@ -82,7 +82,7 @@ class Visit:
         """The token that this session's forms carry."""
         return hashlib.blake2b(self.token.encode(), digest_size=16, person=b"veltrix-csrf").hexdigest()
 
-    def sent_by_us(self, value: str) -> bool:
+    def is_valid_csrf(self, value: str) -> bool:
         return hmac.compare_digest(value.encode(), self.csrf.encode())
 
 
@@ -162,23 +162,26 @@ class SignIns:
         candidates = await self.members.by_address(self.address(email)) if email else []
         return [member for member in candidates if _mailbox(self.profile(member).email) == _mailbox(email)]
 
-    async def link_to(self, member: Member) -> str:
+    async def create_mailbox_link(self, member: Member) -> str:
         """Create a link for all members who share this member's mailbox, and return its token.
 
         The link proves control of the mailbox, so it must be sent only there.
         """
-        return await self.link(_MAILBOX + member.id)
+        return await self.link(_MAILBOX_PREFIX + member.id)
 
-    async def link_by(self, creator: str, member: Member, token: str) -> None:
+    async def create_delegated_link(self, creator: str, member: Member, token: str) -> None:
         """Store a link that `creator` will pass on to `member`.
 
         A link created by an owner expires when they lose that role, because they may have kept a copy.
         """
-        await self.link(member.id + (_BY + creator if creator.startswith(MEMBER_PREFIX) else ""), token=token)
+        await self.link(
+            member.id + (_CREATOR_SEPARATOR + creator if creator.startswith(MEMBER_PREFIX) else ""),
+            token=token,
+        )
 
     async def of_link(self, link: SignIn) -> list[Member]:
         """The members that a link may sign in: several if it was mailed to somebody in several teams."""
-        member_id, _, creator = link.member.removeprefix(_MAILBOX).partition(_BY)
+        member_id, _, creator = link.member.removeprefix(_MAILBOX_PREFIX).partition(_CREATOR_SEPARATOR)
         member = await self.members.member(member_id)
         if member is None:
             return []
@@ -188,11 +191,11 @@ class SignIns:
                 return []
         return (
             await self.of_mailbox(self.profile(member).email)
-            if link.member.startswith(_MAILBOX)
+            if link.member.startswith(_MAILBOX_PREFIX)
             else [member]
         )
 
-    async def waiting(self, token: str) -> SignIn | None:
+    async def find_valid_link(self, token: str) -> SignIn | None:
         """Return the sign-in link for a token, or None if it is unknown or no longer valid."""
         link = await self.members.sign_in(_hash(token)) if _TOKEN.fullmatch(token) else None
         if link is None or link.expires_ms <= self._clock.now_ms():

@@ -28,7 +28,7 @@ async def read_upload(visitor: Visitor, max_bytes: int = 0) -> Upload:
     max_bytes = max_bytes or visitor.console.settings.current.import_max_bytes
     fields, files = await read_multipart(visitor.call, max_bytes)
     name, content = next(reversed(files.values()), ("", b""))
-    if not visitor.visit.sent_by_us(fields.get("csrf", "")):
+    if not visitor.visit.is_valid_csrf(fields.get("csrf", "")):
         raise Problem("form_expired")
     return Upload(fields, name, content)
 

@@ -16,7 +16,7 @@ from dateutil.rrule import rrulestr
 
 from veltrix.console.common.pages import Fields
 from veltrix.console.setup.event_presets import standard_text
-from veltrix.console.tickets.form_values import Row, worded
+from veltrix.console.tickets.form_values import Row, edited_text
 from veltrix.console.tickets.hall_edits import count_up_to, hall_errors_at, with_rows
 from veltrix.console.tickets.slot_forms import named_rows
 from veltrix.domain import limits
@@ -116,7 +116,13 @@ def _appointments(form: KindForm, event: _Body) -> Blueprint:
         )
         row |= {"categories": ["slots"], "once": True}
         event["programme"] = [
-            _item(opens, worded(None, name, language), key=key, place=worded(None, place, language), **row)
+            _item(
+                opens,
+                edited_text(None, name, language),
+                key=key,
+                place=edited_text(None, place, language),
+                **row,
+            )
             for key, name, place in hosts
         ]
     else:

@@ -15,8 +15,8 @@ import msgspec
 from markupsafe import Markup
 
 from veltrix.console.common.event_days import split_into_days
-from veltrix.console.common.events import best
-from veltrix.console.common.forms import CURRENCIES, unique
+from veltrix.console.common.events import localize_text
+from veltrix.console.common.forms import CURRENCIES, unique_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.seats import SavedHall, saved_halls
 from veltrix.console.creation.event_kinds import EVENT_KINDS, ONE_EVENT, Blueprint, KindForm, date_fields
@@ -27,7 +27,7 @@ from veltrix.console.setup.new_event import (
     create,
     event_of,
     from_earlier_form,
-    missing,
+    validate_basics,
 )
 from veltrix.domain import limits
 from veltrix.domain.validation.event import is_time_zone
@@ -81,25 +81,25 @@ class NewEventPages:
             return await self._form(visitor, draft_fields | {"draft": draft})
         chosen = {"kind": visitor.query.get("kind", FREE)}
         return await self._form(
-            visitor, await _usual(visitor) | EVENT_KINDS[_kind_of(chosen)].initial | chosen
+            visitor, await _default_fields(visitor) | EVENT_KINDS[_kind_of(chosen)].initial | chosen
         )
 
     @console_form("/drafts", "saveDraft", Scope.WRITE)
-    async def keep(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+    async def save_draft(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Autosave the form, or discard the saved draft."""
         draft = fields.get("draft", "")
         if not re.fullmatch(_DRAFT, draft):
             raise Problem("not_found")
         if "discard" in fields:
             await visitor.api.delete(f"/v1/drafts/{draft}")
-            return visitor.go("/console", "deleted")
+            return visitor.redirect("/console", "deleted")
         await _save_draft(visitor, draft, fields)
-        return visitor.go("/console", "draft_saved") if "later" in fields else HttpResponse(204)
+        return visitor.redirect("/console", "draft_saved") if "later" in fields else HttpResponse(204)
 
     @console_form("/events/new/preview", "newEventPreview", Scope.WRITE)
     async def preview(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Preview the event page; respond with 204 while the input is invalid."""
-        return await self._drawn(visitor, fields) or HttpResponse(204)
+        return await self._render_preview(visitor, fields) or HttpResponse(204)
 
     @console_form("/events/new", "createEvent", Scope.WRITE)
     async def create(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -108,9 +108,9 @@ class NewEventPages:
         if "look" in fields:
             return await self._form(visitor, fields)
         if "add_date" in fields:
-            added = unique(f"begins.{len(date_fields(fields))}", set(fields))
+            added = unique_key(f"begins.{len(date_fields(fields))}", set(fields))
             return await self._form(visitor, fields | {added: ""})
-        if faults := missing(fields, visitor.text["new_event"]):
+        if faults := validate_basics(fields, visitor.text["new_event"]):
             return await self._form(visitor, fields, invalid_body(), faults)
         offered = {f"language.{tag}": "1" for tag in visitor.call.branding.languages}
         try:
@@ -125,7 +125,7 @@ class NewEventPages:
     def _now(self) -> datetime:
         return datetime.fromtimestamp(self.console.clock.now_ms() / 1000, ZoneInfo("UTC"))
 
-    async def _drawn(self, visitor: Visitor, fields: Fields) -> HttpResponse | None:
+    async def _render_preview(self, visitor: Visitor, fields: Fields) -> HttpResponse | None:
         """Render the event page with examples for empty fields; None if the input is invalid."""
         now = self._now()
         examples = {"title": visitor.text["events"]["unnamed"], "at_door": "1", "time_zone": "UTC"}
@@ -196,9 +196,9 @@ async def _create_blueprint(visitor: Visitor, blueprint: Blueprint, fields: Fiel
     """Create the draft and its series, and lead to the next step. Raises `Problem`."""
     event_id = await _create_with_newest_rules(visitor, blueprint.event, fields)
     if blueprint.needs_days:
-        return visitor.go(f"/console/events/{event_id}/days/plan")
+        return visitor.redirect(f"/console/events/{event_id}/days/plan")
     if blueprint.series is None:
-        return visitor.go(f"/console/events/{event_id}", "created")
+        return visitor.redirect(f"/console/events/{event_id}", "created")
     body = blueprint.series | {"event": event_id}
     try:
         series = await visitor.api.call(SeriesOut, "POST", "/v1/series", body, key=fields.get("key", ""))
@@ -206,7 +206,7 @@ async def _create_blueprint(visitor: Visitor, blueprint: Blueprint, fields: Fiel
         if problem.code == "invalid_body":  # the corrected form creates another draft
             await visitor.api.delete(f"/v1/events/{event_id}")
         raise
-    return visitor.go(f"/console/series/{series.id}", "created")
+    return visitor.redirect(f"/console/series/{series.id}", "created")
 
 
 class PreviewCard(NamedTuple):
@@ -234,7 +234,7 @@ def _card(visitor: Visitor, fields: Fields, event: dict[str, Any]) -> PreviewCar
     ]
     prices = [
         (
-            best(ticket["title"], visitor),
+            localize_text(ticket["title"], visitor),
             fmt.price(ticket["price"]["amount_minor"], ticket["price"]["currency"]),
         )
         for ticket in event["categories"]
@@ -303,7 +303,7 @@ def by_field(faults: Mapping[str, str], fields: Fields) -> dict[str, str]:
     return by_name
 
 
-async def _usual(visitor: Visitor) -> Fields:
+async def _default_fields(visitor: Visitor) -> Fields:
     """The fields of an empty form. Currency, VAT and payment are those of the newest event that has some."""
     events = (await visitor.api.read(EventPage, "/v1/events", limit=200)).items[::-1]
     fields = {"time_zone": "Europe/Berlin", "currency": "EUR"}

@@ -77,7 +77,7 @@ class Basket:
         )
         if self.is_filtered:
             self.offers = admitted
-        self.seats = self._seats()
+        self.seats = self._selected_tickets()
         choices = [
             TicketChoice(ticket.category, tuple(addon.category for addon in ticket.addons))
             for ticket in self.seats
@@ -92,7 +92,7 @@ class Basket:
     def was_quoted(self) -> bool:
         return self._fields.get("quoted") == self.selection
 
-    def suggest_spots(self, occupancy: Occupancy) -> None:
+    def suggest_seats(self, occupancy: Occupancy) -> None:
         """Give the tickets the seats that the rules would choose now."""
         hall = occupancy.hall
         numbered = [(line.ticket, pool) for line in self.quote.lines if (pool := hall.pool_of(line.category))]
@@ -127,7 +127,7 @@ class Basket:
         count = whole_number(self._fields.get(f"n.{ticket_type.key}", ""))
         return min(count or 0, limits.SEATS_PER_REGISTRATION_MAX + 1)
 
-    def _seats(self) -> list[DoorSeatIn]:
+    def _selected_tickets(self) -> list[DoorSeatIn]:
         """Build the selected tickets and distribute add-ons among them. The rules validate the result."""
         tickets: list[DoorSeatIn] = []
         for ticket_type, _, _ in sorted(self.offers, key=lambda offer: offer.category.addon_to is not None):

@@ -28,7 +28,7 @@ from veltrix.door.sale_schemas import DoorRefundOut, DoorSaleOut, DoorSummaryOut
 from veltrix.door.sales import offered_sources
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.schedules import list_days
-from veltrix.formatting.seat_labels import spots_label
+from veltrix.formatting.seat_labels import reserved_seats_label
 from veltrix.kit.seat_maps import SeatMap
 from veltrix.ports.queries import Queries
 from veltrix.series.records import Occurrence
@@ -215,7 +215,7 @@ class BoxOfficePages:
         rights = await self._devices.access.device_rights(helper.device)
         basket = Basket(view, fields, rights, list_key, self.console.clock.now_ms())
         if basket.seats and (hall := hall_of(view.event.spec)):
-            basket.suggest_spots(Occupancy(hall, await self._queries.taken_spots(view.event.id)))
+            basket.suggest_seats(Occupancy(hall, await self._queries.taken_seats(view.event.id)))
         return basket
 
     async def _seat_map(self, helper: Helper, basket: Basket, fields: Fields) -> SeatMap | None:
@@ -224,7 +224,7 @@ class BoxOfficePages:
         hall = hall_of(event.spec)
         if not (hall and tickets and "map" in fields) or fields.get("action") == "back":
             return None
-        taken = frozenset(await self._queries.taken_spots(event.id))
+        taken = frozenset(await self._queries.taken_seats(event.id))
         return SeatMap(hall, taken, tickets, fields.get("hall_part", ""), helper.language)
 
     async def _sale_page(
@@ -278,7 +278,7 @@ class BoxOfficePages:
             dates=await self._date_tabs(helper),
             sources=offered_sources(spec),
             url=partial(_url, request),
-            spots_text=partial(spots_label, language=helper.language),
+            spots_text=partial(reserved_seats_label, language=helper.language),
             csrf=helper.csrf,
             key=(not is_refused and fields.get("key")) or self.console.random_bytes.token(18).hex(),
             fields=fields,

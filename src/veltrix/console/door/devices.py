@@ -58,7 +58,7 @@ class Devices:
     async def helper(self, request: HttpRequest, event: str) -> Helper | None:
         """Return the request's helper, or None if the browser is not a door device of the event."""
         entry = await self._event_cache.find(event)
-        secret = cookies_of(request).get(_name(event), "")
+        secret = cookies_of(request).get(_cookie_name(event), "")
         device = await self.access.authenticate_device(entry, secret)
         if device is None:
             return None
@@ -86,7 +86,7 @@ class Devices:
 
     async def at_date(self, request: HttpRequest, helper: Helper, event: str) -> Helper | None:
         """Return the helper's device for another occurrence, if this browser has opened it."""
-        other = await self.helper(request, event) if _name(event) in cookies_of(request) else None
+        other = await self.helper(request, event) if _cookie_name(event) in cookies_of(request) else None
         return other if other and other.device.value.name == helper.device.value.name else None
 
     async def open_date(self, request: HttpRequest, helper: Helper, event: str) -> tuple[bytes, bytes]:
@@ -112,7 +112,7 @@ class Devices:
         """Return the Set-Cookie header that stores a device's secret for an event."""
         seconds = max(0, until_ms + limits.RESCHEDULE_AFTER_END_MS - self._console.clock.now_ms()) // 1000
         secure = "; Secure" if self._console.settings.current.base_url.startswith("https://") else ""
-        text = f"{_name(event)}={secret}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"
+        text = f"{_cookie_name(event)}={secret}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"
         return b"set-cookie", text.encode()
 
 
@@ -124,5 +124,5 @@ def no_access_page(console: ConsolePages, request: HttpRequest) -> HttpResponse:
     return response
 
 
-def _name(event: str) -> str:
+def _cookie_name(event: str) -> str:
     return "veltrix_door_" + event[-12:]

@@ -46,7 +46,7 @@ from veltrix.web.requests import HttpRequest, HttpResponse, json_response, requi
 from veltrix.web.url_repair import lenient_query
 
 _FIELDS_MAX: Final = 10
-_FOUND_MAX: Final = 50
+_RESULTS_MAX: Final = 50
 _SHOWN_CHARS: Final = 3
 _SVG: Final = b"image/svg+xml"
 
@@ -54,15 +54,15 @@ _SVG: Final = b"image/svg+xml"
 class Namesakes(msgspec.Struct):
     """Registrations of people who have the same name."""
 
-    registrations: Annotated[list[Annotated[str, Meta(max_length=64)]], Meta(max_length=_FOUND_MAX)]
+    registrations: Annotated[list[Annotated[str, Meta(max_length=64)]], Meta(max_length=_RESULTS_MAX)]
 
 
-class Words(msgspec.Struct):
+class SearchQuery(msgspec.Struct):
     text: Annotated[str, Meta(max_length=limits.EMAIL_MAX_CHARS)]
 
 
 _namesakes = msgspec.json.Decoder(Namesakes)
-_find = msgspec.json.Decoder(Words)
+_find = msgspec.json.Decoder(SearchQuery)
 _scans = msgspec.json.Decoder(Scans)
 _sale = msgspec.json.Decoder(Sale)
 
@@ -104,7 +104,7 @@ class HelperPages:
         return self.console.file("door_worker.js")
 
     @_page("GET", "/door/{event}/join/{secret}", "joinPage", Audience.HELPER)
-    async def ask(self, request: HttpRequest) -> HttpResponse:
+    async def join_page(self, request: HttpRequest) -> HttpResponse:
         """The page of a link for helpers, which asks for a name."""
         return await self._join(request)
 
@@ -122,15 +122,15 @@ class HelperPages:
             return await self._join(request)
         existing = await self._devices.helper(request, event) if link.value.series else None
         if existing and (existing.device.value.link, existing.device.value.name) == (link.id, name):
-            return self.opened(event, existing.secret, link.value.until_ms)
+            return self.redirect_to_check_in(event, existing.secret, link.value.until_ms)
         user_agent = request.headers.get(b"user-agent", b"").decode("latin-1")
         try:
             secret = await access.join(entry, link, name, user_agent)
         except Problem as problem:
             return await self._join(request, name, problem)
-        return self.opened(event, secret, link.value.until_ms)
+        return self.redirect_to_check_in(event, secret, link.value.until_ms)
 
-    def opened(self, event: str, secret: str, until_ms: int) -> HttpResponse:
+    def redirect_to_check_in(self, event: str, secret: str, until_ms: int) -> HttpResponse:
         """Set the device cookie and redirect to the check-in page."""
         cookie = self._devices.cookie(event, secret, until_ms)
         return HttpResponse(
@@ -237,7 +237,7 @@ class HelperPages:
         )
         path = f"/v1/events/{helper.entry.event.id}/registrations"
         page = await self._devices.reader(helper, request).read(
-            RegistrationPage, path, q=" ".join(words), limit=_FOUND_MAX
+            RegistrationPage, path, q=" ".join(words), limit=_RESULTS_MAX
         )
         matches = [order for order in page.items if all(word in _addresses(order) for word in words)]
         gone = {order.id: _without_ticket(order, words) for order in page.items} if words else {}
@@ -250,7 +250,7 @@ class HelperPages:
         )
 
     @_request("POST", "namesakes", "namesakes")
-    async def tell_apart(self, request: HttpRequest) -> HttpResponse:
+    async def email_hints(self, request: HttpRequest) -> HttpResponse:
         """Return masked e-mail addresses by ticket number, to distinguish people with the same name.
 
         Phones display the addresses without storing them.
@@ -264,7 +264,7 @@ class HelperPages:
             view = await reader.read(RegistrationView, f"/v1/registrations/{registration_id}")
             for ticket in view.registration.seats:
                 email = (ticket.attendee and ticket.attendee.email) or (view.contact and view.contact.email)
-                hints[ticket.number] = _hinted(email or "")
+                hints[ticket.number] = _mask_email(email or "")
         return json_response({"seats": hints})
 
     @_request("GET", "payers/{registration}", "payers")
@@ -404,7 +404,7 @@ def _without_ticket(registration: RegistrationOut, words: list[str]) -> str:
     return contact.name if own_tickets and all(ticket.status == "cancelled" for ticket in own_tickets) else ""
 
 
-def _hinted(email: str) -> str:
+def _mask_email(email: str) -> str:
     """Mask an address so that its owner can still recognize it: `ada…e@example.org`."""
     name, _, domain = email.rpartition("@")
     return f"{name[:_SHOWN_CHARS]}…{name[-1:]}@{domain}" if len(name) > _SHOWN_CHARS + 1 else email

@@ -11,7 +11,7 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.console.door.basket import is_sold_now
 from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec, TicketType
-from veltrix.domain.money.pricing import marginal_prices, prorated, seats_across_steps
+from veltrix.domain.money.pricing import marginal_prices, prorated, ticket_types_across_steps
 
 
 class Sale(msgspec.Struct):
@@ -41,7 +41,7 @@ def sale_settings(spec: EventSpec, now_ms: int, free: dict[str, int]) -> dict[st
 def _offer(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: dict[str, int]) -> dict[str, Any]:
     """Describe a ticket type on sale. `seats` lists each ticket's price for the largest possible order."""
     party = [ticket_type.key] * spec.seats_per_registration
-    steps = seats_across_steps(spec, party, now_ms, free)
+    steps = ticket_types_across_steps(spec, party, now_ms, free)
     remaining, tickets = Counter(free), []
     keys = steps if steps[0] == party[0] else party
     for key, price_minor in zip(keys, marginal_prices(spec, keys, None, now_ms), strict=True):

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.console.common.confirmation import ask, confirmed, people_of
+from veltrix.console.common.confirmation import ask_confirmation, confirmed, count_recipients
 from veltrix.console.common.event_days import split_into_days
-from veltrix.console.common.events import read_event, text_of, titles_of
-from veltrix.console.common.forms import short_name, unique
+from veltrix.console.common.events import read_event, text_of, ticket_type_titles
+from veltrix.console.common.forms import short_name, unique_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.ticket_types import is_over
 from veltrix.console.door.devices import Devices
@@ -31,7 +31,7 @@ from veltrix.schemas.registration_responses import CheckedIn
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_HERE_MS: Final = 18 * 3_600_000
+_MEMBER_DEVICE_LIFETIME_MS: Final = 18 * 3_600_000
 _FORMS: Final = {"link": "new_door_link.html", "lists": "new_check_in_list.html"}
 _LIST_FIELDS: Final = {"opens_at": "opens", "closes_at": "closes", "times": "times"}
 
@@ -80,7 +80,7 @@ class DoorPages:
         """The check-in of the next date, where new links are for all dates."""
         whole = await visitor.enter_series()
         if not whole.next_event:
-            return visitor.go(whole.path)
+            return visitor.redirect(whole.path)
         return await self._page(visitor, await visitor.api.read(EventOut, f"/v1/events/{whole.next_event}"))
 
     @console_form("/events/{event}/door", "checkTicket", Scope.CHECK_IN)
@@ -122,21 +122,21 @@ class DoorPages:
         )
 
     @console_form("/events/{event}/door/here", "openDoor", Scope.DOOR)
-    async def here(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
+    async def open_on_this_device(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
         """Open the check-in page on this device, under the member's name, until they sign out."""
         event = await read_event(visitor)
         existing = await self._devices.helper(visitor.call, event.id)
         if existing is not None:
             await self._devices.access.bind_to_session(existing.device, visitor.visit.session)
-            return visitor.go(f"/door/{event.id}")
+            return visitor.redirect(f"/door/{event.id}")
         entry = await self._event_cache.find(event.id)
         name = self.console.sign_ins.profile(visitor.member).name or visitor.member.organizer
-        until_ms = self.console.clock.now_ms() + _HERE_MS
+        until_ms = self.console.clock.now_ms() + _MEMBER_DEVICE_LIFETIME_MS
         user_agent = visitor.call.headers.get(b"user-agent", b"").decode("latin-1")
         secret = await self._devices.access.create_device(
             entry, name, user_agent, until_ms, [], session=visitor.visit.session
         )
-        return self._helpers.opened(event.id, secret, until_ms)
+        return self._helpers.redirect_to_check_in(event.id, secret, until_ms)
 
     @console_form("/events/{event}/doors", "manageDoors", Scope.WRITE)
     async def manage(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -158,8 +158,8 @@ class DoorPages:
             if action == "end":
                 await visitor.api.delete(f"{path}/doors/{fields.get('door', '')}")
             elif action == "days":
-                if (people := await people_of(visitor, event)) and not confirmed(fields):
-                    return ask(
+                if (people := await count_recipients(visitor, event)) and not confirmed(fields):
+                    return ask_confirmation(
                         visitor, event, fields, "move_event", people, back=f"/console/events/{event.id}/door"
                     )
                 await visitor.api.patch(
@@ -177,7 +177,7 @@ class DoorPages:
                 for pointer, text in visitor.faults(problem).items()
             }
             return _render(visitor, _FORMS[action], event, problem, fields=fields, faults=faults)
-        return visitor.go(f"/console/events/{event.id}/door", "saved")
+        return visitor.redirect(f"/console/events/{event.id}/door", "saved")
 
     async def _page(
         self, visitor: Visitor, event: EventOut, problem: Problem | None = None, link: str = ""
@@ -208,7 +208,7 @@ def _render(
         problem,
         event=event,
         back=f"/console/events/{event.id}/door",
-        titles=titles_of(visitor, event),
+        titles=ticket_type_titles(visitor, event),
         lists=_list_titles(visitor, event),
         **values,
     )
@@ -256,7 +256,7 @@ def _can_scan(base_url: str) -> bool:
 def _rules(visitor: Visitor, event: EventOut, entry: CheckInListOut) -> Iterator[str]:
     """Yield descriptions of whom a list admits, how often and when."""
     words, fmt, zone = visitor.text["door"], visitor.fmt, event.time_zone
-    titles = titles_of(visitor, event) if entry.categories else {}
+    titles = ticket_type_titles(visitor, event) if entry.categories else {}
     yield ", ".join(titles[key] for key in entry.categories) or words["everybody"]
     yield words["often"].format(count=entry.times) if entry.times else words["any_times"]
     if entry.opens_at:
@@ -272,7 +272,7 @@ def _changed_lists(event: EventOut, fields: Fields) -> list[Any]:
         return [entry for entry in lists if entry.key != removed]
     title, times = fields.get("title", "").strip(), fields.get("times", "").strip()
     added = {
-        "key": unique(
+        "key": unique_key(
             short_name(title) or "list", {*(entry.key for entry in lists), *(day.key for day in event.days)}
         ),
         "title": title,

@@ -44,7 +44,7 @@ _NOT_CONFIRMED: Final = {
     "applied": "waiting",
     "entered": "waiting",
 }
-_TRY_LATER: Final = 429
+_TOO_MANY_REQUESTS: Final = 429
 
 
 class Scan(msgspec.Struct):
@@ -121,7 +121,7 @@ class Scanner:
         except Problem as problem:
             result = await self.refused(helper, scan.scan_id, problem)
             if scan.offline and not scan.undo and result.result != AGAIN:
-                await self._report(helper, scan, problem)
+                await self._record_offline_conflict(helper, scan, problem)
             return result
         return Result(scan.scan_id, "out" if scan.undo else "in", ticket_of(checked_in))
 
@@ -142,7 +142,7 @@ class Scanner:
 
     async def refused(self, helper: Helper, scan: str, problem: Problem) -> Result:
         """Convert an API problem into a scan result."""
-        if problem.status >= 500 or problem.status == _TRY_LATER:
+        if problem.status >= 500 or problem.status == _TOO_MANY_REQUESTS:
             return Result(scan, AGAIN)
         result = Result(scan, scan_result(problem))
         other = problem.members.get("other_event")
@@ -157,7 +157,7 @@ class Scanner:
             result.by = await self._devices.access.device_name(organizer, first_check_in.device)
         return result
 
-    async def _report(self, helper: Helper, scan: Scan, problem: Problem) -> None:
+    async def _record_offline_conflict(self, helper: Helper, scan: Scan, problem: Problem) -> None:
         """Record an invalid offline admission for the organizer."""
         registration = None
         if is_id(REGISTRATION, scan.registration):

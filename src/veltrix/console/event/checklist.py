@@ -86,13 +86,13 @@ class _Steps:
         self._visitor = visitor
         self._opens_ms = opens_ms
         self._event = event
-        self._says = EventSentences(visitor, event)
+        self._sentences = EventSentences(visitor, event)
         self._words = visitor.text["checklist"]
         self._base = f"/console/events/{event.id}"
         self.is_test = False
 
     async def all(self) -> AsyncIterator[Step]:
-        sentences = self._says
+        sentences = self._sentences
         tickets = f"{sentences.tickets()} · {self._seats()}"
         yield self._step("tickets", tickets, f"{self._base}/tickets", dialog=False)
         if draw := await self._draw():
@@ -148,8 +148,8 @@ class _Steps:
         beacon = await self._visitor.api.read(BeaconStatus, f"/v1/events/{self._event.id}/draw/beacon")
         if beacon.reachable is False:
             return self._step("draw", self._visitor.text["draw"]["no_answer"], href, "warning")
-        detail = self._says.allocation()
-        if self._says.is_paid:
+        detail = self._sentences.allocation()
+        if self._sentences.is_paid:
             detail += " · " + self._words["winners_pay"].format(count=draw.payment_days)
         return self._step("draw", detail, href)
 
@@ -172,7 +172,7 @@ class _Steps:
         return self._step("account", detail, href, "warning", "go_live", dialog=is_test_mode)
 
     async def _vat(self) -> Step:
-        href, sentences = f"{self._base}/vat", self._says
+        href, sentences = f"{self._base}/vat", self._sentences
         details = None if sentences.tax_rates_bp else await invoice_details(self._visitor)
         if sentences.tax_rates_bp or (details and (details.exempt or details.receipts)):
             return self._step("vat", sentences.vat(), href)

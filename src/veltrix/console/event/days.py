@@ -48,7 +48,7 @@ class DayPages:
     async def page(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
         if not event.days:
-            return visitor.go(f"/console/events/{event.id}/settings")
+            return visitor.redirect(f"/console/events/{event.id}/settings")
         return visitor.page("days.html", event=event, rows=[_row(visitor, event, day) for day in event.days])
 
     @console_page("GET", "/events/{event}/days/new", "newDay", Scope.WRITE)
@@ -64,13 +64,13 @@ class DayPages:
         event = await _event_with_days(visitor)
         with on_problem(_times_dialog, visitor, event, None, fields):
             await _save_days(visitor, event, [*msgspec.to_builtins(event.days), _times(fields)], fields)
-        return visitor.go(_list_path(event), "saved")
+        return visitor.redirect(_list_path(event), "saved")
 
     @console_page("GET", "/events/{event}/days/{day}/move", "moveDayForm", Scope.WRITE)
     async def move_form(self, visitor: Visitor) -> HttpResponse:
         event, day = await _event_and_day(visitor)
         if not _row(visitor, event, day).may_move:
-            return visitor.go(_list_path(event))
+            return visitor.redirect(_list_path(event))
         times = {"starts_at": day.starts_at[:16], "ends_at": day.ends_at[:16]}
         return await _times_dialog(visitor, event, day, times)
 
@@ -87,13 +87,13 @@ class DayPages:
                 await visitor.api.post(
                     f"{_api_path(event, day)}/move", _times(fields), key=fields.get("key", "")
                 )
-        return visitor.go(_list_path(event), "saved")
+        return visitor.redirect(_list_path(event), "saved")
 
     @console_page("GET", "/events/{event}/days/{day}/cancel", "cancelDayForm", Scope.WRITE)
     async def cancel_form(self, visitor: Visitor) -> HttpResponse:
         event, day = await _event_and_day(visitor)
         if not _row(visitor, event, day).may_cancel:
-            return visitor.go(_list_path(event))
+            return visitor.redirect(_list_path(event))
         return await _cancel_dialog(visitor, event, day, {})
 
     @console_form("/events/{event}/days/{day}/cancel", "cancelDay", Scope.WRITE)
@@ -106,13 +106,13 @@ class DayPages:
             else:
                 body = {"refund": bool(fields.get("refund"))}
                 await visitor.api.post(f"{_api_path(event, day)}/cancel", body, key=fields.get("key", ""))
-        return visitor.go(_list_path(event), "saved")
+        return visitor.redirect(_list_path(event), "saved")
 
     @console_page("GET", "/events/{event}/attendance", "attendance", Scope.READ)
     async def attendance(self, visitor: Visitor) -> HttpResponse:
         event, cursor = await read_event(visitor), visitor.query.get("cursor", "")
         if not event.days:
-            return visitor.go(f"/console/events/{event.id}/people")
+            return visitor.redirect(f"/console/events/{event.id}/people")
         path = f"/v1/events/{event.id}/attendance"
         page = await visitor.api.read(AttendancePage, path, limit=_ATTENDANCE_ROWS, cursor=cursor)
         attended = {key for row in page.items for key in row.days}

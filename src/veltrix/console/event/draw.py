@@ -6,8 +6,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from veltrix.console.common.confirmation import ask, confirmed, people_of
-from veltrix.console.common.events import entered_tickets, read_event, titles_of
+from veltrix.console.common.confirmation import ask_confirmation, confirmed, count_recipients
+from veltrix.console.common.events import entered_tickets, read_event, ticket_type_titles
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.ticket_types import ticket_types
 from veltrix.domain.events.event import DrawPhase, Event
@@ -62,7 +62,7 @@ def draw_card(
 
 def requested_by_type(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[tuple[str, int]]:
     """The title of each ticket type or extra that undecided entries ask for, and how often they do."""
-    requested, titles = totals.draw.requested if totals.draw else {}, titles_of(visitor, event)
+    requested, titles = totals.draw.requested if totals.draw else {}, ticket_type_titles(visitor, event)
     counts = ((ticket, sum(requested.get(key, 0) for key in ticket.keys)) for ticket in ticket_types(event))
     return [(titles[ticket.key], count) for ticket, count in counts if count]
 
@@ -101,7 +101,7 @@ class DrawPages:
         if not (confirmed(fields) and await _awaits_beacon(visitor, event)):
             return await _ask_to_give_up(visitor)
         await visitor.api.post(f"/v1/events/{event.id}/draw/give-up-beacon", key=fields.get("key", ""))
-        return visitor.go(f"/console/events/{event.id}", "beacon_given_up")
+        return visitor.redirect(f"/console/events/{event.id}", "beacon_given_up")
 
 
 async def _awaits_beacon(visitor: Visitor, event: EventOut) -> bool:
@@ -115,7 +115,9 @@ async def _ask_to_give_up(visitor: Visitor) -> HttpResponse:
     event = await read_event(visitor)
     overview = f"/console/events/{event.id}"
     if not await _awaits_beacon(visitor, event):
-        return visitor.go(overview)
-    entries = await people_of(visitor, event, ["entered"])
+        return visitor.redirect(overview)
+    entries = await count_recipients(visitor, event, ["entered"])
     note = visitor.text["draw"]["decides"].format(count=entries)
-    return ask(visitor, event, {"key": visitor.new_key()}, "give_up_beacon", entries, note, back=overview)
+    return ask_confirmation(
+        visitor, event, {"key": visitor.new_key()}, "give_up_beacon", entries, note, back=overview
+    )

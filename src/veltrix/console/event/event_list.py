@@ -13,7 +13,7 @@ import msgspec
 from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.events import is_paid, text_of
 from veltrix.console.common.pages import ANY_ROLE, ConsolePages, Visitor, console_page
-from veltrix.console.common.sale_status import Room, room_of
+from veltrix.console.common.sale_status import Occupancy, occupancy_of
 from veltrix.console.event.tasks import task_line
 from veltrix.domain import limits
 from veltrix.formatting.name_matching import fold_name
@@ -64,7 +64,7 @@ class EventListCard:
     title: str
     status: Badge
     when: str
-    room: Room | None
+    room: Occupancy | None
     figure: str
 
 
@@ -73,7 +73,7 @@ class EventListPages:
         self.console = console
 
     @console_page("GET", "", "events", ANY_ROLE)
-    async def listed(self, visitor: Visitor) -> HttpResponse:
+    async def list_events(self, visitor: Visitor) -> HttpResponse:
         """List one page of the events under a filter. A search ignores the filter."""
         query, groups = visitor.query, await _by_filter(visitor)
         search = query.get("q", "")[: limits.SEARCH_TEXT_MAX_CHARS]
@@ -134,7 +134,7 @@ class EventListPages:
                 cards.append(await _series_card(visitor, event.series))
                 continue
             seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
-            occupancy = room_of(event, seats)
+            occupancy = occupancy_of(event, seats)
             figure = visitor.text["event"]["waiting"].format(count=seats.waiting) if seats.waiting else ""
             if is_paid(event) and occupancy.taken and sums_left:
                 sums_left -= 1
@@ -148,7 +148,7 @@ class EventListPages:
         return cards, is_complete
 
 
-def _event_card(visitor: Visitor, event: EventOut, occupancy: Room, figure: str) -> EventListCard:
+def _event_card(visitor: Visitor, event: EventOut, occupancy: Occupancy, figure: str) -> EventListCard:
     fmt, zone = visitor.fmt, event.time_zone
     when = fmt.days(event.start_time, event.end_time, zone)
     if schedule := schedule_of(event, fmt):
@@ -178,7 +178,7 @@ async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
         text_of(series.title, visitor),
         Badge(visitor.text["status"][state], "good" if state == "open" else "plain"),
         when,
-        Room(upcoming.taken, upcoming.capacity) if upcoming else None,
+        Occupancy(upcoming.taken, upcoming.capacity) if upcoming else None,
         words["dates"].format(count=series.coming) if series.coming else "",
     )
 

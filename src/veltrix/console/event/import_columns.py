@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
-from veltrix.console.common.events import read_event, text_of, titles_of
+from veltrix.console.common.events import read_event, text_of, ticket_type_titles
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -78,7 +78,7 @@ class ImportPages:
         path = f"/v1/events/{event}/uploads/{upload}/import"
         with on_problem(self._columns, visitor, fields):
             job = await visitor.api.call(JobOut, "POST", path, body, key=fields.get("key", ""))
-        return visitor.go(f"/console/events/{event}/jobs/{job.id}")
+        return visitor.redirect(f"/console/events/{event}/jobs/{job.id}")
 
     async def _columns(
         self, visitor: Visitor, fields: Fields | None = None, problem: Problem | None = None
@@ -89,7 +89,7 @@ class ImportPages:
             fields = {f"column.{column.column}": column.field or "" for column in upload.columns}
             fields["incomplete"] = "" if required <= set(fields.values()) else "1"
             fields["arrangement"] = Arrangement.PAY_LATER
-        titles, words = titles_of(visitor, event), visitor.text["columns"]
+        titles, words = ticket_type_titles(visitor, event), visitor.text["columns"]
         tickets = [(ticket.key, titles[ticket.key]) for ticket in event.categories if ticket.addon_to is None]
         statuses = _statuses(upload, fields)
         return visitor.page(
@@ -101,7 +101,7 @@ class ImportPages:
             statuses=statuses,
             status_options=[("", ""), *words["statuses"].items(), (_LEAVE_OUT, words["leave_out"])],
             faults=visitor.faults(problem),
-            meanings=[("", words["ignore"]), *_meanings(visitor, event, upload).items()],
+            meanings=[("", words["ignore"]), *_field_labels(visitor, event, upload).items()],
             tickets=tickets,
             unknown_tickets=_unknown_tickets(_column(upload, fields, "categories")),
             replacements=[("", ""), *titles.items(), (_LEAVE_OUT, words["leave_out"])],
@@ -150,7 +150,7 @@ def _mapped_statuses(statuses: dict[str, _Status], fields: Fields) -> dict[str, 
     return mapped
 
 
-def _meanings(visitor: Visitor, event: EventOut, upload: UploadOut) -> dict[str, str]:
+def _field_labels(visitor: Visitor, event: EventOut, upload: UploadOut) -> dict[str, str]:
     """Return the labels of all fields to which a column can be mapped."""
     words = visitor.text["columns"]
     labels = {

@@ -47,7 +47,7 @@ class FilePages:
             if submitted.fields.get("kind") == "payments":
                 return await import_statement(visitor, submitted)
             upload = await post_file(visitor, UploadOut, f"/v1/events/{event}/uploads", submitted)
-            return visitor.go(f"/console/events/{event}/lists/{upload.id}")
+            return visitor.redirect(f"/console/events/{event}/lists/{upload.id}")
         except Problem as problem:
             return await self._page(visitor, problem)
 

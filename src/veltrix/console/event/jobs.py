@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
-from veltrix.console.common.events import read_event, takes_applications, titles_of
+from veltrix.console.common.events import read_event, takes_applications, ticket_type_titles
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -19,7 +19,7 @@ from veltrix.console.event.job_view import job_view, kind_of
 from veltrix.console.people.answers_view import amount_paid_elsewhere
 from veltrix.console.people.selection import describe, search, selection_of
 from veltrix.formatting.number_parsing import parse_count
-from veltrix.organizers.bulk.actions import ANSWERS, DISCONTINUATIONS, TASK_ACTIONS, Action
+from veltrix.organizers.bulk.actions import APPLICATION_DECISIONS, DISCONTINUATIONS, TASK_ACTIONS, Action
 from veltrix.organizers.bulk.job_operations import JobOut
 from veltrix.ports.access import Scope
 from veltrix.schemas.days import CancellationImpact
@@ -59,12 +59,14 @@ class JobPages:
             job = await visitor.api.call(
                 JobOut, "POST", f"/v1/events/{event}/actions", body, key=fields.get("key", "")
             )
-        return visitor.go(f"/console/events/{event}/jobs/{job.id}")
+        return visitor.redirect(f"/console/events/{event}/jobs/{job.id}")
 
     async def _choose(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         event, people = await read_event(visitor), selection_of(visitor)
         if fields.get("action") == "end_tickets":
-            return visitor.page("choose_ticket_type.html", event=event, titles=titles_of(visitor, event))
+            return visitor.page(
+                "choose_ticket_type.html", event=event, titles=ticket_type_titles(visitor, event)
+            )
         offered = sorted(Action, key=lambda action: action is Action.CANCEL)  # the dangerous one last
         left_out = (*DISCONTINUATIONS, Action.ASK_TO_CONFIRM, *(() if event.payment else _MONEY_ACTIONS))
         left_out += tuple(
@@ -76,10 +78,12 @@ class JobPages:
             from_day = (await visitor.api.read(CancellationImpact, path)).from_day
         if people.get("status") == "applied":
             offered = [
-                action for action in offered if action in (*ANSWERS, Action.ADD_TAG, Action.REMOVE_TAG)
+                action
+                for action in offered
+                if action in (*APPLICATION_DECISIONS, Action.ADD_TAG, Action.REMOVE_TAG)
             ]
         elif not takes_applications(event):
-            left_out += tuple(ANSWERS)
+            left_out += tuple(APPLICATION_DECISIONS)
         return visitor.page(
             "bulk_action.html",
             problem,
@@ -106,7 +110,7 @@ class JobPages:
         # Without the form's key: after a download the page stays, and the next file must be a new one.
         job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/exports", body)
         path = f"/console/events/{event}/jobs/{job.id}"
-        return visitor.go(f"{path}/file" if job.file else path)
+        return visitor.redirect(f"{path}/file" if job.file else path)
 
     @console_page("GET", "/events/{event}/jobs/{job}", "job", Scope.READ)
     async def job(self, visitor: Visitor) -> HttpResponse:
@@ -116,7 +120,7 @@ class JobPages:
         if job.event not in (None, event.id):
             raise Problem("unknown_job")
         view = await job_view(visitor, event, job)
-        titles, amount = titles_of(visitor, event), partial(amount_paid_elsewhere, visitor, event)
+        titles, amount = ticket_type_titles(visitor, event), partial(amount_paid_elsewhere, visitor, event)
         return visitor.page("job.html", event=event, job=job, view=view, titles=titles, listed_amount=amount)
 
     @console_form("/events/{event}/jobs/{job}", "jobAction", Scope.WRITE)
@@ -130,7 +134,7 @@ class JobPages:
             await visitor.api.delete(path)
         else:
             raise Problem("not_found")
-        return visitor.go(visitor.call.scope["path"])
+        return visitor.redirect(visitor.call.scope["path"])
 
     @console_page("GET", "/events/{event}/jobs/{job}/file", "jobFile", Scope.READ)
     async def file(self, visitor: Visitor) -> Sendable:

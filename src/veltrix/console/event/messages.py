@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 from markupsafe import Markup
 
-from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
 from veltrix.console.common.events import languages_of, read_event, text_of
 from veltrix.console.common.mail_forecast import mail_forecast
 from veltrix.console.common.mail_html import mail_body
@@ -38,11 +38,11 @@ from veltrix.web.requests import HttpResponse
 
 _DAY_H: Final = 24
 _TITLE: Final = re.compile(r"\{\{\s*title\s*\}\}")
-_SHOWN: Final = 20  # people whose mail can be previewed
-_NAMED: Final = 3
+_PREVIEW_RECIPIENTS_MAX: Final = 20  # people whose mail can be previewed
+_NAMED_RECIPIENTS_MAX: Final = 3
 _DEFAULT_DAYS: Final = {"before_start.days": "2", "after_end.days": "1"}
 _TONES: Final[dict[str, Tone]] = {"sent": "good", "unsent": "bad", "scheduled": "warn", "sending": "warn"}
-_OPEN: Final = ("draft", "scheduled")
+_EDITABLE_STATUSES: Final = ("draft", "scheduled")
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ class MessagePages:
         self.console = console
 
     @console_page("GET", "/events/{event}/messages", "messages", Scope.READ)
-    async def listed(self, visitor: Visitor) -> HttpResponse:
+    async def list_messages(self, visitor: Visitor) -> HttpResponse:
         """All messages of the event, the newest first."""
         event, cursor = await read_event(visitor), visitor.query.get("cursor", "")
         page = await visitor.api.read(MessagePage, f"/v1/events/{event.id}/messages", limit=50, cursor=cursor)
@@ -115,11 +115,11 @@ class MessagePages:
         return await _act(visitor, fields, None)
 
     @console_page("GET", "/events/{event}/messages/{message}", "message", Scope.READ)
-    async def one(self, visitor: Visitor) -> HttpResponse:
+    async def show(self, visitor: Visitor) -> HttpResponse:
         """Show a message's form while it is editable, otherwise its delivery status."""
         event, view = await read_event(visitor), await visitor.api.read(MessageView, _path(visitor))
         status = _status(view.message)
-        if status in _OPEN and visitor.api.may(Scope.WRITE):
+        if status in _EDITABLE_STATUSES and visitor.api.may(Scope.WRITE):
             return await _form(visitor, event, fields_of(view.message, event), message=view.message)
         return visitor.page(
             "message.html",
@@ -139,12 +139,14 @@ class MessagePages:
             return await _act(visitor, fields, message)
         stopping = fields["action"] == "stop"
         if not stopping and not confirmed(fields):
-            return ask(visitor, await read_event(visitor), fields, "delete_message", 0)
+            return ask_confirmation(visitor, await read_event(visitor), fields, "delete_message", 0)
         if stopping == (message.status in ("sending", "sent")):  # else it was done before
             await visitor.api.delete(_path(visitor))
         base = f"/console/events/{visitor.event_id}/messages"
         return (
-            visitor.go(f"{base}/{message.id}", "message_stopped") if stopping else visitor.go(base, "deleted")
+            visitor.redirect(f"{base}/{message.id}", "message_stopped")
+            if stopping
+            else visitor.redirect(base, "deleted")
         )
 
 
@@ -172,7 +174,7 @@ async def _act(visitor: Visitor, fields: Fields, message: MessageOut | None) -> 
         return await _form(visitor, event, fields, problem, message=message)
     later = body["send"] and body["send"]["when"] != "now"
     done = "saved" if action == "draft" else "message_planned" if later else "message_sent"
-    return visitor.go(f"/console/events/{event.id}/messages/{saved.message.id}", done)
+    return visitor.redirect(f"/console/events/{event.id}/messages/{saved.message.id}", done)
 
 
 async def _form(
@@ -187,7 +189,7 @@ async def _form(
     body, languages = body_of(visitor, fields, event), languages_of(visitor, event)
     people, preview = RegistrationPage([], None, 0, complete=True), None
     try:
-        people = await search(visitor, everybody(event) | body["to"], _SHOWN)
+        people = await search(visitor, everybody(event) | body["to"], _PREVIEW_RECIPIENTS_MAX)
         preview = await _preview(visitor, event, body["texts"], fields)
     except Problem as error:
         problem = problem or error
@@ -206,7 +208,7 @@ async def _form(
     fields["key"] = fields.get("key") or visitor.new_key()
     done = "" if problem else fields.get("action", "")
     if done == "send":
-        return await _question(visitor, event, fields, sizes, count or 0)
+        return await _confirmation_page(visitor, event, fields, sizes, count or 0)
     fields["email"] = fields.get("email") or visitor.console.sign_ins.profile(visitor.member).email
     totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
     filters = await filter_fields(visitor, event, totals.tags, fields)
@@ -233,7 +235,7 @@ async def _form(
     )
 
 
-async def _question(
+async def _confirmation_page(
     visitor: Visitor, event: EventOut, fields: Fields, sizes: object, count: int
 ) -> HttpResponse:
     return visitor.page(
@@ -268,7 +270,7 @@ async def _preview(
 
 async def _recipients(visitor: Visitor, event: EventOut, selection: Fields, people: RegistrationPage) -> str:
     """Describe the recipients, by name if only a few were selected."""
-    if selection.keys() == {"registrations"} and 0 < len(people.items) <= _NAMED:
+    if selection.keys() == {"registrations"} and 0 < len(people.items) <= _NAMED_RECIPIENTS_MAX:
         return ", ".join(order.contact.name for order in people.items if order.contact)
     return await describe(visitor, event, selection)
 

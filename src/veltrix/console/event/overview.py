@@ -8,9 +8,9 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.console.common.confirmation import ask, confirmed, people_of
+from veltrix.console.common.confirmation import ask_confirmation, confirmed, count_recipients
 from veltrix.console.common.cookies import cookies_of
-from veltrix.console.common.events import is_paid, read_event, summary_of, text_of, titles_of
+from veltrix.console.common.events import is_paid, read_event, summary_of, text_of, ticket_type_titles
 from veltrix.console.common.mail_forecast import mail_forecast
 from veltrix.console.common.pages import (
     ConsolePages,
@@ -20,7 +20,7 @@ from veltrix.console.common.pages import (
     console_page,
     on_problem,
 )
-from veltrix.console.common.sale_status import Room, room_of
+from veltrix.console.common.sale_status import Occupancy, occupancy_of
 from veltrix.console.common.ticket_types import SteppedTicketType, is_over, seat_limit, ticket_types
 from veltrix.console.event.checklist import checklist_of
 from veltrix.console.event.draw import draw_card
@@ -46,16 +46,16 @@ from veltrix.web.requests import HttpResponse
 _ACTIONS: Final = ("open", "close", "cancel", "delete")
 _CANCEL_DATE: Final = "cancel_date"
 _ARCHIVING: Final = {"archive": True, "restore": False}
-_BESIDE: Final = "veltrix_beside"
+_COMPARISON_COOKIE: Final = "veltrix_beside"
 """Per-event cookie that stores the event chosen for comparison."""
 _NONE: Final = "none"
-_BESIDE_S: Final = 365 * 86_400
+_COMPARISON_COOKIE_S: Final = 365 * 86_400
 _DAY_H: Final = 24
 _NAMED_ITEMS: Final = 4
-_PATIENCE_S: Final = 0.7
+_SUMMARY_TIMEOUT_S: Final = 0.7
 
 
-class Sold(NamedTuple):
+class SalesRow(NamedTuple):
     """The sales of one ticket type.
 
     `most` is its `seat_limit`, or 0. `category` is the filter for the People tab; it is empty if there are
@@ -101,16 +101,18 @@ class OverviewPages:
         if not confirmed(fields):
             current = await read_event(visitor)
             if action == "open" and current.status == "draft" and (is_paid(current) or current.draw):
-                return visitor.go(f"/console/events/{event}/opening")
+                return visitor.redirect(f"/console/events/{event}/opening")
             if action == "cancel":
                 if current.status == "ended" and not await self._can_cancel_ended(event):
                     return await self._overview(visitor, Problem("event_ended"))
                 return await _ask_to_cancel(visitor, current, fields, self.console.clock.now_ms())
-            return ask(visitor, current, fields, f"{action}_event", await people_of(visitor, current))
+            return ask_confirmation(
+                visitor, current, fields, f"{action}_event", await count_recipients(visitor, current)
+            )
         with on_problem(self._overview, visitor):
             if action == "delete":
                 await visitor.api.delete(f"/v1/events/{event}", key=fields["key"])
-                return visitor.go("/console", "event_delete")
+                return visitor.redirect("/console", "event_delete")
             await visitor.api.post(f"/v1/events/{event}/{action}", key=fields["key"])
         done = "date_cancel" if _CANCEL_DATE in fields["sure"].split() else f"event_{action}"
         if action == "cancel" and (refund := fields.get("return_money")):
@@ -120,8 +122,8 @@ class OverviewPages:
             elif refund == "unused":
                 body["unused"] = True
             job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/actions", body, key=key)
-            return visitor.go(f"/console/events/{event}/jobs/{job.id}", done)
-        return visitor.go(f"/console/events/{event}", done)
+            return visitor.redirect(f"/console/events/{event}/jobs/{job.id}", done)
+        return visitor.redirect(f"/console/events/{event}", done)
 
     async def _can_cancel_ended(self, event_id: str) -> bool:
         event = (await self._event_cache.latest(event_id)).event
@@ -136,7 +138,7 @@ class OverviewPages:
             await visitor.api.patch(f"/v1/events/{event}", change, key=fields["key"])
         except Problem as problem:
             return await self._overview(visitor, problem)
-        return visitor.go(f"/console/events/{event}", f"event_{action}")
+        return visitor.redirect(f"/console/events/{event}", f"event_{action}")
 
     async def _overview(self, visitor: Visitor, problem: Problem | None = None) -> HttpResponse:
         event = await read_event(visitor)
@@ -149,7 +151,10 @@ class OverviewPages:
         curve = curve_of(event, totals.hours if totals else [])
         others = [*await all_events(visitor), *await earlier_dates(visitor, event)]
         choices = choices_for(event, others, limits.COMPARED_EVENTS_MAX)
-        compared, yesterday = _beside(visitor, event, choices), visitor.fmt.now_ms // HOUR_MS - _DAY_H
+        compared, yesterday = (
+            _comparison_event(visitor, event, choices),
+            visitor.fmt.now_ms // HOUR_MS - _DAY_H,
+        )
         response = visitor.page(
             "event.html",
             problem,
@@ -157,7 +162,7 @@ class OverviewPages:
             seats=seats,
             room=occupancy,
             totals=totals,
-            sold=_sold(visitor, event, totals) if totals else [],
+            sold=_sales_rows(visitor, event, totals) if totals else [],
             waiting=_waiting(event, totals) if totals else seats.waiting,
             draw=draw_card(visitor, event, stored, totals),
             lately=sum(count for hour, count in curve.hours.items() if hour > yesterday),
@@ -170,7 +175,9 @@ class OverviewPages:
         )
         if "beside" in visitor.query:
             value, page = _NONE if compared is None else compared.id, f"/console/events/{event.id}"
-            response.headers.append(self.console.cookie(_BESIDE, value, _BESIDE_S, path=page))
+            response.headers.append(
+                self.console.cookie(_COMPARISON_COOKIE, value, _COMPARISON_COOKIE_S, path=page)
+            )
         return response
 
     async def _totals(self, visitor: Visitor, event: EventOut) -> EventSummary | None:
@@ -187,19 +194,19 @@ class OverviewPages:
         counting = asyncio.create_task(summary_of(visitor, event.id))
         self._counting.add(counting)
         counting.add_done_callback(on_done)
-        done, _ = await asyncio.wait([counting], timeout=_PATIENCE_S)
+        done, _ = await asyncio.wait([counting], timeout=_SUMMARY_TIMEOUT_S)
         totals = counting.result() if done else None
         return totals if totals and totals.complete else None
 
 
-async def _seats(visitor: Visitor, event: EventOut) -> tuple[Seats, Room]:
+async def _seats(visitor: Visitor, event: EventOut) -> tuple[Seats, Occupancy]:
     seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
-    return seats, room_of(event, seats)
+    return seats, occupancy_of(event, seats)
 
 
-def _sold(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[Sold]:
+def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[SalesRow]:
     """Tickets and extras with all their prices, except those whose sale ended without a ticket."""
-    titles, lines = titles_of(visitor, event), []
+    titles, lines = ticket_type_titles(visitor, event), []
     types = ticket_types(event)
     for ticket in types:
         counts, last = [row for row in totals.tickets if row.category in ticket.keys], ticket.last
@@ -212,7 +219,7 @@ def _sold(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[Sold]
         limit = 0 if event.status == "cancelled" else seat_limit(event, ticket, types)
         title = _programme_titles(visitor, event, ticket) or titles[ticket.key]
         taken, waiting, limit = (seats // ticket.seat_count for seats in (taken, waiting, limit))
-        lines.append(Sold("" if ticket.steps else ticket.key, title, price, taken, waiting, limit))
+        lines.append(SalesRow("" if ticket.steps else ticket.key, title, price, taken, waiting, limit))
     return lines
 
 
@@ -241,8 +248,8 @@ async def _chart(visitor: Visitor, event: EventOut, curve: Curve, compared: Even
 
 async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_ms: int) -> HttpResponse:
     """Ask to confirm a cancellation, showing the refunds and any amount that is not sent automatically."""
-    path, question = f"/v1/events/{event.id}", _CANCEL_DATE if _is_date(event) else "cancel_event"
-    people = await people_of(visitor, event)
+    path, question = f"/v1/events/{event.id}", _CANCEL_DATE if _is_occurrence(event) else "cancel_event"
+    people = await count_recipients(visitor, event)
     sums = (await visitor.api.read(EventSummary, f"{path}/summary")).payments
     invited = (await visitor.api.read(InvitationPage, f"{path}/invitations", limit=1)).counts
     people += invited.none - invited.unsent
@@ -256,7 +263,7 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
         amount = visitor.fmt.money(impact.written_off_minor, sums.currency)
         note = f"{words['written_off'].format(money=amount)} {note}".strip()
     if sums is None or not sums.payers:
-        return ask(visitor, event, fields, question, people, note=note)
+        return ask_confirmation(visitor, event, fields, question, people, note=note)
     unsent = await visitor.api.read(UnsentRefunds, f"{path}/unsent-refunds")
     money, rest = (
         visitor.fmt.money(minor, sums.currency)
@@ -274,9 +281,9 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
             ("unused", words["return_unused"].format(money=amount)),
             ("1", words["return_used_too"].format(money=money, count=impact.used_tickets)),
         ]
-        if not _is_promised(event, now_ms):
+        if not _is_full_refund_promised(event, now_ms):
             options.append(("", words["return_later"]))
-    elif _is_promised(event, now_ms):
+    elif _is_full_refund_promised(event, now_ms):
         fields, choice = fields | {"return_money": "1"}, "return_promised"
     elif impact.from_day and await visitor.console.has_rules(event.id, Fix.EXACT_PARTIAL_REFUND.since):
         amount = visitor.fmt.money(impact.refund_minor, sums.currency)
@@ -289,30 +296,32 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
             part = visitor.fmt.money(impact.unsent_minor, sums.currency)
             note = f"{words['unsent_days'].format(remaining=part, all=rest)} {note}".strip()
         fields = fields | {"from_day": impact.from_day}
-        return ask(visitor, event, fields, question, people, choice=choice, note=note, options=options)
-    elif _is_date(event):
+        return ask_confirmation(
+            visitor, event, fields, question, people, choice=choice, note=note, options=options
+        )
+    elif _is_occurrence(event):
         note = f"{words['date_choice']} {note}".strip()
     if unsent.unsent_minor:
         note = f"{visitor.text['bulk']['unsent'].format(amount=rest)} {note}".strip()
-    return ask(
+    return ask_confirmation(
         visitor, event, fields, question, people, str(payers), money, choice, note=note, options=options
     )
 
 
-def _is_promised(event: EventOut, now_ms: int) -> bool:
+def _is_full_refund_promised(event: EventOut, now_ms: int) -> bool:
     """Whether people can have the full price back at this time, because the event was moved."""
     until = event.full_refund_until
     return until is not None and now_ms < datetime.fromisoformat(until).timestamp() * 1000
 
 
-def _is_date(event: EventOut) -> bool:
+def _is_occurrence(event: EventOut) -> bool:
     """Whether the event is an occurrence of a series, rather than the event that sells its passes."""
     return bool(event.series) and not event.categories[0].card
 
 
-def _beside(visitor: Visitor, event: EventOut, choices: list[EventOut]) -> EventOut | None:
+def _comparison_event(visitor: Visitor, event: EventOut, choices: list[EventOut]) -> EventOut | None:
     """The earlier event to compare with: the chosen one, else the last one of the same name."""
-    chosen = visitor.query.get("beside") or cookies_of(visitor.call).get(_BESIDE, "")
+    chosen = visitor.query.get("beside") or cookies_of(visitor.call).get(_COMPARISON_COOKIE, "")
     if chosen == _NONE:
         return None
     named = (choice for choice in choices if _name_of(choice, visitor) == _name_of(event, visitor))

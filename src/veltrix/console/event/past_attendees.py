@@ -16,7 +16,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 EARLIER: Final = "earlier"
-_CHOSEN: Final = "earlier."
+_EVENT_FIELD_PREFIX: Final = "earlier."
 
 
 class NewsPages:
@@ -26,14 +26,14 @@ class NewsPages:
         self.console = console
 
     @console_form("/events/{event}/messages/news", "askForNews", Scope.WRITE)
-    async def ask(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
+    async def add_question(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
         """Add the news consent question to the registration form."""
         event = await read_event(visitor)
         if not asks_for_news(event):
             form = event.form
             changed = {"version": form.version + 1, "questions": [*form.questions, _question(visitor, event)]}
             await visitor.api.patch(f"/v1/events/{event.id}", {"form": changed}, version=event.version)
-        return visitor.go(f"/console/events/{event.id}/messages", "news_asked")
+        return visitor.redirect(f"/console/events/{event.id}/messages", "news_asked")
 
 
 def asks_for_news(event: EventOut) -> bool:
@@ -46,13 +46,17 @@ def earlier_in(fields: Fields) -> list[str]:
     if fields.get("audience") != EARLIER:
         return []
     return [
-        name.removeprefix(_CHOSEN) for name, value in fields.items() if name.startswith(_CHOSEN) and value
+        name.removeprefix(_EVENT_FIELD_PREFIX)
+        for name, value in fields.items()
+        if name.startswith(_EVENT_FIELD_PREFIX) and value
     ]
 
 
 def fields_of_earlier(events: list[str]) -> Fields:
     """The form's fields for these events."""
-    return {"audience": EARLIER, **{f"{_CHOSEN}{event}": "1" for event in events}} if events else {}
+    return (
+        {"audience": EARLIER, **{f"{_EVENT_FIELD_PREFIX}{event}": "1" for event in events}} if events else {}
+    )
 
 
 async def reach(visitor: Visitor, event: EventOut, fields: Fields) -> EarlierReach:

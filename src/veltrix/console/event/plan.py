@@ -63,7 +63,7 @@ class PlanPages:
     async def measure(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
         await visitor.api.call(MeasurementOut, "POST", "/v1/measurement")
-        return visitor.go(f"/console/events/{event.id}/plan")
+        return visitor.redirect(f"/console/events/{event.id}/plan")
 
 
 async def _arrivals(visitor: Visitor, event: EventOut) -> list[tuple[str, str]]:

@@ -60,7 +60,9 @@ class PlanWords:
 
     def view(self, prediction: PredictionOut, plan: PlanOut) -> PlanView:
         trouble, verdict, seats = prediction.trouble, prediction.verdict, plan.seats
-        answer, detail = self._no(trouble, verdict) if trouble else self._yes(prediction, seats)
+        answer, detail = (
+            self._describe_trouble(trouble, verdict) if trouble else self._describe_success(prediction, seats)
+        )
         if plan.draw is DrawState.PENDING:
             is_full = plan.people > limits.DRAW_ENTRIES_MAX
             full = self._words["draw"]["full"].format(count=limits.DRAW_ENTRIES_MAX) if is_full else ""
@@ -85,7 +87,7 @@ class PlanWords:
         low = math.floor(seconds.low / _UNITS_S[_unit_of(seconds.high)])
         return str(self._words["range" if low else "up_to"].format(low=low, high=self.duration(seconds.high)))
 
-    def _yes(self, prediction: PredictionOut, seats: int) -> tuple[str, str]:
+    def _describe_success(self, prediction: PredictionOut, seats: int) -> tuple[str, str]:
         words, sold_out = self._words, prediction.sold_out_s
         sentence = (
             words["yes"] if prediction.verdict is Verdict.HOLDS else words["slow"][prediction.waits_for]
@@ -97,7 +99,7 @@ class PlanWords:
             return answer, words["no_seats"]
         return answer, words["sold_out"].format(time=self.span(sold_out)) if sold_out else words["seats_left"]
 
-    def _no(self, trouble: PlanTrouble, verdict: Verdict) -> tuple[str, str]:
+    def _describe_trouble(self, trouble: PlanTrouble, verdict: Verdict) -> tuple[str, str]:
         share = format_percent(max(1, round(trouble.share * 100)) * 100, self._fmt.language)
         low, high = (self._rough(people) for people in (trouble.people.low, trouble.people.high))
         answer = self._words["close" if verdict is Verdict.CLOSE else "no"].format(share=share)

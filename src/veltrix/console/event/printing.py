@@ -7,7 +7,7 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from veltrix.console.common.events import read_event, text_of, titles_of
+from veltrix.console.common.events import read_event, text_of, ticket_type_titles
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -28,7 +28,7 @@ from veltrix.web.requests import HttpResponse, Sendable
 
 _SINGLE: Final = ("90x55", "86x54", "74x105", "105x148")
 _LETTER_HEIGHT_MM: Final = 280
-_OWN: Final = "own"
+_CUSTOM_SIZE: Final = "own"
 _FILES: Final = {
     "badges": ("labels", "codes", "skip", *SELECTION),
     "certificates": ("paper", *SELECTION),
@@ -72,7 +72,7 @@ class PrintPages:
             return await self._page(visitor, event, kind, fields)
         with on_problem(self._page, visitor, event, kind, fields):
             design = msgspec.structs.asdict(await _design(visitor)) | {
-                kind: _part(visitor, event, kind, fields)
+                kind: _parse_design(visitor, event, kind, fields)
             }
             await visitor.api.put(f"/v1/events/{event.id}/print-design", design)
             if fields.get("for_all"):
@@ -80,11 +80,11 @@ class PrintPages:
         page = f"/console/events/{event.id}/print"
         group = selection_of(visitor)
         if action != "print":
-            return visitor.go(f"{page}?{urlencode({'kind': kind, **group})}", "saved")
+            return visitor.redirect(f"{page}?{urlencode({'kind': kind, **group})}", "saved")
         file = _FILE_OF[kind]
         options = {name: fields[name] for name in ("skip", "paper", "category", "status") if fields.get(name)}
         query = {name: text for name, text in {**group, **options}.items() if name in _FILES[file]}
-        return visitor.go(f"{page}/{file}?{urlencode(query)}")
+        return visitor.redirect(f"{page}/{file}?{urlencode(query)}")
 
     @console_page("GET", "/events/{event}/print/{name}", "printFile", Scope.READ)
     async def file(self, visitor: Visitor) -> Sendable:
@@ -95,7 +95,7 @@ class PrintPages:
             kind = _kind(parameters)
             body = {
                 "kind": kind,
-                "design": {kind: _part(visitor, await read_event(visitor), kind, parameters)},
+                "design": {kind: _parse_design(visitor, await read_event(visitor), kind, parameters)},
             }
             return await visitor.api.send("POST", f"{base}/print-preview", msgspec.json.encode(body))
         if name not in _FILES:
@@ -126,7 +126,9 @@ class PrintPages:
             fields=fields,
             faults={pointer.replace(":", "/").rpartition("/")[2]: text for pointer, text in faults.items()},
             tickets=[
-                (key, title) for key, title in titles_of(visitor, event).items() if key in _tickets(event)
+                (key, title)
+                for key, title in ticket_type_titles(visitor, event).items()
+                if key in _ticket_type_keys(event)
             ],
             questions=[(question.key, text_of(question.label, visitor)) for question in event.form.questions],
             group=group,
@@ -149,10 +151,10 @@ def _label_options(visitor: Visitor) -> list[tuple[str, str]]:
         size = f"{sheet.width:.0f} × {sheet.height:.0f} mm"
         options.append((name, f"Avery {name} ({paper}, {sheet.columns} × {sheet.rows}, {size})"))
     options += [(size, words["single"].format(size=size.replace("x", " × "))) for size in _SINGLE]
-    return [*options, (_OWN, words["own"])]
+    return [*options, (_CUSTOM_SIZE, words["own"])]
 
 
-def _usual(visitor: Visitor, event: EventOut) -> Fields:
+def _default_texts(visitor: Visitor, event: EventOut) -> Fields:
     """Return the default certificate texts. Designs store them as empty, to follow the reader's language."""
     words = visitor.text["certificates"]
     return {"heading": words["heading"], "text": words["text" if event.venue else "text_without_place"]}
@@ -164,33 +166,33 @@ def _fields(visitor: Visitor, event: EventOut, kind: str, design: PrintDesign) -
     fields = {name: str(part.get(name, "")) for name in _TEXTS[kind]}
     fields |= {name: "1" for name in _SWITCHES[kind] if part.get(name)}
     if kind == "certificates":
-        fields |= {name: fields[name] or text for name, text in _usual(visitor, event).items()}
+        fields |= {name: fields[name] or text for name, text in _default_texts(visitor, event).items()}
     if kind == "badges":
         labels = design.badges.labels
         is_preset = labels in LABEL_SHEETS or labels in _SINGLE
-        fields["labels"] = labels if is_preset else _OWN
+        fields["labels"] = labels if is_preset else _CUSTOM_SIZE
         fields["width"], fields["height"] = ("", "") if labels in LABEL_SHEETS else labels.split("x")
         fields["coloured"] = "1" if design.badges.colours else ""
-        default_colours = dict(zip(_tickets(event), _COLOURS * len(event.categories), strict=False))
+        default_colours = dict(zip(_ticket_type_keys(event), _COLOURS * len(event.categories), strict=False))
         fields |= {
             f"{_COLOUR}{key}": colour for key, colour in (default_colours | design.badges.colours).items()
         }
     return fields
 
 
-def _part(visitor: Visitor, event: EventOut, kind: str, fields: Fields) -> dict[str, Any]:
+def _parse_design(visitor: Visitor, event: EventOut, kind: str, fields: Fields) -> dict[str, Any]:
     """Parse the form into the design for `kind`."""
     part: dict[str, Any] = {name: fields.get(name, "").strip() for name in _TEXTS[kind]}
     part |= {name: bool(fields.get(name)) for name in _SWITCHES[kind]}
     if kind == "certificates":
-        part |= {name: "" for name, text in _usual(visitor, event).items() if part[name] == text}
+        part |= {name: "" for name, text in _default_texts(visitor, event).items() if part[name] == text}
     if kind == "badges":
         labels = fields.get("labels", "")
         custom_size = f"{fields.get('width', '').strip()}x{fields.get('height', '').strip()}"
-        part["labels"] = custom_size if labels == _OWN else labels
+        part["labels"] = custom_size if labels == _CUSTOM_SIZE else labels
         part["colours"] = {
             key: fields[f"{_COLOUR}{key}"].lower()
-            for key in _tickets(event)
+            for key in _ticket_type_keys(event)
             if fields.get("coloured") and fields.get(f"{_COLOUR}{key}")
         }
     return part
@@ -201,7 +203,7 @@ def _kind(parameters: Fields) -> str:
     return kind if kind in _FILE_OF else "badges"
 
 
-def _tickets(event: EventOut) -> list[str]:
+def _ticket_type_keys(event: EventOut) -> list[str]:
     """Return the keys of the ticket types that admit people."""
     return [ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people]
 

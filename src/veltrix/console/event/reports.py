@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final, NamedTuple
 from urllib.parse import urlencode
 
-from veltrix.console.common.events import read_event, titles_of
+from veltrix.console.common.events import read_event, ticket_type_titles
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page
 from veltrix.console.event.draw import requested_by_type
 from veltrix.ports.access import Scope
@@ -15,12 +15,12 @@ from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
-_CHOSEN: Final = ("choice", "multiple", "boolean", "yes_no")
-_LISTED: Final = (*_CHOSEN, "text", "long_text", "number")
+_CHOICE_KINDS: Final = ("choice", "multiple", "boolean", "yes_no")
+_LISTED: Final = (*_CHOICE_KINDS, "text", "long_text", "number")
 _FILES: Final = {"workbook": "report-workbook", "answers": "answer-list"}
-_ASKED: Final = "q."
-_SHORT: Final = 5
-_LONG: Final = 10
+_QUESTION_FIELD_PREFIX: Final = "q."
+_OVERVIEW_ANSWERS_MAX: Final = 5
+_REPORT_ANSWERS_MAX: Final = 10
 _FILTER_MAX_CHARS: Final = 200
 
 
@@ -68,8 +68,10 @@ class ReportPages:
             problem,
             requested=requested_by_type(visitor, event, totals) if totals else [],
             report=report,
-            questions=[_answers(visitor, event, question, _LONG) for question in report.questions],
-            titles=titles_of(visitor, event),
+            questions=[
+                _answers(visitor, event, question, _REPORT_ANSWERS_MAX) for question in report.questions
+            ],
+            titles=ticket_type_titles(visitor, event),
             **values,
         )
 
@@ -80,7 +82,11 @@ class ReportPages:
         if name not in _FILES:
             raise Problem("not_found")
         query = {"category": parameters["category"]} if parameters.get("category") else {}
-        if questions := [field.removeprefix(_ASKED) for field in parameters if field.startswith(_ASKED)]:
+        if questions := [
+            field.removeprefix(_QUESTION_FIELD_PREFIX)
+            for field in parameters
+            if field.startswith(_QUESTION_FIELD_PREFIX)
+        ]:
             query["questions"] = ",".join(questions)
         path = f"/v1/events/{visitor.event_id}/{_FILES[name]}"
         return await visitor.api.send("GET", path, query=query)
@@ -88,17 +94,19 @@ class ReportPages:
 
 async def short_answers(visitor: Visitor, event: EventOut) -> Answers | None:
     """The answers to the first question with choices that has any, for the overview."""
-    if not any(question.kind in _CHOSEN for question in event.form.questions):
+    if not any(question.kind in _CHOICE_KINDS for question in event.form.questions):
         return None
     for question in (await visitor.api.read(Report, f"/v1/events/{event.id}/report")).questions:
-        if question.kind in _CHOSEN and question.answered.places:
-            answers = [answer for answer in question.answers if answer.places][:_SHORT]
+        if question.kind in _CHOICE_KINDS and question.answered.places:
+            answers = [answer for answer in question.answers if answer.places][:_OVERVIEW_ANSWERS_MAX]
             return Answers(question, [_line(event, question, answer, "") for answer in answers])
     return None
 
 
-def _answers(visitor: Visitor, event: EventOut, question: QuestionTotals, most: int | None = None) -> Answers:
-    words, answers, blank = visitor.text["reports"], question.answers[:most], question.unanswered
+def _answers(
+    visitor: Visitor, event: EventOut, question: QuestionTotals, limit: int | None = None
+) -> Answers:
+    words, answers, blank = visitor.text["reports"], question.answers[:limit], question.unanswered
     if question.kind != "file" and blank and blank.places + blank.waiting:
         answers.append(AnswerTotal(blank.places, blank.unpaid, blank.waiting, "", words["unanswered"]))
     lines = []
@@ -106,7 +114,7 @@ def _answers(visitor: Visitor, event: EventOut, question: QuestionTotals, most: 
         counts = {"unpaid": answer.unpaid, "waiting": answer.waiting}
         detail = " · ".join(words[name].format(count=count) for name, count in counts.items() if count)
         lines.append(_line(event, question, answer, detail))
-    return Answers(question, lines, most is not None and len(question.answers) > most)
+    return Answers(question, lines, limit is not None and len(question.answers) > limit)
 
 
 def _line(event: EventOut, question: QuestionTotals, answer: AnswerTotal, detail: str) -> AnswerLine:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import quote
 
-from veltrix.console.common.confirmation import ask, confirmed
-from veltrix.console.common.events import names_of, practises, read_event
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.events import names_of, read_event, uses_test_payments
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.formatting.locales import decimal_point
 from veltrix.payments.online.accounting import EventBooks, PayoutList, PayoutShown
@@ -32,7 +32,7 @@ class BookPages:
         return visitor.page(
             "online_payments.html",
             event=event,
-            practising=await practises(visitor, event),
+            practising=await uses_test_payments(visitor, event),
             names=await names_of(visitor, event.id, [payment.registration for payment in page.items]),
             sums=(await visitor.api.read(EventBooks, f"{path}/payment-books")).items,
             page=page,
@@ -43,10 +43,12 @@ class BookPages:
     async def mark_as_test(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
         if not confirmed(fields):
-            return ask(visitor, event, fields, "mark_test_payment", 0, money=fields.get("amount", ""))
+            return ask_confirmation(
+                visitor, event, fields, "mark_test_payment", 0, money=fields.get("amount", "")
+            )
         payment = quote(fields.get("payment", ""), safe="")
         await visitor.api.post(f"/v1/events/{event.id}/online-payments/{payment}/mark-as-test")
-        return visitor.go(f"/console/events/{event.id}/payments/online", "saved")
+        return visitor.redirect(f"/console/events/{event.id}/payments/online", "saved")
 
     @console_page("GET", "/events/{event}/payments/online/file", "onlinePaymentsFile", Scope.READ)
     async def event_file(self, visitor: Visitor) -> Sendable:
@@ -64,7 +66,7 @@ class BookPages:
             )
         except Problem as problem:
             if problem.code == "no_payment_account":
-                return visitor.go("/console/payment-account")
+                return visitor.redirect("/console/payment-account")
             return visitor.page("payouts.html", problem, page=None)
 
     @console_page("GET", "/payment-account/payouts/{payout}", "payout", Scope.READ)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 from urllib.parse import quote
 
-from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
 from veltrix.console.common.events import read_event
 from veltrix.console.common.pages import (
     ConsolePages,
@@ -30,8 +30,8 @@ from veltrix.texts import as_message_template, texts
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
 
-_LISTED: Final = 100
-_QUESTIONS: Final = ("sent", "discard", "ask", "returned", "were_sent", "were_not_sent")
+_PAGE_SIZE: Final = 100
+_ACTIONS_TO_CONFIRM: Final = ("sent", "discard", "ask", "returned", "were_sent", "were_not_sent")
 
 
 class BankRefundPages:
@@ -51,9 +51,9 @@ class BankRefundPages:
         """Create or discard a transfer file, mark refunds as sent or returned, or request bank details."""
         action, event = fields.get("action", ""), await read_event(visitor)
         with on_problem(_page, visitor):
-            if action in _QUESTIONS and not confirmed(fields):
-                question, people, money = await _question(visitor, fields)
-                return ask(visitor, event, fields, question, people, money=money)
+            if action in _ACTIONS_TO_CONFIRM and not confirmed(fields):
+                question, people, money = await _confirmation_details(visitor, fields)
+                return ask_confirmation(visitor, event, fields, question, people, money=money)
             if action == "make":
                 await visitor.api.post(_path(visitor), {})
             elif action == "sent":
@@ -70,10 +70,10 @@ class BankRefundPages:
                 await visitor.api.post(path, {"sent": action == "were_sent", **_selection(fields)})
             else:
                 raise Problem("not_found")
-        return visitor.go(visitor.call.scope["path"], "saved")
+        return visitor.redirect(visitor.call.scope["path"], "saved")
 
 
-async def _question(visitor: Visitor, fields: Fields) -> tuple[str, int, str]:
+async def _confirmation_details(visitor: Visitor, fields: Fields) -> tuple[str, int, str]:
     """Return the confirmation's name, the number of mail recipients and the amount involved."""
     action = fields["action"]
     if action == "ask":
@@ -157,7 +157,7 @@ def _selection(fields: Fields) -> dict[str, Any]:
 
 async def _refunds(visitor: Visitor, cursor: str = "") -> TransferRefundPage:
     path = f"{_event_path(visitor)}/transfer-refunds"
-    return await visitor.api.read(TransferRefundPage, path, cursor=cursor, limit=_LISTED)
+    return await visitor.api.read(TransferRefundPage, path, cursor=cursor, limit=_PAGE_SIZE)
 
 
 async def _files(visitor: Visitor) -> list[RefundFileOut]:

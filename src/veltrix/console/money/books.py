@@ -7,7 +7,7 @@ from datetime import date, timedelta
 from typing import Final
 from urllib.parse import quote
 
-from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
 from veltrix.console.common.events import names_of
 from veltrix.console.common.invoice_details import document_words, writes_receipts
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
@@ -53,13 +53,13 @@ async def make_books(visitor: Visitor, fields: Fields) -> HttpResponse:
         questions = [] if confirmed(fields) else (await read_questions(visitor)).items
         if count := sum(is_of_month(question.day, question.created_at, month) for question in questions):
             waiting = visitor.text["invoices"]["open_questions"].format(count=count)
-            return ask(visitor, None, fields, "books_with_questions", 0, who=waiting)
+            return ask_confirmation(visitor, None, fields, "books_with_questions", 0, who=waiting)
         if month < f"{present_month(visitor):%Y-%m}" and "books_without_statement" not in fields.get(
             "sure", ""
         ):
             account = await visitor.api.find(AccountOut, "/v1/payment-account", "no_payment_account")
             if account and not (account.test or account.reads_balance):
-                return ask(
+                return ask_confirmation(
                     visitor, None, fields, "books_without_statement", 0, who=account.provider.capitalize()
                 )
         await visitor.api.post(
@@ -67,7 +67,7 @@ async def make_books(visitor: Visitor, fields: Fields) -> HttpResponse:
         )
     except Problem as problem:
         return await _page(visitor, problem)
-    return visitor.go(f"{_PAGE}?month={quote(month)}")
+    return visitor.redirect(f"{_PAGE}?month={quote(month)}")
 
 
 async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:

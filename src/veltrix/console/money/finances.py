@@ -43,7 +43,7 @@ class FinancePages:
             return await import_statement(visitor, Upload(fields, "", b""))
         with on_problem(_page, visitor, fields):
             await answer_question(visitor, fields)
-        return visitor.go(FINANCES_PAGE, "saved")
+        return visitor.redirect(FINANCES_PAGE, "saved")
 
     @console_page("GET", "/finances/open", "openAmounts", Scope.READ)
     async def open_amounts(self, visitor: Visitor) -> HttpResponse:

@@ -91,7 +91,7 @@ class InvoiceSettingPages:
             await visitor.api.put("/v1/invoice-details", body)
         except Problem as problem:
             return await _form(visitor, body, part, problem, visitor.field_faults(problem))
-        return visitor.go(origin_of(visitor) or _PAGE, "saved")
+        return visitor.redirect(origin_of(visitor) or _PAGE, "saved")
 
 
 def _country_of(vat_id: str) -> str:
@@ -102,9 +102,9 @@ def _country_of(vat_id: str) -> str:
 
 async def _vat_questions(visitor: Visitor, values: dict[str, Any]) -> list[str]:
     """Return the VAT fields that the setup must ask for, given the ticket types' tax rates."""
-    if not await _ticket(visitor, _has_vat, "draft", "open"):
+    if not await _find_ticket_type(visitor, _has_vat, "draft", "open"):
         return ["receipts", "exempt"]
-    has_exempt = await _ticket(visitor, _lacks_vat, "draft", "open", "closed")
+    has_exempt = await _find_ticket_type(visitor, _lacks_vat, "draft", "open", "closed")
     return ["receipts"] * bool(values.get("receipts")) + ["exempt"] * bool(has_exempt)
 
 
@@ -172,12 +172,12 @@ def _settings(visitor: Visitor, details: InvoiceDetails) -> Iterator[Setting]:
 
 async def _warnings(visitor: Visitor, details: InvoiceDetails) -> list[str]:
     words, warnings = document_words(visitor, receipts=details.receipts), []
-    if details.receipts and (ticket := await _ticket(visitor, _has_vat, "draft", "open")):
+    if details.receipts and (ticket := await _find_ticket_type(visitor, _has_vat, "draft", "open")):
         warnings.append(words["vat_shown"].format(ticket=ticket))
     if _profile(details) is Profile.FRANCE:
         if missing := _missing(visitor, details):
             warnings.append(words["france_missing"].format(missing=missing))
-        if ticket := await _ticket(visitor, _has_foreign_vat, "draft", "open"):
+        if ticket := await _find_ticket_type(visitor, _has_foreign_vat, "draft", "open"):
             warnings.append(words["france_vat"].format(ticket=ticket))
     return warnings
 
@@ -197,9 +197,11 @@ async def _vat_faults(visitor: Visitor, body: dict[str, Any], saved: InvoiceDeta
     """Validate VAT settings: invoices need a reason for VAT-free tickets, and receipts must not have VAT."""
     words = visitor.text["invoices"]
     if body["receipts"]:
-        ticket = "" if saved and saved.receipts else await _ticket(visitor, _has_vat, "draft", "open")
+        ticket = (
+            "" if saved and saved.receipts else await _find_ticket_type(visitor, _has_vat, "draft", "open")
+        )
         return {"receipts": words["vat_entered"].format(ticket=ticket)} if ticket else {}
-    ticket = "" if body["exempt"] else await _ticket(visitor, _lacks_vat, "draft", "open", "closed")
+    ticket = "" if body["exempt"] else await _find_ticket_type(visitor, _lacks_vat, "draft", "open", "closed")
     return {"exempt": words["exempt_needed"].format(ticket=ticket)} if ticket else {}
 
 
@@ -229,7 +231,9 @@ def _has_foreign_vat(ticket_type: CategoryOut) -> bool:
     return not _vat_percents(ticket_type) <= FRENCH_VAT_PERCENTS
 
 
-async def _ticket(visitor: Visitor, predicate: Callable[[CategoryOut], bool], *statuses: str) -> str:
+async def _find_ticket_type(
+    visitor: Visitor, predicate: Callable[[CategoryOut], bool], *statuses: str
+) -> str:
     """Name the first matching paid ticket type and its event, among events with these statuses; or empty."""
     for event in (await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS)).items:
         for ticket_type in event.categories if event.status in statuses else ():

@@ -41,7 +41,7 @@ class InvoicePages:
         params = visitor.call.params
         if params["form"] not in _FORMS:
             raise Problem("not_found")
-        path = f"{_registration(visitor)}/invoices/{quote(params['invoice'])}"
+        path = f"{_registration_path(visitor)}/invoices/{quote(params['invoice'])}"
         return await visitor.api.send("GET", f"{path}/{params['form']}")
 
     @console_page("GET", "/events/{event}/people/{registration}/invoices", "writeInvoice", Scope.WRITE)
@@ -53,8 +53,8 @@ class InvoicePages:
         buyer = {name: value for name in BUYER_FIELDS if (value := fields.get(name, "").strip())}
         body = {"buyer": buyer, "order": visitor.query.get("order", "")}
         with on_problem(_invoice_dialog, visitor, fields):
-            await visitor.api.post(f"{_registration(visitor)}/invoices", body, key=fields.get("key", ""))
-        return visitor.go(_person(visitor), "saved")
+            await visitor.api.post(f"{_registration_path(visitor)}/invoices", body, key=fields.get("key", ""))
+        return visitor.redirect(_person_path(visitor), "saved")
 
     @console_page("GET", "/events/{event}/invoice-numbers", "invoiceNumbers", Scope.WRITE)
     async def numbers(self, visitor: Visitor) -> HttpResponse:
@@ -65,17 +65,20 @@ class InvoicePages:
         prefix = fields.get("prefix", "").strip()
         with on_problem(_numbers_dialog, visitor, prefix):
             await visitor.api.put(_prefix_path(visitor), {"prefix": prefix})
-        return visitor.go(payments_page(visitor), "saved")
+        return visitor.redirect(payments_page(visitor), "saved")
 
 
 async def _invoice_dialog(
     visitor: Visitor, fields: Fields | None, problem: Problem | None = None
 ) -> HttpResponse:
     """Render the invoice form, by default prefilled with the buyer of the order's last invoice."""
-    event, view = await read_event(visitor), await visitor.api.read(RegistrationView, _registration(visitor))
+    event, view = (
+        await read_event(visitor),
+        await visitor.api.read(RegistrationView, _registration_path(visitor)),
+    )
     if view.registration.event != event.id or view.contact is None:
         raise Problem("unknown_registration")
-    invoices = await visitor.api.read(InvoiceList, f"{_registration(visitor)}/invoices")
+    invoices = await visitor.api.read(InvoiceList, f"{_registration_path(visitor)}/invoices")
     order = visitor.query.get("order") or invoices.order
     buyers = [document.buyer for document in invoices.items if document.order == order]
     if fields is None:
@@ -87,7 +90,7 @@ async def _invoice_dialog(
         listed=invoices,
         replaces=bool(buyers),
         event=event,
-        back=_person(visitor),
+        back=_person_path(visitor),
         who=view.contact.name,
         fields=fields,
         countries=country_options(visitor),
@@ -108,9 +111,9 @@ def _prefix_path(visitor: Visitor) -> str:
     return f"/v1/events/{visitor.event_id}/invoice-prefix"
 
 
-def _registration(visitor: Visitor) -> str:
+def _registration_path(visitor: Visitor) -> str:
     return f"/v1/registrations/{quote(visitor.call.params['registration'])}"
 
 
-def _person(visitor: Visitor) -> str:
+def _person_path(visitor: Visitor) -> str:
     return person_page(visitor.event_id, visitor.call.params["registration"])

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
 from veltrix.console.common.events import is_paid, text_of
 from veltrix.console.common.origins import origin_of, with_origin
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
@@ -62,7 +62,7 @@ class PaymentAccountPages:
                     return await _ask_before_removing(visitor, account)
                 await visitor.api.delete(_ACCOUNT)
                 was_test_mode = account is not None and account.provider == "practice"
-                return visitor.go(_PAGE, "practice_ended" if was_test_mode else "deleted")
+                return visitor.redirect(_PAGE, "practice_ended" if was_test_mode else "deleted")
             is_test_key = _TEST_KEY.match(parse_secret(fields.get("secret", "")))
             if (
                 is_test_key
@@ -83,19 +83,19 @@ class PaymentAccountPages:
         origin, account = origin_of(visitor), await _account(visitor)
         if origin and account and account.provider == "stripe" and not account.notice_secret_set:
             return _dialog(visitor, account, fields | {"part": "webhook"})
-        return visitor.go(origin or _PAGE, "saved")
+        return visitor.redirect(origin or _PAGE, "saved")
 
     @console_page("GET", "/payment-account/check", "accountCheck", Scope.ADMIN)
     async def show_check(self, visitor: Visitor) -> HttpResponse:
         account = await _account(visitor)
         if account is None or account.provider not in METHODS:
-            return visitor.go(_PAGE)
+            return visitor.redirect(_PAGE)
         return visitor.page("account_check.html", account=account, check=await _last_check(visitor, account))
 
     @console_form("/payment-account/check", "checkPaymentAccount", Scope.ADMIN)
     async def check(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         await visitor.api.post(f"{_CHECK}/continue" if fields.get("action") == "continue" else _CHECK)
-        return visitor.go(f"{_PAGE}/check")
+        return visitor.redirect(f"{_PAGE}/check")
 
     @console_page("GET", "/payment-account/check/file", "accountCheckFile", Scope.ADMIN)
     async def report(self, visitor: Visitor) -> HttpResponse:
@@ -171,7 +171,7 @@ async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpRes
     )
     words = visitor.text["payment_account"]
     lost = words["practised" if account.practised else "practised_zero"].format(count=account.practised)
-    return ask(visitor, None, {"action": "remove"}, name, 0, lost, _titles(visitor, stopped))
+    return ask_confirmation(visitor, None, {"action": "remove"}, name, 0, lost, _titles(visitor, stopped))
 
 
 async def _refused_prices(visitor: Visitor, provider: str) -> list[Notice]:

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
-from veltrix.console.common.confirmation import ask, confirmed
-from veltrix.console.common.events import names_of, practises, read_event, summary_of
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.events import names_of, read_event, summary_of, uses_test_payments
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -36,7 +36,7 @@ from veltrix.schemas.events import EventOut
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
-_LISTED: Final = 50
+_PAGE_SIZE: Final = 50
 
 
 class Figure(NamedTuple):
@@ -68,14 +68,14 @@ class PaymentPages:
         """Resolve an unmatched transfer or a problem with an online payment."""
         action = fields.get("action", "")
         if action == "returned" and not confirmed(fields):
-            return await _ask_returned(visitor, fields) or visitor.go(payments_page(visitor))
+            return await _ask_returned(visitor, fields) or visitor.redirect(payments_page(visitor))
         with on_problem(_page, visitor, fields):
             if action in ("dealt_with", "returned"):
                 path = f"{_problems_path(visitor)}/{quote(fields.get('payment', ''))}/dismiss"
                 await visitor.api.post(path, {"returned": action == "returned"})
             else:
                 await answer_question(visitor, fields)
-        return visitor.go(payments_page(visitor), "saved")
+        return visitor.redirect(payments_page(visitor), "saved")
 
 
 async def _ask_returned(visitor: Visitor, fields: Fields) -> HttpResponse | None:
@@ -85,7 +85,9 @@ async def _ask_returned(visitor: Visitor, fields: Fields) -> HttpResponse | None
             people = len({refund.registration for refund in owed})
             people += any(refund.owed_to and refund.owed_to.email for refund in owed)
             money = visitor.fmt.money(sum(refund.amount_minor for refund in owed), payment.currency)
-            return ask(visitor, await read_event(visitor), fields, "returned_otherwise", people, money=money)
+            return ask_confirmation(
+                visitor, await read_event(visitor), fields, "returned_otherwise", people, money=money
+            )
     return None
 
 
@@ -95,14 +97,14 @@ async def _page(visitor: Visitor, rejected_fields: Fields, problem: Problem | No
     event, cursor = await read_event(visitor), visitor.query.get("cursor", "")
     transfers = await read_questions(visitor)
     page = await visitor.api.read(
-        PaymentPage, f"/v1/events/{event.id}/payments", cursor=cursor, limit=_LISTED
+        PaymentPage, f"/v1/events/{event.id}/payments", cursor=cursor, limit=_PAGE_SIZE
     )
     sums = (await summary_of(visitor, event.id)).payments
     return visitor.page(
         "payments.html",
         problem,
         event=event,
-        practising=sums and sums.received.get("provider") and await practises(visitor, event),
+        practising=sums and sums.received.get("provider") and await uses_test_payments(visitor, event),
         fault_texts=fault_texts(visitor, problem),
         figures=await _figures(visitor, event, sums) if sums else [],
         questions=[
@@ -144,7 +146,7 @@ async def _figures(visitor: Visitor, event: EventOut, sums: PaymentTotals) -> li
             if undecided_minor < refund_minor:
                 undecided = words["undecided_part"].format(amount=money(undecided_minor))
     owed = await visitor.api.read(
-        TransferRefundPage, f"/v1/events/{event.id}/transfer-refunds", limit=_LISTED
+        TransferRefundPage, f"/v1/events/{event.id}/transfer-refunds", limit=_PAGE_SIZE
     )
     by_bank = Link(words["by_bank"], f"{payments_page(visitor)}/refunds")
     refund_link = by_bank if owed.items or owed.next_cursor else people("refund_owed")
@@ -189,7 +191,7 @@ async def _online_questions(visitor: Visitor, event: EventOut) -> list[Question]
 
 
 async def _problems(visitor: Visitor) -> list[PaymentShown]:
-    return (await visitor.api.read(PaymentList, _problems_path(visitor))).items[:_LISTED]
+    return (await visitor.api.read(PaymentList, _problems_path(visitor))).items[:_PAGE_SIZE]
 
 
 def _problems_path(visitor: Visitor) -> str:

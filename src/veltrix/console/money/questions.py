@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from veltrix.console.common.disputes import describe_dispute
-from veltrix.console.common.failed_refunds import why_failed
+from veltrix.console.common.failed_refunds import describe_refund_failure
 from veltrix.console.common.pages import Visitor
 from veltrix.console.money.views import event_name, payments_page, person_page
 from veltrix.kit.parts import Link
@@ -126,7 +126,7 @@ def online_question(visitor: Visitor, event: EventOut, payment: PaymentShown, na
     sentences = [describe_dispute(visitor, event.time_zone, payment)] if payment.dispute_status else []
     for refund in failed:
         amount = visitor.fmt.money(refund.amount_minor, payment.currency)
-        reason = why_failed(refund.detail, visitor.language)
+        reason = describe_refund_failure(refund.detail, visitor.language)
         sentences.append(
             words["refund_failed_because" if reason else "refund_failed"].format(amount=amount, why=reason)
         )

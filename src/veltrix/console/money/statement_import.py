@@ -70,7 +70,7 @@ async def import_statement(visitor: Visitor, upload: Upload) -> HttpResponse:
             if _COLUMN_FAULTS.isdisjoint(error.code for error in problem.errors):
                 raise
             stored = await post_file(visitor, BankUploadOut, f"{_api_path(visitor)}/uploads", upload)
-            return visitor.go(f"{payments_page(visitor)}/files/{stored.id}")
+            return visitor.redirect(f"{payments_page(visitor)}/files/{stored.id}")
     except Problem as problem:
         faults = fault_texts(visitor, problem) if upload.content else [visitor.text["files"]["missing"]]
         return await _dialog(visitor, problem, fault_texts=faults)

@@ -6,7 +6,7 @@ import re
 from typing import Final
 from urllib.parse import quote
 
-from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.money.questions import Question
 from veltrix.console.money.views import event_options, paid_events, person_page
@@ -47,7 +47,7 @@ class UnaccountedPages:
             if problem.errors and problem.errors[0].field == EXCESS_FIELD:
                 return await _ask_before_refund(visitor, fields, problem.errors[0].params["expected"])
             return await _page(visitor, problem)
-        return visitor.go(UNACCOUNTED_PAGE, "saved")
+        return visitor.redirect(UNACCOUNTED_PAGE, "saved")
 
 
 async def count_unaccounted(visitor: Visitor) -> int:
@@ -78,7 +78,9 @@ async def _ask_before_refund(visitor: Visitor, fields: Fields, excess_minor: int
         payment.name or payment.email or words["unnamed"],
         fields | {"sure": str(excess_minor)},
     )
-    return ask(visitor, None, confirmed_fields, "refund_unaccounted", 0, payer, refund, note=note)
+    return ask_confirmation(
+        visitor, None, confirmed_fields, "refund_unaccounted", 0, payer, refund, note=note
+    )
 
 
 async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:

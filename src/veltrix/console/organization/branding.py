@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.console.common.edit_conflicts import Contradiction, faults_in, together
+from veltrix.console.common.edit_conflicts import EditConflict, faults_in, merge_edits
 from veltrix.console.common.events import read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.uploads import about_field, read_upload, upload_image
@@ -25,7 +25,7 @@ from veltrix.web.form_merging import field_hashes
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpResponse
 
-_USUAL_COLOUR: Final = "#3b3fb6"
+_DEFAULT_COLOUR: Final = "#3b3fb6"
 """The colour of unbranded pages, needed because a colour input cannot be empty."""
 _SELLER: Final = ("address", *LEGAL_TEXTS)
 
@@ -49,12 +49,12 @@ class BrandingPages:
     @console_page("GET", "/branding/look", "look", Scope.WRITE)
     @console_page("GET", "/events/{event}/branding", "eventBranding", Scope.READ)
     async def dialog(self, visitor: Visitor) -> HttpResponse:
-        return await self._dialog(visitor, await visitor.api.read(BrandingOut, _operation(visitor)), {})
+        return await self._dialog(visitor, await visitor.api.read(BrandingOut, _api_path(visitor)), {})
 
     @console_page("POST", "/branding", "saveBranding", Scope.WRITE)
     @console_page("POST", "/events/{event}/branding", "saveEventBranding", Scope.WRITE)
     async def save(self, visitor: Visitor) -> HttpResponse:
-        path = _operation(visitor)
+        path = _api_path(visitor)
         try:
             upload = await read_upload(visitor, limits.IMAGE_MAX_BYTES)
         except Problem as problem:
@@ -66,7 +66,7 @@ class BrandingPages:
         saved = await visitor.api.read(BrandingOut, path)
         inherited = await self._inherited_colour(visitor)
         try:
-            merged = together(upload.fields, _fields(saved, inherited))
+            merged = merge_edits(upload.fields, _fields(saved, inherited))
             changes = {name: branding_text(name, merged[name]) for name in ("name", "contact", *_SELLER)}
             colour = merged["colour"].lower()
             changes["colour"] = "" if colour == inherited else colour
@@ -75,11 +75,11 @@ class BrandingPages:
             elif upload.fields.get("remove"):
                 changes["logo"] = ""
             await save_branding(visitor, saved, changes, path)
-        except Contradiction as problem:
-            return await self._dialog(visitor, saved, problem.both.fields, problem)
+        except EditConflict as problem:
+            return await self._dialog(visitor, saved, problem.merge.fields, problem)
         except Problem as problem:
             return await self._dialog(visitor, saved, upload.fields, problem)
-        return visitor.go(_back(visitor), "saved")
+        return visitor.redirect(_back(visitor), "saved")
 
     @console_page("GET", "/branding/languages", "languages", Scope.WRITE)
     async def languages(self, visitor: Visitor) -> HttpResponse:
@@ -97,13 +97,13 @@ class BrandingPages:
             await save_branding(visitor, saved, {"languages": chosen, "region": fields.get("region", "")})
         except Problem as problem:
             return _languages_dialog(visitor, fields, problem)
-        return visitor.go(SETTINGS, "saved")
+        return visitor.redirect(SETTINGS, "saved")
 
     async def _inherited_colour(self, visitor: Visitor) -> str:
         """The colour if none is saved here."""
         if "event" not in visitor.call.params:
-            return _USUAL_COLOUR
-        return (await self.console.brandings.find(visitor.member.organizer)).colour or _USUAL_COLOUR
+            return _DEFAULT_COLOUR
+        return (await self.console.brandings.find(visitor.member.organizer)).colour or _DEFAULT_COLOUR
 
     async def _dialog(
         self, visitor: Visitor, saved: BrandingOut, submitted: Fields, problem: Problem | None = None
@@ -143,7 +143,7 @@ def _fields(branding: BrandingOut, inherited_colour: str) -> Fields:
     return {name: values[name] for name in ("name", "contact", *_SELLER)} | {"colour": colour}
 
 
-def _operation(visitor: Visitor) -> str:
+def _api_path(visitor: Visitor) -> str:
     event = visitor.call.params.get("event")
     return f"/v1/events/{event}/branding" if event else "/v1/branding"
 

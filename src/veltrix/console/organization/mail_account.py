@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
 from veltrix.console.common.mail_forecast import describe_limits
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.formatting.number_parsing import parse_count
@@ -47,7 +47,7 @@ class MailAccountPages:
         action = fields.get("action", "")
         if action == "remove":
             if not confirmed(fields):
-                return ask(visitor, None, fields, "remove_mail_account", 0)
+                return ask_confirmation(visitor, None, fields, "remove_mail_account", 0)
             if account is not None:
                 await visitor.api.delete(_ACCOUNT)
             return await _status(visitor)
@@ -66,7 +66,7 @@ class MailAccountPages:
     async def catch_up(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         if not confirmed(fields):
             waiting = (await visitor.api.read(MailStatusOut, "/v1/mail-status")).waiting
-            return ask(visitor, None, fields, "catch_up", waiting, back="/console/mail-account")
+            return ask_confirmation(visitor, None, fields, "catch_up", waiting, back="/console/mail-account")
         status = await visitor.api.call(MailStatusOut, "POST", "/v1/mail-status/catch-ups")
         return await _status(
             visitor, visitor.text["mail"]["caught_up"] if status.state is MailState.WORKING else ""

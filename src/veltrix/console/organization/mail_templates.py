@@ -6,8 +6,8 @@ import re
 from typing import Final
 from urllib.parse import quote
 
-from veltrix.console.common.confirmation import ask, confirmed
-from veltrix.console.common.edit_conflicts import Contradiction, faults_in, together
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.edit_conflicts import EditConflict, faults_in, merge_edits
 from veltrix.console.common.pages import (
     HTML,
     ConsolePages,
@@ -38,14 +38,16 @@ class MailTextPages:
         self.console = console
 
     @console_page("GET", "/templates", "templates", Scope.READ)
-    async def listed(self, visitor: Visitor) -> HttpResponse:
+    async def list_templates(self, visitor: Visitor) -> HttpResponse:
         """List the custom templates, or redirect to the one selected in the query."""
         templates, query = (
             await visitor.api.read(TemplateList, "/v1/templates"),
             visitor.query,
         )
         if query.get("kind") in templates.kinds and query.get("locale"):
-            return visitor.go(f"/console/templates/{query['kind']}/{quote(query['locale'][:35], safe='')}")
+            return visitor.redirect(
+                f"/console/templates/{query['kind']}/{quote(query['locale'][:35], safe='')}"
+            )
         return visitor.page("templates.html", templates=templates.items)
 
     @console_page("GET", "/templates/new", "newTemplate", Scope.READ)
@@ -61,7 +63,7 @@ class MailTextPages:
         )
 
     @console_page("GET", "/templates/{kind}/{locale}", "template", Scope.READ)
-    async def one(self, visitor: Visitor) -> HttpResponse:
+    async def edit(self, visitor: Visitor) -> HttpResponse:
         """Show the template editor, previewing the default text if there is no custom one."""
         saved = await self._saved(visitor)
         return await self._form(visitor, _fields(saved), saved)
@@ -69,7 +71,7 @@ class MailTextPages:
     @console_page("GET", "/templates/{kind}/{locale}/mail", "templateMail", Scope.READ)
     async def mail(self, visitor: Visitor) -> HttpResponse:
         """Show the branded mail, under a content security policy that allows inline styles but no scripts."""
-        preview = await visitor.api.call(Preview, "POST", f"{_operation(visitor)}/preview")
+        preview = await visitor.api.call(Preview, "POST", f"{_api_path(visitor)}/preview")
         headers = [(b"content-security-policy", _MAIL_POLICY)]
         headers += [header for header in SECURITY_HEADERS if header[0] != b"content-security-policy"]
         return HttpResponse(200, preview.html.encode(), headers, HTML)
@@ -77,35 +79,35 @@ class MailTextPages:
     @console_form("/templates/{kind}/{locale}", "saveTemplate", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Preview, test, save or delete the text."""
-        action, path = fields.get("action", ""), _operation(visitor)
+        action, path = fields.get("action", ""), _api_path(visitor)
         if action == "delete" and not confirmed(fields):
-            return ask(visitor, None, {"action": action}, "delete_template", 0)
+            return ask_confirmation(visitor, None, {"action": action}, "delete_template", 0)
         if fields.get("own_html") == "":
             fields["html"] = ""
         body = _body(fields)
         try:
             if action == "delete":
                 await visitor.api.delete(path)
-                return visitor.go("/console/templates", "deleted")
+                return visitor.redirect("/console/templates", "deleted")
             if action == "save":
                 saved = await self._saved(visitor)
-                merged = together(fields, _fields(saved))
+                merged = merge_edits(fields, _fields(saved))
                 version = saved.version if saved else 0
                 await visitor.api.put(path, {"subject": "", "text": ""} | _body(merged), version=version)
-                return visitor.go("/console/templates", "saved")
+                return visitor.redirect("/console/templates", "saved")
             if action == "test":
                 recipient = fields.get("email", "")
                 await visitor.api.post(f"{path}/test", body | {"to": recipient}, key=visitor.new_key())
                 return await self._form(visitor, fields, await self._saved(visitor), tested=recipient)
         except Problem as problem:
-            if isinstance(problem, Contradiction):
-                fields |= problem.both.fields
+            if isinstance(problem, EditConflict):
+                fields |= problem.merge.fields
             return await self._form(visitor, fields, await self._saved(visitor), problem)
         return await self._form(visitor, fields, await self._saved(visitor))
 
     @staticmethod
     async def _saved(visitor: Visitor) -> TemplateOut | None:
-        return await visitor.api.find(TemplateOut, _operation(visitor), "unknown_template")
+        return await visitor.api.find(TemplateOut, _api_path(visitor), "unknown_template")
 
     async def _form(
         self,
@@ -118,7 +120,7 @@ class MailTextPages:
     ) -> HttpResponse:
         preview, saved_fields = None, _fields(saved)
         try:
-            preview = await visitor.api.call(Preview, "POST", f"{_operation(visitor)}/preview", _body(fields))
+            preview = await visitor.api.call(Preview, "POST", f"{_api_path(visitor)}/preview", _body(fields))
         except Problem as error:
             problem = problem or error
         faults = faults_in(visitor, problem)
@@ -141,7 +143,7 @@ class MailTextPages:
         )
 
 
-def _operation(visitor: Visitor) -> str:
+def _api_path(visitor: Visitor) -> str:
     return "/v1/templates/{kind}/{locale}".format_map(visitor.call.params)
 
 

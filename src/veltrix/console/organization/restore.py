@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from veltrix.console.common.confirmation import people_of
+from veltrix.console.common.confirmation import count_recipients
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.money.unaccounted_payments import count_unaccounted
 from veltrix.organizers.restores import RestoreOut
@@ -26,7 +26,7 @@ class RestorePages:
             restore=restore,
             zone=next((event.time_zone for event in listed.items), "UTC"),
             sales=await _events(visitor, restore.paused_sales),
-            draws=[(event, await people_of(visitor, event, ["entered"])) for event in draws],
+            draws=[(event, await count_recipients(visitor, event, ["entered"])) for event in draws],
             unaccounted=await count_unaccounted(visitor),
         )
 
@@ -34,7 +34,7 @@ class RestorePages:
     async def submit(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         events = {name: fields.get(name, "").split() for name in ("resume_sales", "keep_closed", "run_draws")}
         await visitor.api.post("/v1/restore/resolve", {**events, "acknowledge": "acknowledge" in fields})
-        return visitor.go("/console" if "acknowledge" in fields else RESTORE_PAGE, "saved")
+        return visitor.redirect("/console" if "acknowledge" in fields else RESTORE_PAGE, "saved")
 
 
 async def _events(visitor: Visitor, ids: list[str]) -> list[EventOut]:

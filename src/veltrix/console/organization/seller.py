@@ -105,7 +105,7 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
             await visitor.api.patch("/v1/legal-texts", texts)
     except Problem as problem:
         return _dialog(visitor, seller, part, fields, problem)
-    return visitor.go(origin_of(visitor) or SETTINGS, "saved")
+    return visitor.redirect(origin_of(visitor) or SETTINGS, "saved")
 
 
 def _dialog(

@@ -50,12 +50,12 @@ class SuppressionPages:
         if fields.get("action") == "remove":
             path = f"/v1/suppressions/{quote(fields.get('address', ''), safe='')}"
             await visitor.api.delete(path, query={"category": fields.get("category", "*")})
-            return visitor.go("/console/suppressions", "saved")
+            return visitor.redirect("/console/suppressions", "saved")
         with on_problem(_dialog, visitor, fields):
             await visitor.api.post(
                 "/v1/suppressions", {name: fields.get(name, "") for name in ("email", "detail")}
             )
-        return visitor.go("/console/suppressions", "saved")
+        return visitor.redirect("/console/suppressions", "saved")
 
 
 def _dialog(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -29,7 +29,7 @@ class WebhookPages:
         self.console = console
 
     @console_page("GET", "/webhooks", "webhooks", Scope.READ)
-    async def listed(self, visitor: Visitor) -> HttpResponse:
+    async def list_endpoints(self, visitor: Visitor) -> HttpResponse:
         return visitor.page(
             "webhooks.html", endpoints=(await visitor.api.read(EndpointPage, _ENDPOINTS)).items
         )
@@ -46,12 +46,12 @@ class WebhookPages:
                 EndpointMade, "POST", _ENDPOINTS, _body(fields), key=fields.get("key", "")
             )
         if created.endpoint.format is not WebhookFormat.CLOUDEVENTS:  # chats verify no signature
-            return visitor.go(f"/console/webhooks/{created.endpoint.id}", "saved")
+            return visitor.redirect(f"/console/webhooks/{created.endpoint.id}", "saved")
         return visitor.page("webhook_secret.html", created=created)
 
     @console_page("GET", "/webhooks/{endpoint}", "webhook", Scope.READ)
-    async def one(self, visitor: Visitor) -> HttpResponse:
-        endpoint = await visitor.api.read(EndpointOut, _operation(visitor))
+    async def show(self, visitor: Visitor) -> HttpResponse:
+        endpoint = await visitor.api.read(EndpointOut, _api_path(visitor))
         notices = await visitor.api.read(
             NoticePage, "/v1/notices", endpoint=endpoint.id, limit=_DELIVERIES_SHOWN
         )
@@ -59,7 +59,7 @@ class WebhookPages:
 
     @console_page("GET", "/webhooks/{endpoint}/settings", "webhookSettings", Scope.WRITE)
     async def settings(self, visitor: Visitor) -> HttpResponse:
-        endpoint = await visitor.api.read(EndpointOut, _operation(visitor))
+        endpoint = await visitor.api.read(EndpointOut, _api_path(visitor))
         fields = {
             "url": endpoint.url,
             "description": endpoint.description,
@@ -73,7 +73,7 @@ class WebhookPages:
     @console_form("/webhooks/{endpoint}", "changeWebhook", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Change, test, enable or delete an endpoint, or replace its secret."""
-        path = _operation(visitor)
+        path = _api_path(visitor)
         endpoint = await visitor.api.read(EndpointOut, path)
         action, key, page = (
             fields.get("action", ""),
@@ -81,19 +81,19 @@ class WebhookPages:
             f"/console/webhooks/{endpoint.id}",
         )
         if action in ("delete", "rotate") and not confirmed(fields):
-            return ask(visitor, None, fields, f"{action}_webhook", 0)
+            return ask_confirmation(visitor, None, fields, f"{action}_webhook", 0)
         if action == "delete":
             await visitor.api.delete(path)
-            return visitor.go("/console/webhooks", "deleted")
+            return visitor.redirect("/console/webhooks", "deleted")
         if action == "rotate":
             created = await visitor.api.call(EndpointMade, "POST", f"{path}/secrets", {}, key=key)
             return visitor.page("webhook_secret.html", created=created)
         if action in ("ping", "enable"):
             await visitor.api.post(f"{path}/{action}", key=key)
-            return visitor.go(page, f"webhook_{action}")
+            return visitor.redirect(page, f"webhook_{action}")
         with on_problem(_dialog, visitor, endpoint, fields):
             await visitor.api.patch(path, _body(fields) | {"enabled": bool(fields.get("enabled"))})
-        return visitor.go(page, "saved")
+        return visitor.redirect(page, "saved")
 
 
 def _dialog(
@@ -110,7 +110,7 @@ def _dialog(
     )
 
 
-def _operation(visitor: Visitor) -> str:
+def _api_path(visitor: Visitor) -> str:
     return f"{_ENDPOINTS}/{visitor.call.params['endpoint']}"
 
 

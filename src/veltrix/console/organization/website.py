@@ -56,7 +56,7 @@ class WebsitePages:
         website.sites = [line.strip() for line in fields.get("sites", "").splitlines() if line.strip()]
         with on_problem(_sites_dialog, visitor, fields):
             await visitor.api.put(_WEBSITE, website)
-        return visitor.go(_PAGE, "saved")
+        return visitor.redirect(_PAGE, "saved")
 
     @console_page("GET", "/website/code/{offer}", "websiteCode", Scope.READ)
     async def code(self, visitor: Visitor) -> HttpResponse:
@@ -71,7 +71,7 @@ class WebsitePages:
         others = [unlisted for unlisted in website.unlisted if unlisted != offer.id]
         website.unlisted = others if fields.get("listed") else [*others, offer.id]
         await visitor.api.put(_WEBSITE, website)
-        return visitor.go(_PAGE, "saved")
+        return visitor.redirect(_PAGE, "saved")
 
 
 def _sites_dialog(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:

@@ -14,7 +14,7 @@ from veltrix.console.common.pages import (
     console_page,
     on_problem,
 )
-from veltrix.console.common.seats import spot_options
+from veltrix.console.common.seats import free_seat_options
 from veltrix.console.common.slot_rows import read_slot_rows, slot_names
 from veltrix.console.common.ticket_types import area_names
 from veltrix.console.people.edit_form import answers_in, new_parts
@@ -51,7 +51,7 @@ class AddPersonPages:
         event = await read_event(visitor)
         type_key = fields.get("category", "")
         addons = [name.removeprefix(_ADDON) for name in fields if name.startswith(_ADDON)]
-        slot, slot_addons = _slot_of(event, fields.get("slot", ""), type_key)
+        slot, slot_addons = _slot_request(event, fields.get("slot", ""), type_key)
         order_answers, ticket_answers = (
             answers_in(part, fields, [type_key, *addons, *slot_addons]) for part in new_parts(event)
         )
@@ -90,11 +90,11 @@ class AddPersonPages:
             elif event.holds:
                 body["arrangement"] = Arrangement.FREE
         with on_problem(self._form, visitor, fields):
-            ticket_body |= await _spot_of(visitor, event, fields.get("spot", ""), type_key)
+            ticket_body |= await _seat_request(visitor, event, fields.get("spot", ""), type_key)
             registered = await visitor.api.call(
                 Registered, "POST", f"/v1/events/{event.id}/registrations", body, key=fields.get("key", "")
             )
-        return visitor.go(f"/console/events/{event.id}/people/{registered.registration.id}", "added")
+        return visitor.redirect(f"/console/events/{event.id}/people/{registered.registration.id}", "added")
 
     async def _form(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         faults, event = visitor.faults(problem), await read_event(visitor)
@@ -111,7 +111,7 @@ class AddPersonPages:
             parts=new_parts(event),
             slots=[(slot.key, names[slot.key]) for row in rows.values() for slot in row.slots if slot.free],
             timed={key for row in rows.values() for key in row.settings.categories},
-            spots=await spot_options(visitor, event),
+            spots=await free_seat_options(visitor, event),
             areas=area_names(event, visitor.text["seating"]["areas"]),
             countries=country_names(visitor.language),
             arrangements=_ARRANGEMENTS if may_arrange else (),
@@ -121,7 +121,7 @@ class AddPersonPages:
         )
 
 
-def _slot_of(event: EventOut, slot: str, type_key: str) -> tuple[dict[str, object], list[str]]:
+def _slot_request(event: EventOut, slot: str, type_key: str) -> tuple[dict[str, object], list[str]]:
     """Return the ticket fields that book this slot, and the add-on that the slot requires, if any."""
     for item in event.programme:
         if item.slots and item.slots.key == row_key_of(slot) and type_key not in item.slots.categories:
@@ -130,14 +130,14 @@ def _slot_of(event: EventOut, slot: str, type_key: str) -> tuple[dict[str, objec
     return {"slot": slot} if slot else {}, []
 
 
-async def _spot_of(visitor: Visitor, event: EventOut, seat: str, type_key: str) -> dict[str, object]:
+async def _seat_request(visitor: Visitor, event: EventOut, seat: str, type_key: str) -> dict[str, object]:
     """Return the ticket fields that request this seat.
 
     Raises `Problem` if it is unavailable, since the API would choose another.
     """
     if not seat:
         return {}
-    options = await spot_options(visitor, event)
+    options = await free_seat_options(visitor, event)
     pools = next((ticket_type.pools for ticket_type in event.categories if ticket_type.key == type_key), [])
     if not any(seat in dict(options.get(pool, ())) for pool in pools):
         raise invalid_body(FieldFault("/spot", "seat_not_free"))

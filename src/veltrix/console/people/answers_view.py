@@ -131,7 +131,7 @@ async def erasure_preview(visitor: Visitor, event: EventOut, email: str) -> tupl
     return ", ".join(visitor.fmt.money(minor, currency) for currency, minor in sums.items()), " ".join(notes)
 
 
-def kept_of(visitor: Visitor, invoices: Sequence[InvoiceOut]) -> list[str]:
+def describe_retained_invoices(visitor: Visitor, invoices: Sequence[InvoiceOut]) -> list[str]:
     """Describe which invoices of an erased person are retained, and until when."""
     numbers: dict[str, list[str]] = {}
     for invoice in invoices:

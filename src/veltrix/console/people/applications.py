@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from typing import Final, Literal
 from urllib.parse import urlencode
 
-from veltrix.console.common.events import titles_of
+from veltrix.console.common.events import ticket_type_titles
 from veltrix.console.common.pages import Visitor
-from veltrix.console.common.sale_status import room_of
+from veltrix.console.common.sale_status import occupancy_of
 from veltrix.console.common.ticket_types import ticket_types
 from veltrix.console.people.answers_view import Answered, answers_of
 from veltrix.domain.events.event import WaitlistMode
@@ -61,7 +61,7 @@ async def read_applications(visitor: Visitor, event: EventOut, total: int, curso
         f"?{urlencode({'cursor': page.next_cursor})}" if page.next_cursor else "",
         seats_left(visitor, event, seats),
         visitor.promise(visitor.text["applications"]["mailed"]),
-        takes_answers(event),
+        can_decide_applications(event),
     )
 
 
@@ -69,12 +69,12 @@ async def read_seats(visitor: Visitor, event: EventOut) -> Seats:
     return await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
 
 
-def takes_answers(event: EventOut) -> bool:
+def can_decide_applications(event: EventOut) -> bool:
     return event.status not in ("ended", "cancelled")
 
 
 def seats_left(visitor: Visitor, event: EventOut, seats: Seats) -> str:
-    occupancy, words = room_of(event, seats), visitor.text["applications"]
+    occupancy, words = occupancy_of(event, seats), visitor.text["applications"]
     left = max(0, occupancy.capacity - occupancy.taken)
     return str(words["seats_left"].format(count=left, capacity=visitor.fmt.count(occupancy.capacity)))
 
@@ -97,7 +97,7 @@ def outlook_of(event: EventOut, seats: Seats, registration: RegistrationOut) -> 
 def _application(
     visitor: Visitor, event: EventOut, seats: Seats, registration: RegistrationOut
 ) -> Application:
-    contact, titles = registration.contact, titles_of(visitor, event)
+    contact, titles = registration.contact, ticket_type_titles(visitor, event)
     active = [ticket for ticket in registration.seats if ticket.status != "cancelled"]
     counts = Counter(titles.get(ticket.category, ticket.category) for ticket in active)
     tickets = " · ".join(f"{count} × {title}" if count > 1 else title for title, count in counts.items())

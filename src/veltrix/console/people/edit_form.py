@@ -43,7 +43,7 @@ def parts_of(event: EventOut, view: RegistrationView) -> list[Part]:
         if question.kind not in _PERSONAL:
             by_scope[question.scope].append(question)
     contact, answers = view.contact or ContactOut("", "", ""), view.answers
-    questions = _with_made(by_scope["registration"], answers)
+    questions = _with_former_choices(by_scope["registration"], answers)
     parts = [Part("", "", questions, answers, contact.name, email=contact.email)]
     for ticket in view.registration.seats:
         attendee = ticket.attendee or AttendeeOut("", None)
@@ -55,7 +55,7 @@ def parts_of(event: EventOut, view: RegistrationView) -> list[Part]:
                 for other in view.registration.seats
                 if ticket.number in (other.number, other.addon_to)
             }
-            questions = _with_made(
+            questions = _with_former_choices(
                 [question for question in by_scope["seat"] if _is_asked(question, type_keys)], ticket_answers
             )
             parts.append(Part(prefix, pointer, questions, ticket_answers, attendee.name, ticket))
@@ -66,7 +66,7 @@ def _is_asked(question: QuestionOut, type_keys: Collection[str]) -> bool:
     return not question.categories or not set(question.categories).isdisjoint(type_keys)
 
 
-def _with_made(questions: Sequence[QuestionOut], answers: Mapping[str, Any]) -> list[QuestionOut]:
+def _with_former_choices(questions: Sequence[QuestionOut], answers: Mapping[str, Any]) -> list[QuestionOut]:
     """The questions with the choices that this person made, also if they are not offered any more."""
     extended: list[QuestionOut] = []
     for question in questions:
@@ -96,7 +96,7 @@ def answers_in(part: Part, fields: Fields, type_keys: Collection[str]) -> dict[s
     return {key: answer for key, answer in answers.items() if answer is not None}
 
 
-def present(parts: Sequence[Part]) -> Fields:
+def current_field_values(parts: Sequence[Part]) -> Fields:
     fields: Fields = {}
     for part in parts:
         fields[f"{part.prefix}name"] = part.name
@@ -114,7 +114,7 @@ def present(parts: Sequence[Part]) -> Fields:
     return fields
 
 
-def complete(parts: Sequence[Part], fields: Fields) -> Fields:
+def with_unticked_choices(parts: Sequence[Part], fields: Fields) -> Fields:
     """Add empty fields for unticked choices, which browsers do not submit."""
     names = (
         f"{part.prefix}answer.{question.key}.{choice}"
@@ -128,7 +128,7 @@ def complete(parts: Sequence[Part], fields: Fields) -> Fields:
 
 def changes(parts: Sequence[Part], fields: Fields) -> dict[str, Any]:
     """Return the request body for the changed fields; empty if nothing changed."""
-    before = present(parts)
+    before = current_field_values(parts)
     fields = {name: text.replace("\r\n", "\n").strip() for name, text in fields.items()}
     bodies = [_changes(part, before, fields) for part in parts]
     if not any(bodies):

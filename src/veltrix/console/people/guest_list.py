@@ -46,13 +46,13 @@ class GuestListPages:
                     headers={"if-match": f'"{version}"'} if version.isdecimal() else None,
                 )  # fmt: skip
             is_waitlisted = changed.registration.status == "waitlisted"
-            return visitor.go(f"{base}/guests", "approved_waitlisted" if is_waitlisted else "approved")
+            return visitor.redirect(f"{base}/guests", "approved_waitlisted" if is_waitlisted else "approved")
         people = APPLIED | ticked_orders(fields)
         if fields.get("action") == "decline":
-            return visitor.go(f"{base}/actions?{urlencode(people | {'action': 'decline'})}")
+            return visitor.redirect(f"{base}/actions?{urlencode(people | {'action': 'decline'})}")
         body = {"action": "approve", "people": people}
         job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/actions", body)
-        return visitor.go(f"{base}/jobs/{job.id}")
+        return visitor.redirect(f"{base}/jobs/{job.id}")
 
 
 async def guest_list_page(visitor: Visitor, problem: Problem | None = None) -> HttpResponse:

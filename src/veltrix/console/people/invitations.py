@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote, urlencode
 
-from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
 from veltrix.console.common.events import read_event, registrations_by_id
 from veltrix.console.common.mail_forecast import mail_forecast
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
@@ -31,7 +31,7 @@ _TONES: Final = {InvitationAnswer.YES: "good", InvitationAnswer.NO: "plain", Inv
 
 
 @dataclass(frozen=True, slots=True)
-class Invited:
+class InvitationsView:
     """A page of invitations with overall counts. `waitlisted` holds registration ids."""
 
     page: InvitationPage
@@ -54,7 +54,7 @@ class Invited:
 
 async def read_invited(
     visitor: Visitor, event: EventOut, limit: int = _NEWEST_SHOWN, **query: str
-) -> Invited:
+) -> InvitationsView:
     page = await visitor.api.read(InvitationPage, f"/v1/events/{event.id}/invitations", limit=limit, **query)
     has_unanswered = page.counts.to_remind > 0 and event.status == "open"
     orders = await registrations_by_id(
@@ -66,7 +66,7 @@ async def read_invited(
         invitation.name = invitation.name or names.get(invitation.email.casefold(), "")
     waitlisted = {key for key, order in orders.items() if order.status == "waitlisted"}
     forecast = await mail_forecast(visitor, event.time_zone) if page.deliveries["waiting"] else ""
-    return Invited(
+    return InvitationsView(
         page, has_unanswered and not forecast and visitor.api.may(Scope.WRITE), waitlisted, forecast
     )
 
@@ -89,7 +89,7 @@ class InvitationPages:
         with on_problem(_form, visitor, event, fields):
             if confirmed(fields):
                 await visitor.api.post(f"{base}/invitations", body, key=fields["sure"])
-                return visitor.go(f"/console/events/{event.id}/guests", "invited")
+                return visitor.redirect(f"/console/events/{event.id}/guests", "invited")
             preview = await visitor.api.call(InvitationPreview, "POST", f"{base}/invitation-preview", body)
         return visitor.page(
             "invite_preview.html",
@@ -100,7 +100,7 @@ class InvitationPages:
         )
 
     @console_page("GET", "/events/{event}/invitations", "invitations", Scope.READ)
-    async def listed(self, visitor: Visitor) -> Sendable:
+    async def list_invitations(self, visitor: Visitor) -> Sendable:
         event, query = await read_event(visitor), visitor.query
         if query.get("format") == "csv":
             return await visitor.api.send("GET", f"/v1/events/{event.id}/invitation-export")
@@ -137,9 +137,9 @@ class InvitationPages:
         base, page_path = f"/v1/events/{event.id}", f"/console/events/{event.id}/invitations"
         if fields.get("revoke"):
             if not confirmed(fields):
-                return ask(visitor, event, fields, "revoke_invitation", 0, fields.get("who", ""))
+                return ask_confirmation(visitor, event, fields, "revoke_invitation", 0, fields.get("who", ""))
             await visitor.api.delete(f"{base}/invitations/{quote(fields['revoke'], safe='')}")
-            return visitor.go(page_path, "invitation_revoked")
+            return visitor.redirect(page_path, "invitation_revoked")
         if email := fields.get("erase"):
             if not confirmed(fields):
                 money, note = await erasure_preview(visitor, event, email)
@@ -147,17 +147,19 @@ class InvitationPages:
                     "erase_owed" if money else "erase_person",
                     fields | {"key": visitor.new_key()},
                 )
-                return ask(visitor, event, submitted, question, 0, fields.get("who", ""), money, note=note)
+                return ask_confirmation(
+                    visitor, event, submitted, question, 0, fields.get("who", ""), money, note=note
+                )
             await visitor.api.post(f"{base}/erasures", {"email": email}, key=fields.get("key", ""))
-            return visitor.go(page_path, "erased")
+            return visitor.redirect(page_path, "erased")
         if not confirmed(fields):
             people = (await read_invited(visitor, event, 1)).counts.to_remind
             note = await mail_forecast(visitor, event.time_zone, people)
-            return ask(
+            return ask_confirmation(
                 visitor, event, fields | {"key": visitor.new_key()}, "remind_invited", people, note=note
             )
         await visitor.api.post(f"{base}/invitation-reminders", key=fields.get("key", ""))
-        return visitor.go(page_path, "invited_reminded")
+        return visitor.redirect(page_path, "invited_reminded")
 
 
 def _body(fields: Fields) -> dict[str, object]:

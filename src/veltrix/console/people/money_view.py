@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from veltrix.console.common.disputes import describe_dispute
-from veltrix.console.common.failed_refunds import why_failed
+from veltrix.console.common.failed_refunds import describe_refund_failure
 from veltrix.console.common.invoice_details import document_words
 from veltrix.console.common.pages import Visitor
 from veltrix.console.people.answers_view import amount_paid_elsewhere, unsent_refund_minor
@@ -204,7 +204,7 @@ def _online_remarks(visitor: Visitor, order: Order, online: PaymentShown) -> Ite
     for refund in online.refunds:
         if refund.registration == order.registration.id or refund.state == "failed":
             state = words["awaits_balance" if refund.awaits_balance else refund.state]
-            reason = f" ({why_failed(refund.detail, visitor.language)})" if refund.detail else ""
+            reason = f" ({describe_refund_failure(refund.detail, visitor.language)})" if refund.detail else ""
             yield refund.state == "failed", f"{money(refund.amount_minor, online.currency)} {state}{reason}"
     if online.dispute_status:
         yield online.is_contested, describe_dispute(visitor, order.event.time_zone, online)

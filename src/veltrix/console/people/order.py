@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from urllib.parse import quote, urlencode
 
-from veltrix.console.common.events import read_event, titles_of
+from veltrix.console.common.events import read_event, ticket_type_titles
 from veltrix.console.common.pages import Visitor
-from veltrix.console.common.seats import spot_names
+from veltrix.console.common.seats import seat_labels
 from veltrix.console.common.slot_rows import SlotRowView, read_slot_rows, slot_names
 from veltrix.console.people.selection import ACTIVE
 from veltrix.payments.booking_operations import DatesTogetherOut
@@ -98,6 +98,6 @@ async def read_order(visitor: Visitor) -> Order:
     online = await visitor.api.read(PaymentList, f"{path}/online-payments")
     booking = await visitor.api.read(DatesTogetherOut, f"{path}/dates")
     rows = await read_slot_rows(visitor, event)
-    titles = titles_of(visitor, event) | slot_names(visitor, event, rows)
-    titles |= spot_names(visitor, view.registration.seats)
+    titles = ticket_type_titles(visitor, event) | slot_names(visitor, event, rows)
+    titles |= seat_labels(visitor, view.registration.seats)
     return Order(event, view, online.items, booking, titles, rows)

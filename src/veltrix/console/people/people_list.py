@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 from urllib.parse import urlencode
 
-from veltrix.console.common.events import entered_tickets, read_event, takes_applications, titles_of
+from veltrix.console.common.events import entered_tickets, read_event, takes_applications, ticket_type_titles
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.people.person_rows import PersonRows
 from veltrix.console.people.selection import describe, everybody, filter_fields, search, selection_of
@@ -34,7 +34,7 @@ class PeoplePages:
         self.console = console
 
     @console_page("GET", "/events/{event}/people", "people", Scope.READ)
-    async def listed(self, visitor: Visitor) -> HttpResponse:
+    async def list_people(self, visitor: Visitor) -> HttpResponse:
         """List the people who match the query string, or show the filter dialog for `open=filters`."""
         event, query = await read_event(visitor), visitor.query
         totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
@@ -48,7 +48,7 @@ class PeoplePages:
         except Problem as error:
             problem = error
         row_builder = PersonRows(visitor, event, selection)
-        rows = [row for order in page.items for row in row_builder.of(order)]
+        rows = [row for order in page.items for row in row_builder.for_order(order)]
         shortcuts, words = list(shortcuts_of(visitor, event, totals, selection)), visitor.text["people"]
         result = ""
         if not any(shortcut.current for shortcut in shortcuts):
@@ -84,7 +84,7 @@ class PeoplePages:
         people = ticked_orders(fields) or selection_of(visitor) or everybody(await read_event(visitor))
         action, event = fields.get("action", ""), visitor.event_id
         if action in _PAGES:
-            return visitor.go(f"/console/events/{event}/{_PAGES[action]}?{urlencode(people)}")
+            return visitor.redirect(f"/console/events/{event}/{_PAGES[action]}?{urlencode(people)}")
         if action == "download":
             kind, body = "exports", {"by": "registration"}
         elif action == "paid":
@@ -98,7 +98,7 @@ class PeoplePages:
         else:
             raise Problem("not_found")
         job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/{kind}", {**body, "people": people})
-        return visitor.go(f"/console/events/{event}/jobs/{job.id}{'/file' if job.file else ''}")
+        return visitor.redirect(f"/console/events/{event}/jobs/{job.id}{'/file' if job.file else ''}")
 
 
 def ticked_orders(fields: Fields) -> Fields:
@@ -126,7 +126,7 @@ def shortcuts_of(
     Tickets are counted as on the overview, but filters about the buyer count orders. `selection` is None on
     the page of applications and invitations.
     """
-    words, titles = visitor.text["shortcuts"], titles_of(visitor, event)
+    words, titles = visitor.text["shortcuts"], ticket_type_titles(visitor, event)
     statuses = visitor.text["person_status"]
     extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
     tickets = [total for total in totals.tickets if total.category not in extras]

@@ -9,11 +9,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from veltrix.console.common.confirmation import ask, confirmed
-from veltrix.console.common.edit_conflicts import together
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
+from veltrix.console.common.edit_conflicts import merge_edits
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.people.answers_view import by_ticket, erasure_preview, pass_change, unsent_refund_minor
-from veltrix.console.people.edit_form import Part, changes, complete, parts_of, present
+from veltrix.console.people.edit_form import (
+    Part,
+    changes,
+    current_field_values,
+    parts_of,
+    with_unticked_choices,
+)
 from veltrix.console.people.order import Order, api_path, read_order
 from veltrix.console.people.payment_reversal import plan_reversal, reverse_payment
 from veltrix.console.people.person_dialogs import DIALOGS, holder_address, note_fields, person_dialog
@@ -47,11 +53,11 @@ _PLAIN_REQUESTS: Final[dict[str, tuple[str, dict[str, Any] | None]]] = {
     "return_all": ("dates/money-returns", {}),
 }
 """The path below the registration and the body of actions that have no fields."""
-_ASKED_FIRST: Final = (
+_ACTIONS_TO_CONFIRM: Final = (
     "confirm", "cancel", "cancel_all", "release", "transfer", "move", "remind", "erase", "keep", "return",
     "take_back", "keep_all", "return_all", "enough", "approve",
 )  # fmt: skip
-_DONE: Final = {
+_SUCCESS_TEXTS: Final = {
     "decline": "declined",
     "give_back": "given_back",
     "return": "refund_granted",
@@ -61,7 +67,7 @@ _DONE: Final = {
     "erase": "erased",
 }
 """The text that confirms an action, where there is a better one than "saved"."""
-_MAILED: Final = {
+_RECIPIENT_COUNTS: Final = {
     "remind": 1,
     "keep": 1,
     "keep_all": 1,
@@ -82,7 +88,7 @@ class PersonPages:
         self._queries = queries
 
     @console_page("GET", "/events/{event}/people/{registration}", "person", Scope.READ)
-    async def one(self, visitor: Visitor) -> HttpResponse:
+    async def show(self, visitor: Visitor) -> HttpResponse:
         """Show an order, or the dialog named by the `open` parameter."""
         order, query = await read_order(visitor), visitor.query
         if query.get("open") in DIALOGS and visitor.api.may(Scope.WRITE):
@@ -102,7 +108,7 @@ class PersonPages:
         try:
             if not confirmed(fields):
                 _check_refund(visitor, order, fields)
-                if question := await _question(visitor, order, fields, self._queries):
+                if question := await _confirmation(visitor, order, fields, self._queries):
                     return question
             if action == "date":
                 return await _change_date(visitor, fields)
@@ -114,13 +120,13 @@ class PersonPages:
                 )
             return await person_page(visitor, await read_order(visitor), problem)
         path = f"/console/events/{order.event.id}/guests" if "list" in fields else order.path
-        return visitor.go(path, _DONE.get(action, "saved"))
+        return visitor.redirect(path, _SUCCESS_TEXTS.get(action, "saved"))
 
 
 async def _change_date(visitor: Visitor, fields: Fields) -> HttpResponse:
     body = {"event": fields.get("date", "")}
     new = await visitor.api.call(NewDateOut, "POST", f"{api_path(visitor)}/other-dates", body)
-    return visitor.go(f"/console/events/{new.event}/people/{new.registration}", "saved")
+    return visitor.redirect(f"/console/events/{new.event}/people/{new.registration}", "saved")
 
 
 def _check_refund(visitor: Visitor, order: Order, fields: Fields) -> None:
@@ -133,7 +139,7 @@ def _check_refund(visitor: Visitor, order: Order, fields: Fields) -> None:
         raise invalid_body(FieldFault("/amount_minor", fault, {"most": maximum}))
 
 
-async def _refundable_seats(visitor: Visitor, order: Order) -> list[tuple[int, str, str]]:
+async def _refundable_tickets(visitor: Visitor, order: Order) -> list[tuple[int, str, str]]:
     """The tickets and extras that a part refund can be for; none if there is no choice."""
     tickets = [
         (
@@ -147,11 +153,13 @@ async def _refundable_seats(visitor: Visitor, order: Order) -> list[tuple[int, s
     return tickets if len(tickets) > 1 and await visitor.console.is_upgraded(order.event.id) else []
 
 
-async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Queries) -> HttpResponse | None:
+async def _confirmation(
+    visitor: Visitor, order: Order, fields: Fields, queries: Queries
+) -> HttpResponse | None:
     """Return the confirmation page for an action, or None if it needs no confirmation."""
     contact, action, payment = order.view.contact, fields["action"], order.payment
     amount = _amount(visitor, order, fields)
-    name = _question_name(order, fields, amount)
+    name = _confirmation_name(order, fields, amount)
     if contact is None or name is None:
         return None
     minor = {"cancel": payment.paid_minor, "enough": payment.due_minor}.get(action, amount) if payment else 0
@@ -161,7 +169,7 @@ async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Que
         if order.can_change:
             choice = "cost_less" if action == "paid" else ""  # or else the amount is due again
             if action in ("paid", "give_back") and abs(amount) < payment.paid_minor:
-                tickets = await _refundable_seats(visitor, order)
+                tickets = await _refundable_tickets(visitor, order)
         elif name in ("refund", "give_back") and abs(amount) < payment.paid_minor:
             name += "_part"  # the event is cancelled, so the rest becomes a fee
     if name in ("refund", "refund_part") and any(online.is_contested for online in order.online):
@@ -190,8 +198,8 @@ async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Que
         and ticket.status != "cancelled"
         and fields.get("seat", "") in ("", str(ticket.number), str(ticket.part_of))
     }
-    people = _MAILED.get(action, len(set(filter(None, (contact.email, *guests)))))
-    return ask(
+    people = _RECIPIENT_COUNTS.get(action, len(set(filter(None, (contact.email, *guests)))))
+    return ask_confirmation(
         visitor, order.event, fields, name, people, contact.name, money, choice, note=note, seats=tickets
     )
 
@@ -212,7 +220,7 @@ def _is_paid_elsewhere(order: Order, number: str) -> bool:
     return any(ticket.arrangement is Arrangement.PAID_ELSEWHERE for ticket in tickets)
 
 
-def _question_name(order: Order, fields: Fields, amount: int | ParseFailure) -> str | None:
+def _confirmation_name(order: Order, fields: Fields, amount: int | ParseFailure) -> str | None:
     """Return the name of an action's confirmation; None if it needs none or its amount is invalid."""
     action, payment = fields["action"], order.payment
     if action in ("paid", "paid_all") and fields.get("refund"):
@@ -229,7 +237,7 @@ def _question_name(order: Order, fields: Fields, amount: int | ParseFailure) -> 
         return "cancel_ticket"
     if action == "cancel" and payment and payment.paid_minor:
         return "cancel_paid_person"
-    return f"{action}_person" if action in _ASKED_FIRST else None
+    return f"{action}_person" if action in _ACTIONS_TO_CONFIRM else None
 
 
 def _amount(visitor: Visitor, order: Order, fields: Fields) -> int | ParseFailure:
@@ -252,7 +260,7 @@ async def _act(visitor: Visitor, order: Order, fields: Fields) -> None:
         await visitor.api.post(f"/v1/events/{order.event.id}/erasures", person, key=key)
     elif action == "edit":
         parts = parts_of(order.event, order.view)
-        if body := changes(parts, together(_edited(parts, fields), present(parts))):
+        if body := changes(parts, merge_edits(_edited(parts, fields), current_field_values(parts))):
             await visitor.api.patch(base, body, key=key)
     elif action == "address":
         former, email = fields.get("order", ""), fields.get("address", "")
@@ -265,7 +273,7 @@ async def _act(visitor: Visitor, order: Order, fields: Fields) -> None:
             await visitor.api.patch(base, change, key=key)
     elif action == "note":
         note = await visitor.api.read(NoteOut, f"{base}/note")
-        merged = together(fields, note_fields(note))
+        merged = merge_edits(fields, note_fields(note))
         tags = [tag.strip() for tag in merged["tags"].split(",") if tag.strip()]
         await visitor.api.patch(f"{base}/note", {"text": merged["text"], "tags": tags}, version=note.version)
     else:
@@ -281,7 +289,7 @@ def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[
     if action == "give_back":
         amount = _amount(visitor, order, fields)
         body = {"payment": fields.get("payment", ""), "amount_minor": amount, "accept_less": True}
-        return "refunds", body | _refunded_seat(fields)
+        return "refunds", body | _refunded_ticket(fields)
     if action == "card":
         return action, pass_change(order.event, order.registration, fields)
     if action == "spots":
@@ -301,7 +309,7 @@ def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[
     return (action, bodies[action]) if action in bodies else _PLAIN_REQUESTS.get(action)
 
 
-def _refunded_seat(fields: Fields) -> dict[str, int]:
+def _refunded_ticket(fields: Fields) -> dict[str, int]:
     number = whole_number(fields.get("refund_for", ""))
     return {} if number is None else {"seat": number}
 
@@ -317,7 +325,7 @@ def _payment_request(visitor: Visitor, order: Order, fields: Fields) -> tuple[st
         "accept_less": "cost_less" in fields,
     }
     body |= {name: fields[name] for name in ("source", "day") if fields.get(name)}
-    body |= _refunded_seat(fields)
+    body |= _refunded_ticket(fields)
     is_late = isinstance(amount, int) and amount > 0 and order.booking.given_up  # it is for all that expired
     return "dates/payments" if fields["action"] == "paid_all" or is_late else "payments", body
 
@@ -344,4 +352,6 @@ async def _remind(visitor: Visitor, order: Order, key: str) -> None:
 def _edited(parts: Sequence[Part], fields: Fields) -> Fields:
     """Prepare the edit form for merging. `seen_person` holds the hashes of the values it displayed."""
     submitted = {name: text for name, text in fields.items() if name not in (SEEN, VERSION)}
-    return complete(parts, submitted) | ({SEEN: fields["seen_person"]} if "seen_person" in fields else {})
+    return with_unticked_choices(parts, submitted) | (
+        {SEEN: fields["seen_person"]} if "seen_person" in fields else {}
+    )

@@ -6,11 +6,11 @@ from typing import Any, Final
 
 from msgspec import UNSET
 
-from veltrix.console.common.edit_conflicts import Contradiction, faults_in
+from veltrix.console.common.edit_conflicts import EditConflict, faults_in
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.console.common.seats import taken_spots
+from veltrix.console.common.seats import taken_seat_keys
 from veltrix.console.people.answers_view import last_valid_day, unsent_refund_minor
-from veltrix.console.people.edit_form import parts_of, present
+from veltrix.console.people.edit_form import current_field_values, parts_of
 from veltrix.console.people.money_view import refundable_minor
 from veltrix.console.people.offered_prices import offered_prices
 from veltrix.console.people.order import Order, api_path
@@ -62,8 +62,8 @@ async def person_dialog(
     problem: Problem | None = None,
 ) -> HttpResponse:
     """Render an action's dialog, with `fields` from the link that opened it or from the rejected form."""
-    if isinstance(problem, Contradiction):
-        fields = problem.both.fields
+    if isinstance(problem, EditConflict):
+        fields = problem.merge.fields
     initial, values = await _form(visitor, queries, order, action, fields)
     if action == "date":
         values["dates"] = (await visitor.api.read(OtherDatesOut, f"{api_path(visitor)}/other-dates")).items
@@ -97,10 +97,10 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
         parts = parts_of(order.event, order.view)
         values = {
             "parts": parts,
-            "seen": field_hashes(present(parts)),
+            "seen": field_hashes(current_field_values(parts)),
             "countries": country_names(visitor.language),
         }
-        return ({} if "action" in fields else present(parts)), values
+        return ({} if "action" in fields else current_field_values(parts)), values
     if action == "note":
         note = await visitor.api.read(NoteOut, f"{api_path(visitor)}/note")
         return note_fields(note), {
@@ -117,7 +117,7 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
     if action == "card" and (visit_pass := order.registration.card):
         return {"visits": str(visit_pass.visits), "until": str(last_valid_day(order.event, visit_pass))}, {}
     if action == "spots":
-        return await _spots_form(visitor, order, fields)
+        return await _seats_form(visitor, order, fields)
     if action in ("seats", "addons", "move"):
         return _ticket_form(
             order, action, fields, await offered_prices(visitor, queries, order.registration.id)
@@ -127,7 +127,7 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
     return {}, {}
 
 
-async def _spots_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
+async def _seats_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
     tickets_by_seat = {ticket.spot: ticket for ticket in order.tickets if ticket.spot}
     if not (tickets_by_seat and order.event.hall):
         raise Problem("not_found")
@@ -138,7 +138,7 @@ async def _spots_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
         tickets.append(
             MapTicket(field, order.seat_label(ticket), requested if requested in hall.spots else seat)
         )
-    taken = await taken_spots(visitor, order.event) - tickets_by_seat.keys()
+    taken = await taken_seat_keys(visitor, order.event) - tickets_by_seat.keys()
     seat_map = SeatMap(hall, taken, tickets, fields.get("hall_part", ""), visitor.language)
     return {}, {"seat_map": seat_map, "redrawing": {}}
 

@@ -7,12 +7,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.console.common.events import titles_of
+from veltrix.console.common.events import ticket_type_titles
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.people.answers_view import unsent_refund_minor
 from veltrix.console.people.selection import ACTIVE
 from veltrix.formatting.name_matching import fold_name, matches_search
-from veltrix.formatting.seat_labels import spots_label
+from veltrix.formatting.seat_labels import reserved_seats_label
 from veltrix.kit.parts import Badge
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
@@ -52,9 +52,9 @@ class PersonRows:
         self._visitor = visitor
         self._event = event
         self._selection = selection
-        self._titles = titles_of(visitor, event)
+        self._titles = ticket_type_titles(visitor, event)
 
-    def of(self, order: RegistrationOut) -> list[PersonRow]:
+    def for_order(self, order: RegistrationOut) -> list[PersonRow]:
         """Return the rows for the people in an order who match the selection."""
         contact, selection = order.contact, self._selection
         erased = self._visitor.text["people"]["erased"]
@@ -108,7 +108,7 @@ class PersonRows:
         counts = Counter(self._titles.get(key, key) for key in type_keys.values())
         parts = [f"{count} × {title}" if count > 1 else title for title, count in counts.items()]
         if seat_keys := [ticket.spot for ticket in held if ticket.spot]:
-            parts.append(spots_label(seat_keys, self._visitor.language))
+            parts.append(reserved_seats_label(seat_keys, self._visitor.language))
         return " · ".join(parts)
 
     def _amount(self, order: RegistrationOut, tickets: Sequence[SeatOut], *, is_whole: bool) -> str:

@@ -7,7 +7,13 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from veltrix.console.common.pages import Visitor
-from veltrix.console.people.answers_view import Answered, answers_of, by_ticket, kept_of, last_valid_day
+from veltrix.console.people.answers_view import (
+    Answered,
+    answers_of,
+    by_ticket,
+    describe_retained_invoices,
+    last_valid_day,
+)
 from veltrix.console.people.money_view import documents_view, money_view
 from veltrix.console.people.order import Action, Order, api_path
 from veltrix.console.people.person_rows import status_badge, status_of
@@ -66,7 +72,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
         pass_until=registration.card and last_valid_day(event, registration.card),
         balance=order.payment and await money_view(visitor, order, order.payment),
         documents=documents_view(visitor, order, invoices),
-        kept=kept_of(visitor, invoices.items),
+        kept=describe_retained_invoices(visitor, invoices.items),
         note=await visitor.api.read(NoteOut, f"{path}/note"),
         history=[_history_row(visitor, order, invoices, entry) for entry in history.items],
     )

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from veltrix.console.common.events import read_event, titles_of
+from veltrix.console.common.events import read_event, ticket_type_titles
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page
-from veltrix.console.common.seats import spot_names
+from veltrix.console.common.seats import seat_labels
 from veltrix.console.people.answers_view import Answered, answers_of
 from veltrix.console.people.order import api_path
 from veltrix.organizers.privacy.export_schemas import KeptEvent, PersonExport
@@ -47,7 +47,7 @@ class PersonalDataPages:
 async def _event_data(visitor: Visitor, export: KeptEvent) -> EventData:
     event = await visitor.api.read(EventOut, f"/v1/events/{export.event}")
     answers = {order.id: answers_of(visitor, event, order) for order in export.registrations}
-    seats = spot_names(
+    seats = seat_labels(
         visitor, [*export.seats, *(ticket for order in export.registrations for ticket in order.seats)]
     )
-    return EventData(export, event.time_zone, titles_of(visitor, event) | seats, answers)
+    return EventData(export, event.time_zone, ticket_type_titles(visitor, event) | seats, answers)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from veltrix.console.common.events import answer_labels, takes_applications, text_of, titles_of
+from veltrix.console.common.events import answer_labels, takes_applications, text_of, ticket_type_titles
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.common.slot_rows import read_slot_rows
 from veltrix.domain import limits
@@ -67,7 +67,7 @@ async def filter_fields(
     visitor: Visitor, event: EventOut, tags: Iterable[str], chosen: Fields
 ) -> list[FilterField]:
     """The filters that can make a difference in this event. Each also offers its `chosen` value."""
-    text, words, titles = visitor.text, visitor.text["people"], titles_of(visitor, event)
+    text, words, titles = visitor.text, visitor.text["people"], ticket_type_titles(visitor, event)
     extras = {
         ticket_type.key: titles[ticket_type.key]
         for ticket_type in event.categories
@@ -101,7 +101,7 @@ async def filter_fields(
 
 async def describe(visitor: Visitor, event: EventOut, selection: Fields) -> str:
     """A selection in words."""
-    titles = titles_of(visitor, event) | dict(_answers(visitor, event))
+    titles = ticket_type_titles(visitor, event) | dict(_answers(visitor, event))
     slots = await slot_options(visitor, event, selection["slot"]) if "slot" in selection else {}
     parts = [
         _describe_value(visitor, event, slots if name == "slot" else titles, name, value)

@@ -13,7 +13,7 @@ async def describe_change(visitor: Visitor, event: Event, registration: Registra
     """Describe the price difference; empty unless the form names an active ticket and a different type."""
     target = event.spec.category(fields.get("category", ""))
     ticket = next(
-        (ticket for ticket in registration.active_seats() if str(ticket.number) == fields.get("seat")), None
+        (ticket for ticket in registration.active_tickets() if str(ticket.number) == fields.get("seat")), None
     )
     if target is None or ticket is None or ticket.category == target.key:
         return ""

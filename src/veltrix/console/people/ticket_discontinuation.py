@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from veltrix.console.common.events import languages_of, read_event, titles_of
+from veltrix.console.common.events import languages_of, read_event, ticket_type_titles
 from veltrix.console.common.pages import (
     ConsolePages,
     Fields,
@@ -45,7 +45,7 @@ class TicketEndingPages:
         with on_problem(self._page, visitor, fields):
             path = f"/v1/events/{event.id}/actions"
             job = await visitor.api.call(JobOut, "POST", path, body, key=fields.get("key", ""))
-        return visitor.go(f"/console/events/{event.id}/jobs/{job.id}")
+        return visitor.redirect(f"/console/events/{event.id}/jobs/{job.id}")
 
     async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         event, key = await read_event(visitor), visitor.call.params["category"]
@@ -55,7 +55,7 @@ class TicketEndingPages:
         totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
         (type_totals,) = (total for total in totals.tickets if total.category == key)
         is_extra = ticket_types[key].addon_to is not None
-        titles = titles_of(visitor, event)
+        titles = ticket_type_titles(visitor, event)
         return visitor.page(
             "end_tickets.html",
             problem,

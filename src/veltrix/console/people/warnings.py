@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 from veltrix.console.common.pages import Visitor
 from veltrix.console.people.answers_view import unsent_refund_minor
-from veltrix.console.people.applications import outlook_of, read_seats, seats_left, takes_answers
+from veltrix.console.people.applications import can_decide_applications, outlook_of, read_seats, seats_left
 from veltrix.console.people.order import Action, Order
 from veltrix.console.people.selection import everybody, search
 from veltrix.formatting.formats import format_amount_input
@@ -39,7 +39,7 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
     if contact is None:
         return []
     alerts = list(_MoneyAlerts(visitor, order, order.payment).all()) if order.payment else []
-    if order.registration.status in ("applied", "declined") and takes_answers(order.event):
+    if order.registration.status in ("applied", "declined") and can_decide_applications(order.event):
         alerts.append(await _application(visitor, order))
     pending = {"registrations": order.registration.id, "pending": "refund_elsewhere"}
     if (
@@ -101,7 +101,7 @@ class _MoneyAlerts:
         for_booking = None if self._failed(self._order.online) else self._booking_refund()
         yield from filter(None, (due, for_booking or self._refund_due()))
 
-    def _say(self, name: str, minor: int) -> str:
+    def _format_text(self, name: str, minor: int) -> str:
         return str(self._words[name].format(amount=self._money(minor)))
 
     def _money(self, minor: int) -> str:
@@ -122,7 +122,7 @@ class _MoneyAlerts:
             return None
         cancel = Action(self._visitor.text["person"]["cancel"], post={"action": "cancel"})
         waive = Action(words["keep_tickets"], post={"action": "enough"})
-        title = self._say("charged_back", payment.charged_back_minor)
+        title = self._format_text("charged_back", payment.charged_back_minor)
         return Alert(title, words["charged_back_text"], (cancel, waive, *self._reminder()), "bad")
 
     def _booking_due(self) -> Alert | None:
@@ -136,7 +136,9 @@ class _MoneyAlerts:
         ):
             return None
         paid = Action(words["arrived_all"], self._order.dialog("paid_all"))
-        return Alert(self._say("due", booking.due_minor), words["due_together"], (*self._reminder(), paid))
+        return Alert(
+            self._format_text("due", booking.due_minor), words["due_together"], (*self._reminder(), paid)
+        )
 
     def _amount_due(self) -> Alert | None:
         payment, words, order = self._payment, self._words, self._order
@@ -147,7 +149,7 @@ class _MoneyAlerts:
                 paid=self._money(arrived_minor), total=self._money(payment.total_minor)
             )
             waive = Action(words["accept"], post={"action": "enough"})
-            return Alert(self._say("missing", payment.due_minor), text, (*self._reminder(), waive))
+            return Alert(self._format_text("missing", payment.due_minor), text, (*self._reminder(), waive))
         text = ""
         if deadline := order.registration.hold_deadline:
             text = words["until"].format(deadline=self._visitor.fmt.deadline(deadline, order.event.time_zone))
@@ -156,10 +158,12 @@ class _MoneyAlerts:
             release = Action(
                 self._visitor.text["bulk"]["buttons"]["release_overdue"], post={"action": "release"}
             )
-            return Alert(self._say("overdue", payment.due_minor), text, (paid, release, *self._reminder()))
+            return Alert(
+                self._format_text("overdue", payment.due_minor), text, (paid, release, *self._reminder())
+            )
         confirm = Action(self._visitor.text["person"]["confirm"], post={"action": "confirm"})
         actions = (paid, confirm) if payment.method == "online" else (*self._reminder(), paid)
-        return Alert(self._say("due", payment.due_minor), text, actions)
+        return Alert(self._format_text("due", payment.due_minor), text, actions)
 
     def _booking_refund(self) -> Alert | None:
         """One decision or refund for all cancelled dates of a booking. Automatic refunds need neither."""
@@ -177,8 +181,8 @@ class _MoneyAlerts:
             actions += self._to_refund_file() if promised_minor else ()
         sentences = [words["due_together"], words["online_text" if refund.online else "give_back_text"]]
         if refund.undecided and promised_minor:
-            sentences.append(self._say("promised", promised_minor))
-        title = self._say(
+            sentences.append(self._format_text("promised", promised_minor))
+        title = self._format_text(
             "undecided" if refund.undecided else "give_back", refund.keepable_minor or owed_minor
         )
         return Alert(title, " ".join(sentences), actions)
@@ -190,7 +194,9 @@ class _MoneyAlerts:
             return None
         undecided_minor, promised_minor = payment.undecided_minor or 0, payment.promised_minor or 0
         retainable_minor, is_automatic = undecided_minor - promised_minor, self._is_automatic()
-        title = self._say("undecided" if retainable_minor else "give_back", retainable_minor or refund_minor)
+        title = self._format_text(
+            "undecided" if retainable_minor else "give_back", retainable_minor or refund_minor
+        )
         notes, decisions = list(self._previous_holders()), []
         if retainable_minor:
             decisions = [
@@ -200,14 +206,14 @@ class _MoneyAlerts:
                 self._post("keep", "keep", retainable_minor),
             ]
             if promised_minor:
-                notes.insert(0, self._say("promised", promised_minor))
+                notes.insert(0, self._format_text("promised", promised_minor))
         if is_automatic:
             text = words["online_text" if retainable_minor else "online_soon"]
             return Alert(title, " ".join((text, *notes)), decisions)
         to_file = self._to_refund_file() if retainable_minor < refund_minor else []
         if self._failed([online for online in self._order.online if online.is_contested]):
             text = " ".join((words["disputed_text"], *notes))
-            return Alert(self._say("disputed", refund_minor), text, [*decisions, *to_file], "bad")
+            return Alert(self._format_text("disputed", refund_minor), text, [*decisions, *to_file], "bad")
         record = self._post("given_back", "paid", refund_minor, refund="1")
         sentences = notes if retainable_minor else [words["give_back_text"], *notes]
         return Alert(title, " ".join(sentences), [*decisions, record, *to_file])

@@ -59,7 +59,7 @@ class SeriesOptionPages:
         whole = await visitor.enter_series()
         with on_problem(_dialog, visitor, whole, visitor.call.params["option"], fields):
             await visitor.api.patch(whole.api_path, options_body(fields))
-        return visitor.go(whole.path, "saved")
+        return visitor.redirect(whole.path, "saved")
 
     @console_form("/series/{series}", "seriesAction", Scope.WRITE)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -67,7 +67,7 @@ class SeriesOptionPages:
         whole = await visitor.enter_series()
         if fields.get("action") == "dissolve":
             await visitor.api.delete(whole.api_path)
-            return visitor.go("/console", "series_dissolved")
+            return visitor.redirect("/console", "series_dissolved")
         if fields.get("action") != "card":
             raise Problem("not_found")
         offer = {name: parse_count(fields.get(name, "")) for name in ("visits", "months")}
@@ -75,7 +75,7 @@ class SeriesOptionPages:
         with on_problem(_dialog, visitor, whole, "passes", fields):
             path = f"{whole.api_path}/cards"
             sale = await visitor.api.call(CardSaleOut, "POST", path, body, key=fields.get("key", ""))
-        return visitor.go(whole.path, "card_offered" if sale.open else "card_saved")
+        return visitor.redirect(whole.path, "card_offered" if sale.open else "card_saved")
 
     @console_page("GET", "/series/{series}/share", "shareSeries", Scope.READ)
     async def share(self, visitor: Visitor) -> HttpResponse:
@@ -89,7 +89,7 @@ class SeriesOptionPages:
             await visitor.api.patch(
                 whole.api_path, {"slug": "-".join(fields.get("slug", "").lower().split())}
             )
-        return visitor.go(whole.path, "saved")
+        return visitor.redirect(whole.path, "saved")
 
     def _share(
         self, visitor: Visitor, whole: WholeSeries, fields: Fields, problem: Problem | None = None

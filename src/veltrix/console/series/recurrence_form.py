@@ -41,7 +41,7 @@ _LONGEST_MONTH_DAYS: Final = 31
 _FEBRUARY: Final = 2
 
 
-class Planned(NamedTuple):
+class RecurrencePlan(NamedTuple):
     """A parsed form: the request body, (start, is_ticked) for upcoming occurrences, and error messages."""
 
     body: dict[str, Any]
@@ -167,9 +167,9 @@ def _end_of(fields: Fields) -> dict[str, str]:
     return {}
 
 
-def planned(
+def plan_recurrence(
     fields: Fields, calendar: Recurrence, zone: str, now: datetime, words: Mapping[str, str], moved: timedelta
-) -> Planned:
+) -> RecurrencePlan:
     """Apply the form to the stored recurrence `calendar`. `now` is the local time.
 
     New occurrences start `moved` later than planned, so an added date is planned that much earlier.
@@ -190,7 +190,7 @@ def planned(
     further = tuple(dict.fromkeys([*calendar.further, *(at for at in added if at not in (by_rule or ()))]))
     shown = _upcoming(Recurrence(calendar.starts, rule, further), zone, now)
     if shown is None:
-        return Planned({"rule": rule}, [], [words["no_rule"]])
+        return RecurrencePlan({"rule": rule}, [], [words["no_rule"]])
     stored = read_recurrence(calendar, zone, stored_exceptions=calendar.without).without
     dates = [(at, boxes.get(at, not is_excluded(datetime.fromisoformat(at), stored))) for at in sorted(shown)]
     included = {name for at, ticked in dates if ticked for name in (at, at[:10])}
@@ -198,7 +198,7 @@ def planned(
     without += [
         at for at, ticked in dates if not ticked and not is_excluded(datetime.fromisoformat(at), without)
     ]
-    return Planned({"rule": rule, "dates": list(further), "without": without}, dates, [])
+    return RecurrencePlan({"rule": rule, "dates": list(further), "without": without}, dates, [])
 
 
 def _upcoming(recurrence: Recurrence, zone: str, now: datetime) -> set[str] | None:

@@ -13,7 +13,13 @@ from veltrix.console.common.events import read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.whole_series import WholeSeries
 from veltrix.console.series.options import options_body
-from veltrix.console.series.recurrence_form import Planned, choice_groups, fields_of, planned, position_labels
+from veltrix.console.series.recurrence_form import (
+    RecurrencePlan,
+    choice_groups,
+    fields_of,
+    plan_recurrence,
+    position_labels,
+)
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import existing_times
 from veltrix.formatting.formats import local_datetime
@@ -57,8 +63,10 @@ class _Subject:
     def moved_by(self) -> timedelta:
         return timedelta(minutes=self.series.moved_minutes if self.series else 0)
 
-    def plan(self, visitor: Visitor, fields: Fields) -> Planned:
-        return planned(fields, self.calendar, self.zone, self.now, visitor.text["series"], self.moved_by)
+    def plan(self, visitor: Visitor, fields: Fields) -> RecurrencePlan:
+        return plan_recurrence(
+            fields, self.calendar, self.zone, self.now, visitor.text["series"], self.moved_by
+        )
 
     def starts(self, at: str) -> str:
         return self.known[at].starts_at if at in self.known else shift_local_time(at, self.moved_by)
@@ -89,7 +97,7 @@ class RecurrencePages:
     async def new(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
         if event.series:
-            return visitor.go(f"/console/series/{event.series}")
+            return visitor.redirect(f"/console/series/{event.series}")
         subject = _event_subject(visitor, event)
         return await _form(visitor, subject, _weekly(subject, _DEFAULT_COUNT))
 
@@ -97,7 +105,7 @@ class RecurrencePages:
     async def plan_days(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
         if event.status != "draft":
-            return visitor.go(f"/console/events/{event.id}/days")
+            return visitor.redirect(f"/console/events/{event.id}/days")
         subject = replace(_event_subject(visitor, event), is_for_days=True)
         return await _form(visitor, subject, _weekly(subject, len(event.days) or _DEFAULT_DAYS))
 
@@ -106,7 +114,7 @@ class RecurrencePages:
         """Preview a draft's days or, once confirmed, save them with the duration of the first day."""
         event = await read_event(visitor)
         if event.status != "draft":
-            return visitor.go(f"/console/events/{event.id}/days")
+            return visitor.redirect(f"/console/events/{event.id}/days")
         subject = replace(_event_subject(visitor, event), is_for_days=True)
         plan, words = subject.plan(visitor, fields), visitor.text["series"]
         if not _is_confirmed(fields, plan):
@@ -124,7 +132,7 @@ class RecurrencePages:
         except Problem as problem:
             fault = " ".join(dict.fromkeys(visitor.faults(problem).values()))
             return await _form(visitor, subject, fields, problem, fault)
-        return visitor.go(f"/console/events/{event.id}", "saved")
+        return visitor.redirect(f"/console/events/{event.id}", "saved")
 
     @console_form("/events/{event}/repeat", "makeSeries", Scope.WRITE)
     async def create(self, visitor: Visitor, fields: Fields) -> HttpResponse:
@@ -142,7 +150,7 @@ class RecurrencePages:
             series = await visitor.api.call(SeriesOut, "POST", "/v1/series", body, key=fields.get("key", ""))
         except Problem as problem:
             return await _form(visitor, subject, fields, problem)
-        return visitor.go(f"/console/series/{series.id}", "series_made")
+        return visitor.redirect(f"/console/series/{series.id}", "series_made")
 
     @console_page("GET", "/series/{series}/calendar", "seriesCalendar", Scope.WRITE)
     async def edit(self, visitor: Visitor) -> HttpResponse:
@@ -161,7 +169,7 @@ class RecurrencePages:
             await visitor.api.patch(whole.api_path, plan.body | options_body(fields))
         except Problem as problem:
             return await _form(visitor, subject, fields, problem)
-        return visitor.go(whole.path, "saved")
+        return visitor.redirect(whole.path, "saved")
 
     @console_page("GET", "/series/{series}/new-date", "newSeriesDate", Scope.WRITE)
     async def new_date(self, visitor: Visitor) -> HttpResponse:
@@ -180,7 +188,7 @@ class RecurrencePages:
             await visitor.api.patch(whole.api_path, plan.body)
         except Problem as problem:
             return _date_form(visitor, whole, fields, problem)
-        return visitor.go(whole.path, "date_added")
+        return visitor.redirect(whole.path, "date_added")
 
 
 def _event_subject(visitor: Visitor, event: EventOut) -> _Subject:
@@ -199,7 +207,7 @@ def _series_subject(whole: WholeSeries) -> _Subject:
     return _Subject(recurrence_of(series), series.time_zone, now, known, series=series)
 
 
-def _is_confirmed(fields: Fields, plan: Planned) -> bool:
+def _is_confirmed(fields: Fields, plan: RecurrencePlan) -> bool:
     """Whether the member has seen these dates and wants them."""
     is_seen = fields.get("for") == plan.body["rule"] and not fields.get("add")
     return fields.get("step") == "save" and is_seen and not plan.faults

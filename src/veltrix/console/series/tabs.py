@@ -11,7 +11,7 @@ from datetime import date, timedelta
 from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
-from veltrix.console.common.events import practises
+from veltrix.console.common.events import uses_test_payments
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page
 from veltrix.console.common.whole_series import WholeSeries
 from veltrix.console.people.selection import slot_options
@@ -80,7 +80,7 @@ class SeriesTabs:
             rows=[_date_row(visitor, whole, occurrence) for occurrence in page.items],
             more=_next_page(page.next_cursor, is_past),
             settings=await settings_of(visitor, whole, sale),
-            practising=books_dates and model is not None and await practises(visitor, model),
+            practising=books_dates and model is not None and await uses_test_payments(visitor, model),
         )
 
     @console_page("GET", "/series/{series}/attendees", "seriesAttendees", Scope.READ)

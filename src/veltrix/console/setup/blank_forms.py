@@ -41,7 +41,7 @@ class BlankFormPages:
             )
         except Problem as problem:
             return _dialog(visitor, event, problem)
-        return visitor.go(f"/console/events/{event.id}/settings/questions", "saved")
+        return visitor.redirect(f"/console/events/{event.id}/settings/questions", "saved")
 
 
 def _index(visitor: Visitor, event: EventOut) -> int:

@@ -11,8 +11,8 @@ import msgspec
 from veltrix.console.common.events import event_json, read_event
 from veltrix.console.common.forms import short_name
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.setup.new_event import create, missing, times_of
-from veltrix.console.setup.question_rows import worded
+from veltrix.console.setup.new_event import create, times_of, validate_basics
+from veltrix.console.setup.question_rows import edited_text
 from veltrix.domain import limits
 from veltrix.events.copies import (
     copy_request_body,
@@ -37,7 +37,7 @@ class CopyPages:
         self.console = console
 
     @console_page("GET", "/events/{event}/copy", "newCopy", Scope.WRITE)
-    async def ask(self, visitor: Visitor) -> HttpResponse:
+    async def form(self, visitor: Visitor) -> HttpResponse:
         """Show the copy form with the event's dates, moved to a later year if the event is over."""
         event = await read_event(visitor)
         starts, ends = next_times(event.starts_at, event.ends_at, self.console.clock.now_ms())
@@ -50,7 +50,7 @@ class CopyPages:
     async def copy(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Create a draft like this event, and show its checklist."""
         event = await read_event(visitor)
-        if faults := missing(fields, visitor.text["new_event"]):
+        if faults := validate_basics(fields, visitor.text["new_event"]):
             return await self._page(visitor, event, fields, invalid_body(), faults)
         key = fields.get("key", "")
         try:
@@ -66,12 +66,12 @@ class CopyPages:
         }:
             await visitor.api.put(f"/v1/events/{copy_id}/branding", overrides)
         if fields.get("messages"):
-            shift = _mover(event, fields)
+            shift = _time_shifter(event, fields)
             for number, message in enumerate(copy_scheduled_messages(await _messages(visitor, event), shift)):
                 await visitor.api.post(
                     f"/v1/events/{copy_id}/messages", message, key=f"{key}/message/{number}"
                 )
-        return visitor.go(f"/console/events/{copy_id}", "copied")
+        return visitor.redirect(f"/console/events/{copy_id}", "copied")
 
     @staticmethod
     async def _page(
@@ -100,8 +100,8 @@ def copy_of(event: EventOut, fields: Fields) -> dict[str, Any]:
     """The request body for the copy. Old codes that cannot be read are left out unless they were typed."""
     codes = {code.id: fields.get(f"code.{code.id}", "") for code in event.access_codes or ()}
     original = event_json(event)
-    body: dict[str, Any] = shift_instants(copy_request_body(original, codes), _mover(event, fields))
-    title = worded(original["title"], fields["title"], original)
+    body: dict[str, Any] = shift_instants(copy_request_body(original, codes), _time_shifter(event, fields))
+    title = edited_text(original["title"], fields["title"], original)
     has_same_title = fields["title"].strip() == event.title.values[event.title.default]
     slug = event.slug if has_same_title else short_name(fields["title"]) or "event"
     times: dict[str, Any] = times_of(fields)
@@ -113,7 +113,7 @@ def copy_of(event: EventOut, fields: Fields) -> dict[str, Any]:
     return body | {"title": title, "slug": slug, **times}
 
 
-def _mover(event: EventOut, fields: Fields) -> Callable[[str], str]:
+def _time_shifter(event: EventOut, fields: Fields) -> Callable[[str], str]:
     """Return a function that shifts times by as many days as the event moves, keeping the local hour."""
     begins = datetime.fromisoformat(fields["begins"]).date()
     return instant_shifter(event.time_zone, begins - datetime.fromisoformat(event.starts_at).date())

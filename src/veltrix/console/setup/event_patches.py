@@ -12,11 +12,11 @@ from datetime import datetime
 from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo
 
-from veltrix.console.common.forms import refund_steps, steps_of
+from veltrix.console.common.forms import refund_step_fields, refund_steps
 from veltrix.console.common.pages import Fields
 from veltrix.console.setup import programme_rows, question_rows
 from veltrix.console.setup.new_event import WAYS_TO_PAY, times_of
-from veltrix.console.setup.question_rows import plain, worded
+from veltrix.console.setup.question_rows import edited_text, plain
 from veltrix.domain import limits
 from veltrix.domain.events.event import SETTINGS
 from veltrix.domain.events.settings import Setting
@@ -74,7 +74,7 @@ def fields_of(event: _EVENT, offered: tuple[str, ...] = ()) -> Fields:
         "draw_closes": _local(draw.get("closes_at"), zone),
         "draw_beacon": _check(draw.get("beacon", True)),
         "draw_payment_days": str(draw.get("payment_days", _winners_days(event))),
-        **steps_of(event),
+        **refund_step_fields(event),
         "at_door": _check(payment["at_door"]),
         "cash_at_door": _check(payment.get("cash_at_door", True)),
         "online": _check(payment["online"] is not None),
@@ -95,25 +95,25 @@ def fields_of(event: _EVENT, offered: tuple[str, ...] = ()) -> Fields:
 
 def patch_of(fields: Fields, event: _EVENT, offered: tuple[str, ...]) -> Patch:
     """Return a patch with only the changed settings. `offered` are the organizer's languages."""
-    submitted, unchanged = _everything(fields, event), _everything(fields_of(event, offered), event).body
+    submitted, unchanged = _parse_all(fields, event), _parse_all(fields_of(event, offered), event).body
     changes = {name: value for name, value in submitted.body.items() if unchanged.get(name, ...) != value}
     return Patch(changes, submitted.places)
 
 
-def _everything(fields: Fields, event: _EVENT) -> Patch:
+def _parse_all(fields: Fields, event: _EVENT) -> Patch:
     body = {name: _setting_value(setting, fields.get(name, "")) for name, setting in SETTINGS.items()}
     places: dict[str, str] = {}
-    for part in (question_rows.questions, programme_rows.items, _about, _rules, _draw, _payment, _unpaid):
+    for part in (question_rows.questions, programme_rows.items, _details, _rules, _draw, _payment, _unpaid):
         part_body, part_places = part(fields, event)
         body |= part_body
         places |= part_places
     return Patch(body, places)
 
 
-def _about(fields: Fields, event: _EVENT) -> Patch:
+def _details(fields: Fields, event: _EVENT) -> Patch:
     """Parse the title, description, times, venue and languages."""
     names = ("title", "description", "venue")
-    texts = {name: worded(event[name], fields.get(name, ""), event) for name in names}
+    texts = {name: edited_text(event[name], fields.get(name, ""), event) for name in names}
     for name, text in texts.items():
         if text and event[name]:  # a merge patch removes what is null
             text["values"] = dict.fromkeys(event[name]["values"]) | text["values"]
@@ -183,8 +183,8 @@ def _payment(fields: Fields, event: _EVENT) -> Patch:
     account = {name: fields.get(name, "").strip() for name in ("account_holder", "iban", "bic")}
     transfer = None
     if fields.get("transfer"):
-        transfer = (current.get("transfer") or {}) | account | _wholes(fields, _DAYS)
-    online = _wholes(fields, _HOLDS) if fields.get("online") else None
+        transfer = (current.get("transfer") or {}) | account | _parse_counts(fields, _DAYS)
+    online = _parse_counts(fields, _HOLDS) if fields.get("online") else None
     methods = {"transfer": transfer, "online": online}
     methods |= {name: bool(fields.get(name)) for name in ("at_door", "cash_at_door")}
     body = current | methods if any(map(fields.get, WAYS_TO_PAY)) else None
@@ -193,11 +193,11 @@ def _payment(fields: Fields, event: _EVENT) -> Patch:
 
 
 def _unpaid(fields: Fields, event: _EVENT) -> Patch:
-    limit = _wholes(fields, _UNPAID) if fields.get("limits_unpaid") else None
+    limit = _parse_counts(fields, _UNPAID) if fields.get("limits_unpaid") else None
     return Patch({"unpaid_limit": limit}, {f"/unpaid_limit/{name}": name for name in _UNPAID})
 
 
-def _wholes(fields: Fields, defaults: Mapping[str, int]) -> dict[str, Any]:
+def _parse_counts(fields: Fields, defaults: Mapping[str, int]) -> dict[str, Any]:
     """Parse integer fields, using the defaults for empty ones."""
     return {
         name: parse_count(fields.get(name, "").strip() or str(default)) for name, default in defaults.items()

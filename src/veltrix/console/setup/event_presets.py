@@ -13,14 +13,14 @@ from veltrix.texts import texts
 _EARLY: Final = timedelta(days=60)
 """How long before the event the early price ends."""
 _EARLY_LEAST: Final = timedelta(days=14)
-_WHOLE: Final = 100
+_FULL_PERCENT: Final = 100
 
 
 class PresetTicketType(NamedTuple):
     """A preset ticket type. `share` is its percentage of the regular price."""
 
     key: str
-    share: int = _WHOLE
+    share: int = _FULL_PERCENT
 
 
 class Question(NamedTuple):
@@ -29,7 +29,7 @@ class Question(NamedTuple):
     key: str
     kind: str = "text"
     choices: tuple[str, ...] = ()
-    each: bool = False
+    per_ticket: bool = False
 
 
 class Kind(NamedTuple):
@@ -43,8 +43,8 @@ class Kind(NamedTuple):
 
 
 _WAITLIST: Final = {"waitlist": {"size": 100}}
-_DIET: Final = Question("diet", "choice", ("everything", "vegetarian", "vegan"), each=True)
-_EXPERIENCE: Final = Question("experience", "choice", ("nothing", "little", "much"), each=True)
+_DIET: Final = Question("diet", "choice", ("everything", "vegetarian", "vegan"), per_ticket=True)
+_EXPERIENCE: Final = Question("experience", "choice", ("nothing", "little", "much"), per_ticket=True)
 _TWO_PRICES: Final = (PresetTicketType("regular"), PresetTicketType("reduced", 50))
 
 KINDS: Final[Mapping[str, Kind]] = {
@@ -71,7 +71,7 @@ FREE: Final = "free"
 USUAL: Final = "meetup"
 
 
-def beginning(
+def preset_settings(
     name: str, languages: Sequence[str], seats: object, price: Mapping[str, Any], early_until: str | None
 ) -> dict[str, Any]:
     """Return the event fields of the named preset.
@@ -106,12 +106,12 @@ def kept_translations(before: Mapping[str, Any], text: str) -> dict[str, str]:
     return {
         language: translation
         for language, translation in others.items()
-        if translation not in _standard(language)
+        if translation not in _preset_texts(language)
     }
 
 
 @lru_cache
-def _standard(language: str) -> frozenset[str]:
+def _preset_texts(language: str) -> frozenset[str]:
     words = texts(language, "console")
     return frozenset((*words["event_tickets"].values(), *words["event_questions"].values()))
 
@@ -124,7 +124,7 @@ def _tickets(
     is_free = not isinstance(minor, int) or not minor
     ticket_types: list[dict[str, Any]] = []
     for preset in (PresetTicketType("ticket"),) if is_free else kind.tickets:
-        price_minor = minor if is_free else _part(minor, preset.share, currency)
+        price_minor = minor if is_free else _price_share(minor, preset.share, currency)
         ticket_type: dict[str, Any] = {"key": preset.key, "pools": ["all"]}
         ticket_type |= {"title": standard_text(languages, "event_tickets", preset.key)}
         ticket_type |= {"price": {"amount_minor": price_minor, "currency": currency}}
@@ -138,10 +138,10 @@ def _tickets(
     return ticket_types
 
 
-def _part(minor: int, share: int, currency: str) -> int:
+def _price_share(minor: int, share: int, currency: str) -> int:
     """A part of a price, without cents if possible."""
     part, unit = minor * share // 100, 10 ** MINOR_DIGITS.get(currency, 2)
-    return minor if share == _WHOLE else part // unit * unit or part
+    return minor if share == _FULL_PERCENT else part // unit * unit or part
 
 
 def _question(question: Question, languages: Sequence[str]) -> dict[str, Any]:
@@ -150,7 +150,7 @@ def _question(question: Question, languages: Sequence[str]) -> dict[str, Any]:
         "key": question.key,
         "label": standard_text(languages, "event_questions", question.key),
         "kind": question.kind,
-        "scope": "seat" if question.each else "registration",
+        "scope": "seat" if question.per_ticket else "registration",
         "choices": {
             choice: standard_text(languages, "event_questions", choice) for choice in question.choices
         },

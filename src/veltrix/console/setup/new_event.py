@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from veltrix.console.common.forms import price_of, short_name
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.console.setup.event_presets import FREE, KINDS, USUAL, beginning, early_end
+from veltrix.console.setup.event_presets import FREE, KINDS, USUAL, early_end, preset_settings
 from veltrix.domain import limits
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.schemas.events import EventOut
@@ -38,7 +38,7 @@ async def create(visitor: Visitor, body: dict[str, Any], key: str) -> str:
     raise Problem("slug_taken")
 
 
-def missing(fields: Fields, words: Mapping[str, Any]) -> dict[str, str]:
+def validate_basics(fields: Fields, words: Mapping[str, Any]) -> dict[str, str]:
     """Return error messages by field for a missing title, time or payment method."""
     times, faults = times_of(fields), {}
     if not fields.get("title", "").strip():
@@ -68,7 +68,7 @@ def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
         "time_zone": zone,
         "languages": languages,
         **times,
-        **beginning(kind, languages, seats, price, _early_until(times["starts_at"], zone, now)),
+        **preset_settings(kind, languages, seats, price, _early_until(times["starts_at"], zone, now)),
     }
     if fields.get("venue", "").strip():
         body["venue"] = {"default": languages[0], "values": {languages[0]: fields["venue"].strip()}}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from veltrix.console.common.events import best
+from veltrix.console.common.events import localize_text
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
 from veltrix.formatting.formats import format_percent
@@ -26,7 +26,7 @@ class NewValue(NamedTuple):
 
 def new_values(visitor: Visitor, event: Mapping[str, Any], preview: Mapping[str, Any]) -> list[NewValue]:
     """Return the fields in which an event differs from later occurrences, according to the API's preview."""
-    values, changes = _Values(visitor, event), []
+    values, changes = _ValueFormatter(visitor, event), []
     for name in preview["fields"]:
         old, new = preview["before"].get(name), event.get(name)
         before, now = values.shown(name, old, new), values.shown(name, new, old)
@@ -38,7 +38,7 @@ def new_values(visitor: Visitor, event: Mapping[str, Any], preview: Mapping[str,
 
 def changes_in(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[str, Any]) -> list[NewValue]:
     """Return the visible changes that a merge patch makes to an event."""
-    values, after = _Values(visitor, event), merge_patch(event, patch)
+    values, after = _ValueFormatter(visitor, event), merge_patch(event, patch)
     changes = []
     for name in visitor.text["later"]["fields"]:
         old, new = event.get(name), after.get(name)
@@ -47,7 +47,7 @@ def changes_in(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[str, A
     return changes
 
 
-class _Values:
+class _ValueFormatter:
     """Writes values of an event in the member's language."""
 
     def __init__(self, visitor: Visitor, event: Mapping[str, Any]) -> None:
@@ -80,12 +80,12 @@ class _Values:
             other_values = other.get("values", {})
             return " / ".join(text for tag, text in value["values"].items() if text != other_values.get(tag))
         if name == "payment":
-            return ", ".join(self._ways(value))
+            return ", ".join(self._payment_methods(value))
         if name == "form":
             return self.shown("questions", value["questions"], other.get("questions"))
         return str(value.get("size", ""))
 
-    def _ways(self, payment: Mapping[str, Any]) -> Iterable[str]:
+    def _payment_methods(self, payment: Mapping[str, Any]) -> Iterable[str]:
         """The ways to pay. A merge patch leaves out those that are not offered."""
         words, transfer = self.words, payment.get("transfer")
         if payment.get("online"):
@@ -95,14 +95,14 @@ class _Values:
         if payment.get("at_door"):
             yield words["at_door"]
 
-    def _places(self, pool: Mapping[str, Any]) -> str:
+    def _capacity(self, pool: Mapping[str, Any]) -> str:
         """Format a pool's capacity, naming its ticket types if the event has several pools."""
         ticket_types = [
             ticket_type for ticket_type in self._event["categories"] if pool["key"] in ticket_type["pools"]
         ]
         if len(self._event["pools"]) == 1 or not ticket_types:
             return str(pool["capacity"])
-        titles = ", ".join(best(ticket_type["title"], self._visitor) for ticket_type in ticket_types)
+        titles = ", ".join(localize_text(ticket_type["title"], self._visitor) for ticket_type in ticket_types)
         return f"{pool['capacity']} ({titles})"
 
     def _items(self, name: str, items: Sequence[Any]) -> Iterable[str]:
@@ -111,9 +111,9 @@ class _Values:
                 yield str(item)
             elif name == "categories":
                 colon = texts(self._visitor.language, "formats")["colon"]
-                yield f"{best(item['title'], self._visitor)}{colon} {self._price(item)}"
+                yield f"{localize_text(item['title'], self._visitor)}{colon} {self._price(item)}"
             elif name == "pools":
-                yield self._places(item)
+                yield self._capacity(item)
             elif name == "refund_steps":
                 rate = format_percent(item["percent"] * 100, self._visitor.language)
                 yield f"{rate} ({self._hours(item['hours'])})"
@@ -124,7 +124,7 @@ class _Values:
                 title = (
                     item.get("title") or item.get("label") or item.get("code") or item.get("key", _NOTHING)
                 )
-                yield title if isinstance(title, str) else best(title, self._visitor)
+                yield title if isinstance(title, str) else localize_text(title, self._visitor)
 
     def _price(self, ticket: Mapping[str, Any]) -> str:
         language, cost = self._visitor.language, ticket["price"]

@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.console.common.confirmation import ask, confirmed
+from veltrix.console.common.confirmation import ask_confirmation, confirmed
 from veltrix.console.common.events import event_json, is_paid, read_event
 from veltrix.console.common.pages import (
     ConsolePages,
@@ -53,7 +53,7 @@ class OpeningPages:
             return await change_preview_link(visitor, fields["link"])
         checklist = await checklist_of(visitor, event)
         if checklist.is_test and not confirmed(fields):
-            return ask(visitor, event, fields, "open_test", 0)
+            return ask_confirmation(visitor, event, fields, "open_test", 0)
         with on_problem(_dialog, visitor, fields):
             if "tax" in fields and is_paid(event):
                 await save_answers(visitor, event, fields)
@@ -66,7 +66,9 @@ class OpeningPages:
             if fields.get("all") and event.series:
                 drafts = fields | {"event": event.id, "what": "open"}
                 return await change_dates(visitor, event.series, drafts)
-        return visitor.go(f"/console/events/{event.id}", "event_planned" if checklist.opens else "event_open")
+        return visitor.redirect(
+            f"/console/events/{event.id}", "event_planned" if checklist.opens else "event_open"
+        )
 
 
 async def _dialog(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from veltrix.console.common.pages import Fields
-from veltrix.console.setup.question_rows import plain, worded
+from veltrix.console.setup.question_rows import edited_text, plain
 from veltrix.domain.slots.timetable import MORNING
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.web.form_merging import field_hashes
@@ -42,8 +42,8 @@ def items(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dic
         rows[row] = {
             **before,
             "time": submitted["time"],
-            "title": worded(before.get("title"), submitted["title"], event) or "",
-            "details": worded(before.get("details"), submitted["details"], event),
+            "title": edited_text(before.get("title"), submitted["title"], event) or "",
+            "details": edited_text(before.get("details"), submitted["details"], event),
             "day": whole_number(day) or 1,
         }
         if submitted["time"] != before.get("time"):

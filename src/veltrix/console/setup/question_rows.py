@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from veltrix.console.common.forms import short_name, unique
+from veltrix.console.common.forms import short_name, unique_key
 from veltrix.console.common.pages import Fields
 from veltrix.console.setup.event_presets import kept_translations
 from veltrix.domain.events.event import QuestionKind
@@ -92,9 +92,9 @@ def questions(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any],
         taken = {*existing_by_key, *(entry["key"] for entry in parsed)}
         kind = fields.get(f"q{row}.kind", "text")
         question = (
-            (existing or {"key": unique(short_name(label) or "question", taken)})
+            (existing or {"key": unique_key(short_name(label) or "question", taken)})
             | {
-                "label": worded(existing and existing["label"], label, event),
+                "label": edited_text(existing and existing["label"], label, event),
                 "kind": kind,
                 "required": bool(fields.get(f"q{row}.required")),
                 "scope": "seat" if fields.get(f"q{row}.each") else "registration",
@@ -124,7 +124,7 @@ def _options(
         if text and name.startswith("ticket.")
     ]
     return {
-        "help": worded(existing.get("help"), row_fields.get("help", ""), event),
+        "help": edited_text(existing.get("help"), row_fields.get("help", ""), event),
         "categories": tickets if row_fields.get("each") else [],
         "only_if": {"question": parent, "answers": answers.split()} if parent else None,
         "blank_form": existing.get("blank_form") if row_fields.get("kind") == QuestionKind.FILE else None,
@@ -153,7 +153,7 @@ def plain(text: Mapping[str, Any] | None) -> str:
     return "" if text is None else str(text["values"][text["default"]])
 
 
-def worded(before: Mapping[str, Any] | None, text: str, event: Mapping[str, Any]) -> Any:
+def edited_text(before: Mapping[str, Any] | None, text: str, event: Mapping[str, Any]) -> Any:
     """Apply an edit to a translatable text, keeping custom translations.
 
     New texts use the event's language.
@@ -183,7 +183,7 @@ def _choices(
     existing = question["choices"] if question else {}
     former = question["former_choices"] if question else {}
     choices = {
-        key: worded(text, fields.get(f"{name}.{key}", plain(text)), event)
+        key: edited_text(text, fields.get(f"{name}.{key}", plain(text)), event)
         for key, text in existing.items()
         if fields.get(f"{name}.{key}", plain(text)).strip()
     }
@@ -191,9 +191,9 @@ def _choices(
     former_keys = {plain(text): key for key, text in former.items()}
     for line in filter(None, map(str.strip, fields.get(f"{name}s", "").splitlines())):
         if line not in texts:
-            key = former_keys.get(line) or unique(
+            key = former_keys.get(line) or unique_key(
                 short_name(line) or "choice", {*existing, *former, *choices}
             )
-            choices[key] = former.get(key) or worded(None, line, event)
+            choices[key] = former.get(key) or edited_text(None, line, event)
             texts.add(line)
     return choices

@@ -35,13 +35,13 @@ class LaterDatePages:
         self.console = console
 
     @console_page("GET", "/series/{series}/later", "laterDates", Scope.WRITE)
-    async def ask(self, visitor: Visitor) -> HttpResponse:
+    async def preview(self, visitor: Visitor) -> HttpResponse:
         """Preview the action. Opening paid drafts redirects to the opening checklist."""
         fields = visitor.query
-        if _what(fields) == "open":
+        if _requested_action(fields) == "open":
             event = await visitor.api.read(EventOut, f"/v1/events/{fields.get('event', '')}")
             if event.status == "draft" and is_paid(event):
-                return visitor.go(f"/console/events/{event.id}/opening?all=1")
+                return visitor.redirect(f"/console/events/{event.id}/opening?all=1")
         return await self._page(visitor, fields)
 
     @console_form("/series/{series}/later", "changeLaterDates", Scope.WRITE)
@@ -52,7 +52,7 @@ class LaterDatePages:
 
     @staticmethod
     async def _page(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        whole, action, api = await visitor.enter_series(), _what(fields), visitor.api
+        whole, action, api = await visitor.enter_series(), _requested_action(fields), visitor.api
         event = await api.read(EventOut, f"/v1/events/{fields.get('event', '')}")
         preview = await api.read(LaterDates, f"{whole.api_path}/changes", event=event.id, what=action)
         paid = is_paid(event)
@@ -80,9 +80,14 @@ async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpRes
         name.removeprefix(_ALSO) for name, is_ticked in fields.items() if name.startswith(_ALSO) and is_ticked
     ]
     refund = bool(fields.get("refund"))
-    body = {"event": fields.get("event", ""), "what": _what(fields), "also": also, "refund": refund}
+    body = {
+        "event": fields.get("event", ""),
+        "what": _requested_action(fields),
+        "also": also,
+        "refund": refund,
+    }
     await visitor.api.post(f"/v1/series/{series}/changes", body, key=fields.get("key", ""))
-    return visitor.go(f"/console/series/{series}", f"later_{body['what']}")
+    return visitor.redirect(f"/console/series/{series}", f"later_{body['what']}")
 
 
 async def _refunds(visitor: Visitor, dates: list[SeriesDateOut]) -> tuple[str, str]:
@@ -106,6 +111,6 @@ async def _refunds(visitor: Visitor, dates: list[SeriesDateOut]) -> tuple[str, s
     return format_sums(refunds), format_sums(unsent)
 
 
-def _what(fields: Fields) -> str:
+def _requested_action(fields: Fields) -> str:
     action = fields.get("what", "")
     return action if action in ("cancel", "open") else "change"

@@ -9,8 +9,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from veltrix.console.common.confirmation import ANNOUNCED_FIELDS, ask, confirmed, settings_question
-from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, faults_of
+from veltrix.console.common.confirmation import (
+    ANNOUNCED_FIELDS,
+    ask_confirmation,
+    confirmed,
+    settings_question,
+)
+from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, conflict_messages
 from veltrix.console.common.events import event_json, is_paid, read_event
 from veltrix.console.common.mail_forecast import mail_forecast
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
@@ -100,7 +105,7 @@ class SettingsPages:
         """Move or remove a question."""
         event = await read_event(visitor)
         if fields.get("action") == "remove" and event.status != "draft" and not confirmed(fields):
-            return ask(visitor, event, fields, "remove_question", 0)
+            return ask_confirmation(visitor, event, fields, "remove_question", 0)
         return await _save(visitor, fields, "question")
 
     @console_form("/events/{event}/settings", "saveSettings", Scope.WRITE)
@@ -142,7 +147,7 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
         event = await read_event(visitor)
         merged = _merge(visitor, fields, event)
         if not merged.is_conflict_free:
-            return await _refuse(visitor, event, part, merged, CHANGED, faults_of(visitor, merged))
+            return await _refuse(visitor, event, part, merged, CHANGED, conflict_messages(visitor, merged))
         patch = patch_of(_with_row_action(merged.fields, part), event_json(event), visitor.offered_languages)
         try:
             if response := await _send(
@@ -157,9 +162,9 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
         if part == "item" and "again" in fields:
             return await _next_item(visitor, await read_event(visitor), fields)
         if fields.get("from") == "first_price":
-            return visitor.go(f"/console/events/{event.id}/vat")
+            return visitor.redirect(f"/console/events/{event.id}/vat")
         is_current = fields.get(VERSION) in (None, str(event.version))
-        return visitor.go(_back(event, part, fields), "saved" if is_current else "merged")
+        return visitor.redirect(_back(event, part, fields), "saved" if is_current else "merged")
     raise Problem("event_busy")
 
 
@@ -174,14 +179,14 @@ async def _send(
                 await reschedule(visitor, event, fields, patch.body, key)
             return question
         patch.body.update(following_changes(event, impact))
-    if question := await _question(visitor, event, fields, patch):
+    if question := await _next_confirmation(visitor, event, fields, patch):
         return question
     if patch.body and "move_event" in fields.get("sure", ""):  # a repeated form changes nothing
         patch.body.update(_announcement(event, fields))
     if has_later_dates:
         body = {"event": event.id, "patch": patch.body}
         await visitor.api.post(f"/v1/series/{event.series}/changes", body, key=key)
-        return visitor.go(f"/console/series/{event.series}", "later_change")
+        return visitor.redirect(f"/console/series/{event.series}", "later_change")
     if patch.body:
         await visitor.api.patch(f"/v1/events/{event.id}", patch.body, key=key, version=event.version)
     return None
@@ -211,7 +216,7 @@ async def _ask_to_notify(
         announced = changes_in(visitor, event_json(event), changed)
     except (ValueError, OverflowError):  # the API explains an invalid time
         announced = []
-    return ask(
+    return ask_confirmation(
         visitor,
         event,
         fields,
@@ -248,13 +253,15 @@ def _with_row_action(fields: Fields, part: str) -> Fields:
     return question_rows.moved(fields, row, _MOVES.get(action, 0))
 
 
-async def _question(visitor: Visitor, event: EventOut, fields: Fields, patch: Patch) -> HttpResponse | None:
+async def _next_confirmation(
+    visitor: Visitor, event: EventOut, fields: Fields, patch: Patch
+) -> HttpResponse | None:
     """Return the next confirmation page that the change requires, if any."""
     answered = fields.get("sure", "")
     if question := await settings_question(visitor, event, patch.body, answered):
         if question[0] == "move_event":
             return await _ask_to_notify(visitor, event, fields, patch, question[1])
-        return ask(visitor, event, fields, *question)
+        return ask_confirmation(visitor, event, fields, *question)
     if not (fields.get("later_dates") and event.series) or "later_dates" in answered:
         return None
     path = f"/v1/series/{event.series}/changes"
@@ -267,7 +274,7 @@ async def _question(visitor: Visitor, event: EventOut, fields: Fields, patch: Pa
         "by_hand": later.by_hand,
     }
     booked = sum(date.taken + date.waiting for date in dates)
-    return ask(visitor, event, fields, "later_dates", 0, who=str(booked), preview=preview)
+    return ask_confirmation(visitor, event, fields, "later_dates", 0, who=str(booked), preview=preview)
 
 
 async def _next_item(visitor: Visitor, event: EventOut, saved: Fields) -> HttpResponse:

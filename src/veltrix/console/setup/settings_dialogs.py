@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from zoneinfo import available_timezones
 
 from veltrix.console.common.event_sentences import EventSentences
-from veltrix.console.common.events import answer_labels, text_of, titles_of
+from veltrix.console.common.events import answer_labels, text_of, ticket_type_titles
 from veltrix.console.common.forms import refund_steps, returning_until
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.setup import question_rows
@@ -133,9 +133,9 @@ class DialogView:
         self._visitor = visitor
         self._event = event
         self._fields = fields
-        self._says = EventSentences(visitor, event)
-        self.is_paid = self._says.is_paid
-        self.allocation = self._says.allocation()
+        self._sentences = EventSentences(visitor, event)
+        self.is_paid = self._sentences.is_paid
+        self.allocation = self._sentences.allocation()
         self.has_beacon_relays = visitor.console.settings.current.has_beacon_relays
 
     def settings(self, part: str) -> dict[str, Setting]:
@@ -152,7 +152,7 @@ class DialogView:
         return [(kind.value, self._visitor.text["question_kinds"][kind.value]) for kind in kinds]
 
     def tickets(self) -> dict[str, str]:
-        return titles_of(self._visitor, self._event)
+        return ticket_type_titles(self._visitor, self._event)
 
     def conditions(self, row: int) -> Options:
         """The answers to earlier questions that a question can depend on."""
@@ -171,19 +171,19 @@ class DialogView:
     def deadlines(self, name: str, at_start: str) -> Options:
         """Return the deadline options of a field. `at_start` is the value for the start of the event."""
         hours = _with_typed(_DEADLINE_HOURS, [self._fields.get(name, "")])
-        return [(str(hour or at_start), self._says.until(hour)) for hour in (0, *hours)]
+        return [(str(hour or at_start), self._sentences.until(hour)) for hour in (0, *hours)]
 
     def durations(self, name: str) -> Options:
         minutes = _with_typed(_HOLD_MINUTES, [self._fields.get(name, "")])
-        return [(str(count), self._says.duration(count)) for count in minutes]
+        return [(str(count), self._sentences.duration(count)) for count in minutes]
 
     def reminders(self) -> Options:
         entered = (name.removeprefix(REMINDER) for name in self._fields if name.startswith(REMINDER))
         hours = _with_typed(_REMINDER_HOURS, entered)
-        return [(f"{REMINDER}{hour}", self._says.before_start(hour)) for hour in reversed(hours)]
+        return [(f"{REMINDER}{hour}", self._sentences.before_start(hour)) for hour in reversed(hours)]
 
     def terms_options(self) -> Options:
-        sentences = self._says
+        sentences = self._sentences
         full = {
             hours: sentences.say("full_refund", until=sentences.until(hours)) for hours in _FULL_REFUND_HOURS
         }

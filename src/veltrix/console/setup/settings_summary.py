@@ -33,12 +33,12 @@ class SettingsSummary:
     def __init__(self, visitor: Visitor, event: EventOut) -> None:
         self._visitor = visitor
         self._event = event
-        self._says = EventSentences(visitor, event)
+        self._sentences = EventSentences(visitor, event)
         self._base = f"/console/events/{event.id}"
         self._is_series = event.id.startswith(SERIES)
 
     async def sections(self) -> dict[str, list[Setting]]:
-        sentences, member = self._says, self._visitor.member
+        sentences, member = self._sentences, self._visitor.member
         branding = await self._visitor.console.brandings.find(member.organizer, self._event.id)
         sections = {
             "event": list(self._about(has_picture=bool(branding.picture))),
@@ -67,7 +67,7 @@ class SettingsSummary:
         return sections | {"mail": [await self._contact(branding.contact), *self._attendance()]}
 
     def advanced(self) -> Iterator[Setting]:
-        event, say = self._event, self._says.say
+        event, say = self._event, self._sentences.say
         names = language_names()
         yield self._part(
             "languages",
@@ -75,15 +75,15 @@ class SettingsSummary:
         )
         yield Setting("look", say("look"), f"{self._base}/branding")
         if not (event.draw or self._is_series or event.series):
-            yield self._part("draw", self._says.allocation())
+            yield self._part("draw", self._sentences.allocation())
         yield self._part("passing", say("passing_on" if event.passing_on else "no_passing_on"))
         if payment := event.payment:
             if payment.online:
-                yield self._part("holds", say("holds", time=self._says.duration(payment.online.minutes)))
+                yield self._part("holds", say("holds", time=self._sentences.duration(payment.online.minutes)))
             if payment.transfer:
                 least_days = limits.TRANSFER_TAKES_MS // limits.DAY_MS if event.transfers_in_time else 0
                 days = max(payment.transfer.ends_days, least_days)
-                until = self._says.until(days * 24) if days else say("until_end")
+                until = self._sentences.until(days * 24) if days else say("until_end")
                 yield self._part("transfer", say("transfers", until=until))
             yield self._part("cash", say("cash" if payment.cash_at_door else "no_cash"))
             yield self._part("unpaid", self._unpaid_limit())
@@ -102,7 +102,7 @@ class SettingsSummary:
         return Setting(name, value, f"{self._base}/settings/{name}")
 
     def _about(self, *, has_picture: bool) -> Iterator[Setting]:
-        event, sentences, fmt = self._event, self._says, self._visitor.fmt
+        event, sentences, fmt = self._event, self._sentences, self._visitor.fmt
         title, times = sentences.translated(event.title), (event.start_time, event.end_time, event.time_zone)
         yield self._part(
             "details", title if event.description else sentences.say("no_description", title=title)
@@ -122,7 +122,7 @@ class SettingsSummary:
         yield Setting("programme", items, f"{self._base}/programme", dialog=False)
 
     async def _payment(self) -> list[Setting]:
-        sentences = self._says
+        sentences = self._sentences
         settings = [self._part("methods", sentences.payment_methods() or sentences.say("not_set"))]
         if not sentences.is_paid:
             return settings
@@ -142,19 +142,19 @@ class SettingsSummary:
 
     async def _contact(self, email: str) -> Setting:
         """Return the contact row, which links to the organizer's contact unless the event overrides it."""
-        member, say = self._visitor.member, self._says.say
+        member, say = self._visitor.member, self._sentences.say
         event_branding = await self._visitor.console.brandings.stored(member.organizer, self._event.id)
         organizer_href = with_origin("/console/legal/contact", f"{self._base}/settings")
         href = f"{self._base}/branding" if event_branding.contact or member.events else organizer_href
         return Setting("contact", say("contact", email=email) if email else say("not_set"), href)
 
     def _attendance(self) -> Iterator[Setting]:
-        yield self._part("reminders", self._says.reminders())
+        yield self._part("reminders", self._sentences.reminders())
         if not self._is_series:
-            yield Setting("check_in", self._says.check_in(), f"{self._base}/door", dialog=False)
+            yield Setting("check_in", self._sentences.check_in(), f"{self._base}/door", dialog=False)
 
     def _unpaid_limit(self) -> str:
-        limit, say = self._event.unpaid_limit, self._says.say
+        limit, say = self._event.unpaid_limit, self._sentences.say
         if not limit:
             return say("no_unpaid_limit")
         seats = max(limit.mailbox_seats, self._event.seats_per_registration)
@@ -163,6 +163,6 @@ class SettingsSummary:
     def _retention(self) -> str:
         event = self._event
         if event.answers_kept_days is None:
-            return self._says.say("answers_kept")
+            return self._sentences.say("answers_kept")
         day = (datetime.fromisoformat(event.end_time) + timedelta(days=event.answers_kept_days)).date()
-        return self._says.say("answers_deleted", day=self._visitor.fmt.day(day, event.time_zone))
+        return self._sentences.say("answers_deleted", day=self._visitor.fmt.day(day, event.time_zone))

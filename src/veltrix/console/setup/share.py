@@ -39,7 +39,7 @@ class SharePages:
         event = visitor.event_id
         branding = await self.console.brandings.find(visitor.member.organizer, event)
         if branding.picture:
-            return visitor.go(branding.picture)
+            return visitor.redirect(branding.picture)
         headers = [(b"cache-control", b"private, max-age=60"), (b"x-content-type-options", b"nosniff")]
         return HttpResponse(200, cover_svg(event, branding.colour).encode(), headers, _SVG, private=False)
 
@@ -84,7 +84,7 @@ class SharePages:
             if not problem.errors:
                 raise
             return await _picture(visitor, problem)
-        return visitor.go(f"/console/events/{event.id}/settings", "saved")
+        return visitor.redirect(f"/console/events/{event.id}/settings", "saved")
 
 
 async def change_preview_link(visitor: Visitor, action: str) -> HttpResponse:

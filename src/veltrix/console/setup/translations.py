@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from hashlib import blake2b
 from typing import Any, Final, NamedTuple
 
-from veltrix.console.common.edit_conflicts import CHANGED, faults_of
+from veltrix.console.common.edit_conflicts import CHANGED, conflict_messages
 from veltrix.console.common.events import event_json, languages_of, read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.setup.question_rows import plain
@@ -54,7 +54,7 @@ class TranslationPages:
         merged = merge_form(fields, current)
         is_outdated = any(name.startswith(_PREFIX) and name not in current for name in fields)
         if is_outdated or not merged.is_conflict_free:
-            return _page(visitor, event, merged.fields, faults_of(visitor, merged), CHANGED)
+            return _page(visitor, event, merged.fields, conflict_messages(visitor, merged), CHANGED)
         for text in texts:
             submitted = merged.fields[text.field].replace("\r\n", "\n").strip()
             if submitted != current[text.field]:
@@ -74,7 +74,7 @@ class TranslationPages:
                 if f"{pointer}/".startswith(f"{text.pointer}/")
             }
             return _page(visitor, event, merged.fields, faults, problem)
-        return visitor.go(_url(event, language), "saved")
+        return visitor.redirect(_url(event, language), "saved")
 
 
 def _patch(event: EventOut, translated: dict[str, Any]) -> dict[str, Any]:

@@ -14,7 +14,7 @@ from veltrix.formatting.number_parsing import ParseFailure
 _DISCOUNT_FIELDS: Final = {PERCENT: "percent", LESS: "amount_minor", PRICE: "price_minor"}
 
 
-def as_sent(code: Code) -> dict[str, Any]:
+def code_request_body(code: Code) -> dict[str, Any]:
     """Convert an existing code to a request body. The API keeps the code's text by its id."""
     return {name: value for name, value in msgspec.to_builtins(code).items() if name not in ("used", "code")}
 

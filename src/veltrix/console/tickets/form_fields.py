@@ -57,18 +57,20 @@ def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
                 ticket_type, event, language, now_ms
             )
             if extras:
-                row_fields |= {"group": ticket_type.last.group or ""} | _for(
+                row_fields |= {"group": ticket_type.last.group or ""} | _ticket_type_checkboxes(
                     ticket_type.last.addon_to or [], keys
                 )
             row_fields |= _steps(ticket_type, capacities, event.time_zone, language)
             fields |= {f"{letter}{row}.{name}": text for name, text in row_fields.items()}
     for row, discount in enumerate(event.quantity_discounts):
         row_fields = {"percent": str(discount.percent), "min_tickets": str(discount.min_tickets)}
-        row_fields |= {"all_tickets": _check(discount.all_tickets)} | _for(discount.categories, keys)
+        row_fields |= {"all_tickets": _check(discount.all_tickets)} | _ticket_type_checkboxes(
+            discount.categories, keys
+        )
         fields |= {f"d{row}.{name}": text for name, text in row_fields.items()}
     for letter, codes in codes_of(event).items():
         for row, code in enumerate(codes):
-            row_fields = _code(code, event, language) | _for(code.categories, keys)
+            row_fields = _code(code, event, language) | _ticket_type_checkboxes(code.categories, keys)
             fields |= {f"{letter}{row}.{name}": text for name, text in row_fields.items()}
     return fields
 
@@ -160,7 +162,7 @@ def _code(code: Code, event: EventOut, language: str) -> Fields:
     }
 
 
-def _for(chosen: list[str], keys: list[str]) -> Fields:
+def _ticket_type_checkboxes(chosen: list[str], keys: list[str]) -> Fields:
     return {f"for.{key}": "1" for key in keys if key in chosen}
 
 

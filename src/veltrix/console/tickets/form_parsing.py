@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from veltrix.console.common.forms import short_name, unique
+from veltrix.console.common.forms import short_name, unique_key
 from veltrix.console.common.ticket_types import (
     SteppedTicketType,
     currency_of,
@@ -25,7 +25,7 @@ from veltrix.console.common.ticket_types import (
     vat_rate,
 )
 from veltrix.console.tickets.form_fields import HIDDEN
-from veltrix.console.tickets.form_values import Row, worded
+from veltrix.console.tickets.form_values import Row, edited_text
 from veltrix.console.tickets.tax_parts import scaled_parts, with_part
 from veltrix.formatting.number_parsing import ParseFailure
 from veltrix.schemas.events import CategoryOut, EventOut
@@ -41,12 +41,12 @@ _NEW: Final[Mapping[str, Any]] = {
 }  # fmt: skip
 _SHARED: Final = ("summary", "hidden", "needs_code", "needs_approval", "tax_percent", "opens_at")
 """The fields that all price steps of a ticket type share."""
-_LAST_PLACES: Final = {
+_LAST_STEP_FIELDS: Final = {
     "": "title", "/price": "price", "/minimum_minor": "least", "/tax_percent": "tax", "/opens_at": "opens",
     "/closes_at": "closes", "/summary": "summary", "/group": "group", "/pools": "seats",
     "/needs_approval": "approval", "/tax_parts": "part_price", "/worth_minor": "worth", "/admits": "admits",
 }  # fmt: skip
-_STEP_PLACES: Final = {
+_EARLIER_STEP_FIELDS: Final = {
     "": "price",
     "/price": "price",
     "/title": "title",
@@ -62,40 +62,40 @@ class Sales(NamedTuple):
     wanted: Mapping[str, int]
 
 
-class Offer:
+class TicketTypesParser:
     """Applies the form's changes to an event's ticket types, extras and pools."""
 
     def __init__(self, event: EventOut, form: Row, now_ms: int, sales: Sales) -> None:
         self._event = event
-        self._draft: bool = event.status == "draft"  # later, tickets keep their currency and capacities
+        self._is_draft: bool = event.status == "draft"  # later, tickets keep their currency and capacities
         self._now = datetime.fromtimestamp(now_ms // 1000, UTC).isoformat()
         self._now_ms = now_ms
         self._sales = sales
-        self._currency = (form.text("currency") if self._draft else "") or currency_of(event)
-        self._recoined = self._draft and form.changed("currency")
-        self._known = {ticket.key: ticket for ticket in ticket_types(event)}
+        self._currency = (form.text("currency") if self._is_draft else "") or currency_of(event)
+        self._currency_changed = self._is_draft and form.changed("currency")
+        self._existing = {ticket.key: ticket for ticket in ticket_types(event)}
         self._vat = vat_rate(event)
         self._areas = price_areas(event)
         self._house = "" if house_pool(event) in self._areas else house_pool(event)
         self._tickets: list[list[TicketTypeBody]] = []
-        self._for_all: set[str] = set()
-        self._moved = False
+        self._public_keys: set[str] = set()
+        self._is_reordered = False
         self._fields: dict[str, str] = {}
-        self.boxes: dict[str, str] = {}
+        self.delete_fields: dict[str, str] = {}
         """The form field that deleted a ticket type, by the key of each of its price steps."""
         self.pools: dict[str, dict[str, Any]] = {pool.key: msgspec.to_builtins(pool) for pool in event.pools}
-        self._taken = {*self.pools, *(ticket_type.key for ticket_type in event.categories)}
+        self._used_keys = {*self.pools, *(ticket_type.key for ticket_type in event.categories)}
         for row in form.rows("p"):
             self._read_shared(row)
 
     def read(self, row: Row, *, extra: bool) -> None:
         """Read the row of a ticket or an extra. A new row that nobody filled in is left out."""
-        ticket = self._known.get(row.text("key"))
+        ticket = self._existing.get(row.text("key"))
         if row.text("gone") and self._removed(row, ticket):
             return
         if ticket is None and not any(row.text(name) for name in ("title", "price", "open")):
             return
-        self._moved = self._moved or (ticket is not None and row.changed("place"))
+        self._is_reordered = self._is_reordered or (ticket is not None and row.changed("place"))
         last = self._ticket(row, ticket, extra=extra)
         steps = self._steps(row, ticket, last)
         if steps:
@@ -103,9 +103,9 @@ class Offer:
         elif ticket is not None and ticket.steps:
             last["after"] = ticket.steps[0].after
         self._tickets.append([*steps, last])
-        self._name_fields(last, row, _LAST_PLACES)
+        self._name_fields(last, row, _LAST_STEP_FIELDS)
         if not row.text("who"):
-            self._for_all.update(entry["key"] for entry in self._tickets[-1])
+            self._public_keys.update(entry["key"] for entry in self._tickets[-1])
 
     def limit_days(self, form: Row) -> None:
         """Apply per-day capacities: each ticket takes a seat in the pool of every day it is valid on."""
@@ -117,7 +117,7 @@ class Offer:
             if isinstance(seats := form.whole("seats_day"), int):
                 for pool in (
                     self._house,
-                    *(ticket.pool for ticket in self._known.values() if not ticket.is_extra),
+                    *(ticket.pool for ticket in self._existing.values() if not ticket.is_extra),
                 ):
                     if pool and pool not in days and self.pools[pool]["capacity"] == house:
                         self.pools[pool]["capacity"] = seats * len(days)
@@ -158,7 +158,7 @@ class Offer:
             return [key for key in self.keys if row.before(f"for.{key}")]
         return [key for key in self.keys if row.text(f"for.{key}")]
 
-    def mentioned(self, keys: list[str]) -> list[str]:
+    def updated_references(self, keys: list[str]) -> list[str]:
         """Return the keys without deleted price steps, and with new steps of the same ticket types."""
         remaining = {entry["key"] for entry in self.categories}
         existing = {ticket_type.key for ticket_type in self._event.categories}
@@ -168,21 +168,21 @@ class Offer:
 
     def is_for_all(self, entry: TicketTypeBody) -> bool:
         """Whether the form makes this price step available without a code."""
-        return entry["key"] in self._for_all
+        return entry["key"] in self._public_keys
 
     def in_order(self) -> list[TicketTypeBody]:
         """Return all price steps, in their original order unless any were moved, added or removed."""
         before = [ticket_type.key for ticket_type in self._event.categories]
         body = {entry["key"]: entry for entry in self.categories}
-        if body.keys() == set(before) and not self._moved:
+        if body.keys() == set(before) and not self._is_reordered:
             return [body[key] for key in before]
         return [*body.values()]
 
     def places(self) -> dict[str, str]:
         """The fields of the form by JSON pointer."""
-        places = {"/categories": next(iter(self.boxes.values()), "")}  # if none is left
+        places = {"/categories": next(iter(self.delete_fields.values()), "")}  # if none is left
         for index, entry in enumerate(self.in_order()):
-            for end in _LAST_PLACES | _STEP_PLACES:
+            for end in _LAST_STEP_FIELDS | _EARLIER_STEP_FIELDS:
                 if field := self._fields.get(f"{entry['key']}{end}"):
                     places[f"/categories/{index}{end}"] = field
         for index, pool in enumerate(self.pools):
@@ -199,7 +199,7 @@ class Offer:
             return
         before = pool["capacity"]
         self._resize(pool["key"], row, "seats")
-        for ticket in self._known.values():
+        for ticket in self._existing.values():
             own_pool = self.pools.get(ticket.pool)
             if pool["key"] == self._house and own_pool is not None and own_pool["capacity"] >= before:
                 own_pool["capacity"] = self.pools[pool["key"]]["capacity"]
@@ -227,11 +227,11 @@ class Offer:
         """
         if ticket is None:
             return True
-        if self._draft:
+        if self._is_draft:
             for pool in (ticket.pool, *(step_pool(step, ticket.last) for step in ticket.steps)):
                 self.pools.pop(pool, None)
-        self.boxes |= dict.fromkeys(ticket.keys, f"{row.prefix}gone")
-        return self._draft
+        self.delete_fields |= dict.fromkeys(ticket.keys, f"{row.prefix}gone")
+        return self._is_draft
 
     def _ticket(self, row: Row, ticket: SteppedTicketType | None, *, extra: bool) -> TicketTypeBody:
         """Parse a row into the entry for its last price step."""
@@ -241,10 +241,12 @@ class Offer:
         zone = self._event.time_zone
         if row.changed("title") or ticket is None:
             text = row.text("title")
-            body["title"] = worded(body["title"], text, row.language) if text else ParseFailure("missing")
+            body["title"] = (
+                edited_text(body["title"], text, row.language) if text else ParseFailure("missing")
+            )
         if row.changed("summary"):
-            body["summary"] = worded(body["summary"], row.text("summary"), row.language)
-        if row.changed("price", "least") or self._recoined:
+            body["summary"] = edited_text(body["summary"], row.text("summary"), row.language)
+        if row.changed("price", "least") or self._currency_changed:
             self._set_price(row, body)
         if row.changed("tax"):
             body["tax_percent"] = row.percent("tax")
@@ -281,13 +283,13 @@ class Offer:
         return {**_NEW, "key": key, "pools": pools, "price": price, "addon_to": [] if extra else None}
 
     def _key(self, base_key: str) -> str:
-        key = unique(base_key, self._taken)
-        self._taken.add(key)
+        key = unique_key(base_key, self._used_keys)
+        self._used_keys.add(key)
         return key
 
     def _set_price(self, row: Row, body: TicketTypeBody) -> None:
         """Set the price and, if buyers choose what to pay, the minimum."""
-        currency = self._currency if self._recoined else body["price"]["currency"]
+        currency = self._currency if self._currency_changed else body["price"]["currency"]
         price, minimum = row.amount("price", currency), None
         if row.text("least"):
             minimum = row.amount("least", currency)
@@ -298,7 +300,7 @@ class Offer:
         """Set how many people the ticket admits, and its pools. A donation needs no pool."""
         if row.changed("admits"):
             body["admits"] = row.whole("admits") if row.text("admits") else 1
-            if ticket and not self._draft:
+            if ticket and not self._is_draft:
                 return  # the API refuses the change
         if not (admits_of(row) or row.text("seats")):
             self.pools.pop(ticket.pool if ticket else body["key"], None)
@@ -329,13 +331,13 @@ class Offer:
         if self.chosen(row) != self.chosen(row, before=True):
             body["addon_to"] = self.all_prices(self.chosen(row))
         elif body["addon_to"]:
-            body["addon_to"] = self.mentioned(body["addon_to"]) or ParseFailure("no_ticket_left")
+            body["addon_to"] = self.updated_references(body["addon_to"]) or ParseFailure("no_ticket_left")
 
     def _limit(self, row: Row, pool: str, body: TicketTypeBody) -> None:
         """Set an existing ticket type's limit. After publication, a limit can be resized but not added."""
         if pool:
             self._resize(pool, row, "seats")
-        elif self._draft:
+        elif self._is_draft:
             pool = self._key(body["key"])
             self._resize(pool, row, "seats")
             body["pools"] = [*body["pools"], pool]
@@ -352,7 +354,7 @@ class Offer:
             step = existing.get(step_row.text("key"))
             if step_row.text("until") or step_row.text("sold") or step_row.text("price"):
                 body.append(self._step(row, step_row, step, last))
-            elif step is not None and not self._draft:  # it was on sale, and ends now
+            elif step is not None and not self._is_draft:  # it was on sale, and ends now
                 closes_at = step.closes_at if is_over(step.closes_at, self._now_ms) else self._now
                 body.append(msgspec.to_builtins(step) | {"closes_at": closes_at} | _shared(last))
             elif step is not None and ticket is not None:
@@ -374,11 +376,11 @@ class Offer:
         if step is None or step_row.changed("title") or row.changed("title"):
             step_title = step_row.text("title")
             body["title"] = (
-                worded(body["title"] if step else None, step_title, row.language)
+                edited_text(body["title"] if step else None, step_title, row.language)
                 if step_title
                 else last["title"]
             )
-        if step is None or step_row.changed("price") or self._recoined:
+        if step is None or step_row.changed("price") or self._currency_changed:
             currency = last["price"]["currency"]
             body["price"] = {"amount_minor": step_row.amount("price", currency), "currency": currency}
         body |= {
@@ -390,8 +392,8 @@ class Offer:
         self._limit_step(step_row, step, body, last)
         if body["closes_at"] is None and not step_row.text("sold"):
             body["closes_at"] = ParseFailure("no_end")
-        self._name_fields(body, step_row, _STEP_PLACES)
-        self._name_fields(body, row, _LAST_PLACES)
+        self._name_fields(body, step_row, _EARLIER_STEP_FIELDS)
+        self._name_fields(body, row, _LAST_STEP_FIELDS)
         return body | self._end(row, body)
 
     def _limit_step(
@@ -400,13 +402,13 @@ class Offer:
         """Set a price step's pools: those of the last step, plus its own if it has a quantity limit."""
         if isinstance(last["pools"], ParseFailure):
             return
-        pool = step_pool(step, self._known[last["key"]].last) if step else ""
-        if step_row.text("sold") and not pool and step is not None and not self._draft:
+        pool = step_pool(step, self._existing[last["key"]].last) if step else ""
+        if step_row.text("sold") and not pool and step is not None and not self._is_draft:
             body["pools"] = ParseFailure("late_limit")
             return
         if step_row.text("sold") and not pool:
             pool = self._key(body["key"])
-        if pool and self._draft and not step_row.text("sold"):
+        if pool and self._is_draft and not step_row.text("sold"):
             del self.pools[pool]
             pool = ""
         elif pool and (step is None or step_row.changed("sold") or step_row.outermost.changed("admits")):

@@ -28,7 +28,7 @@ def plain(text: TextOut | None) -> str:
     return "" if text is None else text.values[text.default]
 
 
-def worded(before: Mapping[str, Any] | None, text: str, language: str) -> Any:
+def edited_text(before: Mapping[str, Any] | None, text: str, language: str) -> Any:
     """Apply an edit to a translatable text, keeping custom translations. New texts use `language`."""
     if not text:
         return None
@@ -74,7 +74,7 @@ class Row:
 
     def __init__(self, fields: Fields, original: Fields, prefix: str = "") -> None:
         self._fields = fields
-        self._shown = original
+        self._original = original
         self.prefix = prefix
         self.language = fields.get("lang", "en")
 
@@ -83,7 +83,7 @@ class Row:
         pattern = re.compile(rf"{re.escape(self.prefix + letter)}(\d{{1,4}})\.")
         numbers = {int(match[1]) for name in self._fields if (match := pattern.match(name))}
         rows = {
-            number: Row(self._fields, self._shown, f"{self.prefix}{letter}{number}.") for number in numbers
+            number: Row(self._fields, self._original, f"{self.prefix}{letter}{number}.") for number in numbers
         }
         return [
             rows[number] for number in sorted(rows, key=lambda number: (rows[number].place(number), number))
@@ -92,7 +92,7 @@ class Row:
     @property
     def outermost(self) -> Row:
         """The row of the ticket that this row belongs to."""
-        return Row(self._fields, self._shown, self.prefix.partition(".")[0] + ".")
+        return Row(self._fields, self._original, self.prefix.partition(".")[0] + ".")
 
     def place(self, number: int) -> int:
         """Return the row's sort position, or `number` if the form has none."""
@@ -105,7 +105,7 @@ class Row:
 
     def before(self, name: str) -> str:
         """Return a field's original text."""
-        return self._shown.get(self.prefix + name, "")
+        return self._original.get(self.prefix + name, "")
 
     def changed(self, *names: str) -> bool:
         """Whether one of these fields is different now."""

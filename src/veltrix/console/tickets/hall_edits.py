@@ -102,7 +102,7 @@ def count_up_to(field: str, text: str, maximum: int) -> int:
     return count
 
 
-def selected_spots(section: Section, selection: str) -> list[Seat]:
+def selected_seats(section: Section, selection: str) -> list[Seat]:
     """The seats that a text such as `A-E; K: 5-8` names: whole rows, or some seats. Raises `Problem`."""
     parts = [part for part in selection.split(";") if part.strip()]
     whole_rows = {row for row, _ in _named(f"{rows}: 1" for rows in parts if ":" not in rows)}

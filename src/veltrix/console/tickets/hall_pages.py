@@ -8,9 +8,9 @@ from typing import Any, Final
 from urllib.parse import urlencode
 
 from veltrix.console.common.events import read_event
-from veltrix.console.common.forms import short_name, unique
+from veltrix.console.common.forms import short_name, unique_key
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
-from veltrix.console.common.seats import saved_halls, taken_spots
+from veltrix.console.common.seats import saved_halls, taken_seat_keys
 from veltrix.console.common.ticket_types import area_names, area_of, currency_of, is_over, ticket_types
 from veltrix.console.common.uploads import Upload, post_file, read_upload
 from veltrix.console.tickets.hall_edits import (
@@ -18,7 +18,7 @@ from veltrix.console.tickets.hall_edits import (
     NUMBERINGS,
     hall_errors_at,
     into_area,
-    selected_spots,
+    selected_seats,
     with_edit,
     with_rows,
 )
@@ -65,7 +65,7 @@ class HallPages:
             if "area" not in fields:
                 return _area_dialog(visitor, event, fields)
             taken = {WHEELCHAIR_POOL, *(pool.key for pool in event.pools)}
-            area = fields["area"] or unique(short_name(fields.get("title", "")) or "area", taken)
+            area = fields["area"] or unique_key(short_name(fields.get("title", "")) or "area", taken)
             changed = with_hall(event, with_edit(hall, seats, into_area(area)))
             patch = hall_patch(event, changed)
             if all(pool.key != area for pool in event.pools):
@@ -135,7 +135,7 @@ def _selection(event: EventOut, fields: Fields) -> tuple[Hall, list[Seat]]:
     hall = _hall(event)
     if hall is None or (section := _section(hall, fields)).name != fields.get("section", ""):
         raise Problem("precondition_failed")
-    return hall, selected_spots(section, fields.get("selection", ""))
+    return hall, selected_seats(section, fields.get("selection", ""))
 
 
 async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields: Fields) -> HttpResponse:
@@ -144,7 +144,7 @@ async def _save(visitor: Visitor, event: EventOut, patch: dict[str, Any], fields
             f"/v1/events/{event.id}", patch, key=fields.get("key", ""), version=event.version
         )
     query = f"?{urlencode({'section': fields['section']})}" if fields.get("section") else ""
-    return visitor.go(_path(event) + query, "saved")
+    return visitor.redirect(_path(event) + query, "saved")
 
 
 def _render(
@@ -196,7 +196,7 @@ async def _plan_page(
         hall=hall,
         section=section,
         tickets=tickets,
-        taken=await taken_spots(visitor, event),
+        taken=await taken_seat_keys(visitor, event),
     )
 
 

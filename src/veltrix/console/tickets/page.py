@@ -6,9 +6,9 @@ import csv
 import io
 from typing import Final
 
-from veltrix.console.common.confirmation import ask, confirmed, people_of
+from veltrix.console.common.confirmation import ask_confirmation, confirmed, count_recipients
 from veltrix.console.common.course_prices import course_prices
-from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, faults_of
+from veltrix.console.common.edit_conflicts import CHANGED, OUTDATED, conflict_messages
 from veltrix.console.common.events import read_event
 from veltrix.console.common.forms import CURRENCIES
 from veltrix.console.common.invoice_details import receipts_hint
@@ -72,7 +72,7 @@ class TicketPages:
             merged = merge_form(submitted, _fields(visitor, event))
             fields = merged.fields
             if not merged.is_conflict_free:
-                return await _page(visitor, event, fields, CHANGED, faults_of(visitor, merged))
+                return await _page(visitor, event, fields, CHANGED, conflict_messages(visitor, merged))
             if "do" in submitted:
                 fields, added = with_option(fields, submitted["do"])
                 return await _page(visitor, event, fields, added=added)
@@ -83,7 +83,7 @@ class TicketPages:
                     fields = with_action(fields, submitted["action"], submitted.get("row", ""), deleted)
                 patch = patch_of(fields, event, visitor.fmt.now_ms, sales)
                 if not confirmed(submitted) and (
-                    question := await _ask(visitor, event, submitted, patch, sales)
+                    question := await _confirmation(visitor, event, submitted, patch, sales)
                 ):
                     return question
                 path = f"/v1/events/{event.id}"
@@ -96,7 +96,7 @@ class TicketPages:
             is_merged = submitted.get("version", str(event.version)) != str(event.version)
             asks_for_methods = patch.is_first_price and event.status != "draft"  # a draft has its checklist
             page = "settings/methods?from=first_price" if asks_for_methods else "tickets"
-            return visitor.go(f"/console/events/{event.id}/{page}", "merged" if is_merged else "saved")
+            return visitor.redirect(f"/console/events/{event.id}/{page}", "merged" if is_merged else "saved")
         raise Problem("event_busy")
 
     @console_page("GET", "/events/{event}/tickets/codes/{batch}", "codes", Scope.WRITE)
@@ -135,20 +135,24 @@ async def _sales(visitor: Visitor, event: EventOut) -> Sales:
     )
 
 
-async def _ask(
+async def _confirmation(
     visitor: Visitor, event: EventOut, submitted: Fields, patch: Patch, sales: Sales
 ) -> HttpResponse | None:
     """Return the confirmation for closing the sale or deleting a row, if needed and the input is valid."""
     if not patch.is_readable:
         return None
     if patch.question:
-        return ask(visitor, event, submitted, patch.question, await people_of(visitor, event))
+        return ask_confirmation(
+            visitor, event, submitted, patch.question, await count_recipients(visitor, event)
+        )
     if submitted.get("action") != "delete":
         return None
     letter = submitted["row"][0]
     rows = TicketsView(visitor, event, sales).rows[letter]
     title = next((row.title for row in rows if row.name == submitted["row"]), "")
-    return ask(visitor, event, submitted, "delete_ticket" if letter in "tx" else "delete_code", 0, title)
+    return ask_confirmation(
+        visitor, event, submitted, "delete_ticket" if letter in "tx" else "delete_code", 0, title
+    )
 
 
 async def _page(
@@ -164,7 +168,7 @@ async def _page(
     fields = fields | {"lang": visitor.language}
     form = {"key": visitor.new_key(), "version": event.version}
     form["seen"] = field_hashes(_fields(visitor, event), event.version)
-    row, dialog = _place_of(fields, faults)
+    row, dialog = _open_row_or_dialog(fields, faults)
     visible_prefixes = (*_DIALOGS.get(dialog, ()), *([row.prefix] if row else []))
     unplaced = [
         " · ".join(filter(None, (_title_of(view, fields, name), text)))
@@ -189,7 +193,7 @@ async def _page(
     )
 
 
-def _place_of(fields: Fields, faults: dict[str, str]) -> tuple[Row | None, str]:
+def _open_row_or_dialog(fields: Fields, faults: dict[str, str]) -> tuple[Row | None, str]:
     """Return the open row or dialog, defaulting to the one with the first error."""
     if (row := open_row(fields)) or fields.get("dialog") in _DIALOGS:
         return row, "" if row else fields["dialog"]

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from veltrix.console.common.forms import short_name, unique
+from veltrix.console.common.forms import short_name, unique_key
 from veltrix.console.common.pages import Fields
 from veltrix.console.common.ticket_types import (
     closed_to_public,
@@ -21,9 +21,9 @@ from veltrix.console.common.ticket_types import (
     key_of,
     ticket_types,
 )
-from veltrix.console.tickets.access_codes import as_sent, code_of
+from veltrix.console.tickets.access_codes import code_of, code_request_body
 from veltrix.console.tickets.form_fields import ROWS, fields_of
-from veltrix.console.tickets.form_parsing import Offer, Sales, admits_of, is_for_people
+from veltrix.console.tickets.form_parsing import Sales, TicketTypesParser, admits_of, is_for_people
 from veltrix.console.tickets.form_values import Row, plain
 from veltrix.domain import limits
 from veltrix.domain.events.event import Text
@@ -63,7 +63,7 @@ class Patch(NamedTuple):
 def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patch:
     """Build the patch. `fields` must be complete, with current values for fields that were not submitted."""
     form = Row(fields, fields_of(event, fields.get("lang", "en"), now_ms))
-    parser = Offer(event, form, now_ms, sales)
+    parser = TicketTypesParser(event, form, now_ms, sales)
     for letter, extra in ROWS.items():
         for row in form.rows(letter):
             parser.read(row, extra=extra)
@@ -78,7 +78,7 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
         "one_per_email": bool(form.text("one_per_email")),
         "quantity_discounts": [_discount(row, event, parser) for row in _discount_rows(form)],
         **codes,
-        **_mentions(event, parser),
+        **_updated_references(event, parser),
     }
     for row in form.rows("t"):  # a group ticket must fit into an order
         if (
@@ -90,7 +90,9 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
     if parser.costs and (is_first_price or event.payment is None):
         body |= default_payment(event)
     before = msgspec.to_builtins(event)
-    before |= {_CODES[letter]: [*map(as_sent, existing)] for letter, existing in codes_of(event).items()}
+    before |= {
+        _CODES[letter]: [*map(code_request_body, existing)] for letter, existing in codes_of(event).items()
+    }
     changed = {name: value for name, value in body.items() if value != before.get(name)}
     places = {
         "/seats_per_registration": "seats_each",
@@ -141,9 +143,9 @@ def _is_on_sale(body: Mapping[str, Any], now_ms: int, *, with_code: bool = False
     )
 
 
-def _codes(form: Row, letter: str, event: EventOut, parser: Offer) -> Iterator[dict[str, Any]]:
+def _codes(form: Row, letter: str, event: EventOut, parser: TicketTypesParser) -> Iterator[dict[str, Any]]:
     """The single codes or the batches: those that are kept, and new ones."""
-    existing = {key_of(code): as_sent(code) for code in codes_of(event)[letter]}
+    existing = {key_of(code): code_request_body(code) for code in codes_of(event)[letter]}
     taken = {*existing}
     for row in form.rows(letter):
         code = existing.get(row.text("key"))
@@ -152,14 +154,14 @@ def _codes(form: Row, letter: str, event: EventOut, parser: Offer) -> Iterator[d
         if code is None and letter == "c":
             code = {"code": row.text("code") or ParseFailure("missing"), "uses": None, **_NEW_CODE}
         elif code is None:
-            key = unique(short_name(row.text("label")) or "codes", taken)
+            key = unique_key(short_name(row.text("label")) or "codes", taken)
             taken.add(key)
             code = {"key": key, "count": ParseFailure("missing"), **_NEW_CODE}
         code = code_of(row, code, currency_of(event), event.time_zone)
         if parser.chosen(row) != parser.chosen(row, before=True):
             code["categories"] = parser.all_prices(parser.chosen(row))
         else:
-            code["categories"] = _kept(
+            code["categories"] = _updated_keys(
                 code["categories"], parser, code["label"] or _text_of(event, row.text("key"))
             )
         yield code
@@ -174,7 +176,7 @@ def _discount_rows(form: Row) -> list[Row]:
     ]
 
 
-def _discount(row: Row, event: EventOut, parser: Offer) -> dict[str, Any]:
+def _discount(row: Row, event: EventOut, parser: TicketTypesParser) -> dict[str, Any]:
     existing = {f"d{index}.": discount.categories for index, discount in enumerate(event.quantity_discounts)}
     percent, chosen = row.text("percent").removesuffix("%").strip(), parser.chosen(row)
     is_changed = chosen != parser.chosen(row, before=True)
@@ -184,7 +186,7 @@ def _discount(row: Row, event: EventOut, parser: Offer) -> dict[str, Any]:
         "all_tickets": bool(row.text("all_tickets")),
         "categories": parser.all_prices(chosen)
         if is_changed
-        else _kept(existing.get(row.prefix, []), parser, f"{percent} %"),
+        else _updated_keys(existing.get(row.prefix, []), parser, f"{percent} %"),
     }
 
 
@@ -208,7 +210,9 @@ def _places_of_codes(form: Row) -> dict[str, str]:
     return places
 
 
-def _open_to_all(event: EventOut, parser: Offer, codes: Mapping[str, list[dict[str, Any]]]) -> None:
+def _open_to_all(
+    event: EventOut, parser: TicketTypesParser, codes: Mapping[str, list[dict[str, Any]]]
+) -> None:
     """Make ticket types public where the form says so but codes currently lock them.
 
     The restriction moves from the codes to each ticket type's `needs_code`; all codes remain valid.
@@ -227,15 +231,16 @@ def _open_to_all(event: EventOut, parser: Offer, codes: Mapping[str, list[dict[s
         code["categories"] = code["categories"] or [ticket_type["key"] for ticket_type in parser.categories]
 
 
-def _mentions(event: EventOut, parser: Offer) -> dict[str, Any]:
+def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str, Any]:
     """Update the ticket type keys in check-in lists, questions and time slots."""
     lists = [
-        msgspec.to_builtins(entry) | {"categories": _kept(entry.categories, parser, plain(entry.title))}
+        msgspec.to_builtins(entry)
+        | {"categories": _updated_keys(entry.categories, parser, plain(entry.title))}
         for entry in event.check_in_lists
     ]
     questions = [
         msgspec.to_builtins(question)
-        | {"categories": _kept(question.categories, parser, plain(question.label))}
+        | {"categories": _updated_keys(question.categories, parser, plain(question.label))}
         for question in event.form.questions
     ]
     parts: dict[str, Any] = {"check_in_lists": lists, "programme": msgspec.to_builtins(event.programme)}
@@ -250,29 +255,29 @@ def _mentions(event: EventOut, parser: Offer) -> dict[str, Any]:
                     for ticket_type in parser.categories
                     if is_for_people(ticket_type) and ticket_type["key"] not in timed
                 ]
-            kept = _kept(keys, parser, plain(item.title))
+            kept = _updated_keys(keys, parser, plain(item.title))
             body["slots"]["categories"] = [*dict.fromkeys(kept)] if isinstance(kept, list) else kept
     if questions != msgspec.to_builtins(event.form.questions):
         parts["form"] = {"version": event.form.version + 1, "questions": questions}
     return parts
 
 
-def _kept(keys: list[str], parser: Offer, name: str) -> list[str] | ParseFailure:
+def _updated_keys(keys: list[str], parser: TicketTypesParser, name: str) -> list[str] | ParseFailure:
     """Update a list of ticket type keys for new price steps and deleted types.
 
     Return a failure if no key remains, because an empty list would mean all ticket types.
     """
-    kept = parser.mentioned(keys)
+    kept = parser.updated_references(keys)
     return ParseFailure("still_needed", given=name, key=keys[0]) if keys and not kept else kept
 
 
-def _places_of_removed(body: Mapping[str, Any], parser: Offer) -> dict[str, str]:
+def _places_of_removed(body: Mapping[str, Any], parser: TicketTypesParser) -> dict[str, str]:
     """Map the pointers of entries that still need a deleted ticket type to the field that deleted it."""
     lists = {name: body[name] for name in (*_CODES.values(), "check_in_lists", "quantity_discounts")}
     lists["form/questions"] = body.get("form", {}).get("questions", [])
     lists["programme"] = [item.get("slots", {"categories": []}) for item in body["programme"]]
     return {
-        f"/{name}/{index}" + ("" if name == "programme" else "/categories"): parser.boxes[
+        f"/{name}/{index}" + ("" if name == "programme" else "/categories"): parser.delete_fields[
             entry["categories"].params["key"]
         ]
         for name, entries in lists.items()

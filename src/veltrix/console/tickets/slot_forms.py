@@ -12,11 +12,11 @@ from typing import Any
 
 import msgspec
 
-from veltrix.console.common.forms import short_name, unique
+from veltrix.console.common.forms import short_name, unique_key
 from veltrix.console.common.pages import Fields
 from veltrix.console.common.slot_rows import SlotRowView
 from veltrix.console.common.ticket_types import currency_of, house_pool, ticket_types, vat_rate
-from veltrix.console.tickets.form_values import Row, plain, worded
+from veltrix.console.tickets.form_values import Row, edited_text, plain
 from veltrix.console.tickets.patches import default_payment
 from veltrix.console.tickets.slot_times import RowTimes, row_times, valid_number
 from veltrix.domain import limits
@@ -56,7 +56,7 @@ def named_rows(lines: str, taken: set[str]) -> list[tuple[str, str, str]]:
     for line in filled:
         title, comma, place = line.replace("\t", ",").rpartition(",")
         title, place = (title.strip(), place.strip()) if comma else (place, "")
-        key = unique(short_name(short_name(title)[: limits.SLOT_ROW_KEY_MAX_CHARS - 4]) or "slots", taken)
+        key = unique_key(short_name(short_name(title)[: limits.SLOT_ROW_KEY_MAX_CHARS - 4]) or "slots", taken)
         taken.add(key)
         rows.append((key, title, place))
     return rows
@@ -69,7 +69,7 @@ def added_rows(event: EventOut, form: Row, addon_title: str) -> _Body:
     body, rows = _editable(event), named_rows(form.text("titles"), taken)
     if not rows:
         raise invalid_body(FieldFault("/titles", "missing"))
-    type_keys = _categories(event, body, form, addon_title)
+    type_keys = _ticket_type_keys(event, body, form, addon_title)
     for key, title, place in rows:
         item = {"title": None, "slots": {"key": key, "categories": type_keys, "place": None}}
         body["programme"].append(_filled_in(item, row_times(event, form), form, title, place))
@@ -116,7 +116,7 @@ def _item(body: _Body, row: SlotRowOut) -> _Body:
     return next(item for item in body["programme"] if item.get("slots", {}).get("key") == row.key)
 
 
-def _categories(event: EventOut, body: _Body, form: Row, title: str) -> list[str]:
+def _ticket_type_keys(event: EventOut, body: _Body, form: Row, title: str) -> list[str]:
     """Return the ticket type keys for new rows, adding an add-on to `body` if necessary."""
     tickets = [type_body for type_body in body["categories"] if type_body["addon_to"] is None]
     if form.text("kind") == ENTRY:
@@ -133,12 +133,12 @@ def _categories(event: EventOut, body: _Body, form: Row, title: str) -> list[str
     for type_body in body["categories"]:
         if type_body["key"] in timed and type_body["addon_to"] == [] and type_body["price"] == price:
             return [type_body["key"]]
-    key = unique("slots", {entry["key"] for entry in (*body["categories"], *body["pools"])})
+    key = unique_key("slots", {entry["key"] for entry in (*body["categories"], *body["pools"])})
     body["pools"].append({"key": key, "capacity": 0})
     body["categories"].append(
         {
             "key": key,
-            "title": worded(None, title, form.language),
+            "title": edited_text(None, title, form.language),
             "pools": [key],
             "addon_to": [],
             "price": price,
@@ -154,10 +154,10 @@ def _filled_in(item: _Body, times: RowTimes, form: Row, title: str, place: str) 
     if not title:
         raise invalid_body(FieldFault("/title", "missing"))
     item.pop("next_date", None)
-    item |= times.item | {"title": worded(item["title"], title, form.language)}
+    item |= times.item | {"title": edited_text(item["title"], title, form.language)}
     item["slots"] |= times.slots | {
         "capacity": valid_number(form.whole("capacity"), "capacity"),
-        "place": worded(item["slots"]["place"], place, form.language),
+        "place": edited_text(item["slots"]["place"], place, form.language),
         "once": bool(form.text("once")),
         "weekdays": [number for number in range(1, 8) if form.text(f"weekday.{number}")],
     }
@@ -172,14 +172,14 @@ def _patch(event: EventOut, body: _Body) -> _Body:
     before = _editable(event)
     house = next((pool.capacity for pool in event.pools if pool.key == house_pool(event)), 0)
     for pool in body["pools"]:
-        old_capacity, new_capacity = _slot_places(before, pool["key"]), _slot_places(body, pool["key"])
+        old_capacity, new_capacity = _slot_capacity(before, pool["key"]), _slot_capacity(body, pool["key"])
         tracks_slots = pool["capacity"] == old_capacity or (not old_capacity and pool["capacity"] >= house)
         if new_capacity and tracks_slots:  # otherwise it is a limit that the organizer has chosen
             pool["capacity"] = min(new_capacity, limits.CAPACITY_MAX)
     return {name: value for name, value in body.items() if value != before.get(name)}
 
 
-def _slot_places(body: _Body, pool: str) -> int:
+def _slot_capacity(body: _Body, pool: str) -> int:
     """Return the total slot capacity of a pool's ticket types; 0 unless all of them need a slot.
 
     A ticket that is valid on no day needs an add-on's slot.

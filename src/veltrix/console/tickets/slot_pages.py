@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from veltrix.console.common.confirmation import ask, confirmed, people_of
+from veltrix.console.common.confirmation import ask_confirmation, confirmed, count_recipients
 from veltrix.console.common.events import read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
 from veltrix.console.common.slot_rows import SlotRowView, read_slot_rows, slot_names
@@ -66,7 +66,7 @@ class SlotPages:
         with on_problem(_form, visitor, event, None, fields):
             patch = added_rows(event, Row(fields, {}), visitor.text["slots"]["category"])
             await _save(visitor, event, patch, fields)
-        return visitor.go(_path(event), "saved")
+        return visitor.redirect(_path(event), "saved")
 
     @console_page("GET", _ROW, "slotRow", Scope.READ)
     async def row(self, visitor: Visitor) -> HttpResponse:
@@ -93,9 +93,11 @@ class SlotPages:
             times = _typed_times(event, row, fields)
             patch = changed_row(event, Row(fields, {}), row.settings, times)
             if not confirmed(fields) and (people := await _moved_people(visitor, event, row, times, fields)):
-                return ask(visitor, event, fields, "move_slots", people, _in_words(visitor, event, times))
+                return ask_confirmation(
+                    visitor, event, fields, "move_slots", people, _in_words(visitor, event, times)
+                )
             await _save(visitor, event, patch, fields)
-        return visitor.go(_path(event, row), "saved")
+        return visitor.redirect(_path(event, row), "saved")
 
     @console_page("GET", f"{_ROW}/cancel", "cancelSlotsForm", Scope.WRITE)
     async def cancel_form(self, visitor: Visitor) -> HttpResponse:
@@ -113,7 +115,7 @@ class SlotPages:
             else:
                 numbers = [int(slot.key.rpartition("/")[2]) for slot in slots]
                 await _save(visitor, event, without_slots(event, row.settings, numbers), fields)
-        return visitor.go(_path(event, row if slot_key and event.status != "draft" else None), "saved")
+        return visitor.redirect(_path(event, row if slot_key and event.status != "draft" else None), "saved")
 
 
 def _path(event: EventOut, row: SlotRowView | None = None) -> str:
@@ -196,7 +198,7 @@ async def _moved_people(
     if keeps_times and fields.get("place", "").strip() == row_fields(event, row)["place"]:
         return 0
     if event.id.startswith(SERIES):
-        return await people_of(visitor, event)
+        return await count_recipients(visitor, event)
     return len({booking.registration for booking in await _bookings(visitor, event, row.slots)})
 
 

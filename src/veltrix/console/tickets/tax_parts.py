@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from veltrix.console.tickets.form_values import Row, worded
+from veltrix.console.tickets.form_values import Row, edited_text
 
 
 def with_part(row: Row, ticket_type: dict[str, Any]) -> list[dict[str, Any]]:
@@ -18,7 +18,7 @@ def with_part(row: Row, ticket_type: dict[str, Any]) -> list[dict[str, Any]]:
         return others
     before = first[0]["title"] if first else None
     part = {
-        "title": worded(before, row.text("part") or "–", row.language),
+        "title": edited_text(before, row.text("part") or "–", row.language),
         "amount_minor": row.amount("part_price", ticket_type["price"]["currency"]),
         "tax_percent": row.percent("part_tax"),
     }

@@ -43,7 +43,7 @@ class VatPages:
         if needed == "exempt" and not fields.get(needed, "").strip():
             faults = {needed: visitor.text["faulty"]["needed"]}
             return await _page(visitor, event, fields, invalid_body(), faults)
-        type_bodies = categories_with_vat(event, rate)
+        type_bodies = ticket_types_with_vat(event, rate)
         try:
             if details and needed == "exempt":
                 await save_exemption_reason(visitor, details, fields["exempt"])
@@ -52,10 +52,10 @@ class VatPages:
         except Problem as problem:
             faults = {needed: next(iter(visitor.faults(problem).values()), "")}
             return await _page(visitor, event, fields, problem, faults)
-        return visitor.go(_back(visitor, event), "saved")
+        return visitor.redirect(_back(visitor, event), "saved")
 
 
-def categories_with_vat(event: EventOut, rate: float | ParseFailure) -> list[dict[str, Any]]:
+def ticket_types_with_vat(event: EventOut, rate: float | ParseFailure) -> list[dict[str, Any]]:
     """Return the ticket types with a new VAT rate. Those with a custom rate keep it, unless `rate` is 0."""
     kept = {key for ticket in with_own_vat(event) for key in ticket.keys} if rate else set()
     type_bodies: list[dict[str, Any]] = msgspec.to_builtins(event.categories)

@@ -300,7 +300,7 @@ class Day:
         return end_ms(self.starts_local, self.ends_local, zone)
 
 
-class Told(StrEnum):
+class SeriesAnnouncement(StrEnum):
     """News that a series announces once for all its occurrences: the last change, or a cancellation."""
 
     CHANGE = "change"
@@ -318,7 +318,7 @@ class OfSeries:
     """
 
     id: str
-    told: Told | None = None
+    told: SeriesAnnouncement | None = None
     moved_from: str | None = None
 
 
@@ -409,21 +409,21 @@ class EventSpec:
         )
 
     @property
-    def sells_cards(self) -> bool:
+    def sells_passes(self) -> bool:
         """Whether this is the event that sells the passes of a series."""
         return any(ticket_type.card is not None for ticket_type in self.categories)
 
     @property
     def is_date(self) -> bool:
         """Whether this is an occurrence of a series, rather than the event that sells its passes."""
-        return self.series is not None and not self.sells_cards
+        return self.series is not None and not self.sells_passes
 
     @property
     def slot_rows(self) -> list[SlotRow]:
         return [item.slots for item in self.programme if item.slots]
 
     @property
-    def timed_categories(self) -> set[str]:
+    def timed_ticket_types(self) -> set[str]:
         """The keys of the ticket types that require a time slot."""
         return {key for row in self.slot_rows for key in row.categories}
 

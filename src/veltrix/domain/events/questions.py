@@ -122,7 +122,7 @@ class Form:
         )
         return replace(self, questions=tuple(questions))
 
-    def with_choices(self, made: Collection[str] | None = None) -> Form:
+    def with_choices(self, chosen_keys: Collection[str] | None = None) -> Form:
         """The form as if choices of former versions were still offered: all, or those with these keys."""
         if not any(question.former for question in self.questions):
             return self
@@ -134,7 +134,7 @@ class Form:
                     choices={
                         key: text
                         for key, text in question.known_choices.items()
-                        if key in question.choices or made is None or key in made
+                        if key in question.choices or chosen_keys is None or key in chosen_keys
                     },
                 )
                 if question.former

@@ -28,7 +28,7 @@ def announced_changes(
 
     If nothing is announced, `note` replaces the notes of earlier changes.
     """
-    if event.status is EventStatus.DRAFT or spec.sells_cards:
+    if event.status is EventStatus.DRAFT or spec.sells_passes:
         return event.changes
     old, text = event.spec, _without_join_url(note or "", event.spec, spec)
     new = {

@@ -43,7 +43,7 @@ def settle(event: Event, registration: Registration, books: Bookkeeper | None = 
             return
         books = bookkeeper_of(registration)
     for ticket in registration.seats:
-        _charge_seat(books, event, registration, ticket)
+        _charge_ticket(books, event, registration, ticket)
     if books.funds:
         _release_excess(books, registration)
         _pay_charges(books, registration)
@@ -101,7 +101,7 @@ def rates_of(ticket_type: TicketType | None) -> Rates:
     return tuple((+weights).items())
 
 
-def _charge_seat(books: Bookkeeper, event: Event, registration: Registration, ticket: Ticket) -> None:
+def _charge_ticket(books: Bookkeeper, event: Event, registration: Registration, ticket: Ticket) -> None:
     """Charge the ticket's price and fee. Nobody owes anything for a cancelled event.
 
     An increase is charged to the present holder. A fee is shared by the orders that were charged the price.

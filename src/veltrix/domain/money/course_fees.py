@@ -13,7 +13,7 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.money.refunds import percent_back, refund_minor, seat_refund_minor
+from veltrix.domain.money.refunds import percent_back, refund_minor, ticket_refund_minor
 from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket
 
 
@@ -26,7 +26,7 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     fees, spare, missing = dict[str, int](), dict[str, int](), dict[str, int]()
     prices, refunds, rounded_minor = Counter[tuple[int, str]](), Counter[tuple[int, str]](), 0
     for spec, registration in occurrences:
-        percent, priced = percent_back(spec, registration, now_ms), _priced_seats(registration)
+        percent, priced = percent_back(spec, registration, now_ms), _priced_tickets(registration)
         if percent is None or registration.payment is UNSET or registration.checked_in():
             return {}
         price_minor = sum(ticket.price_minor for ticket in priced)
@@ -35,7 +35,7 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
         share_minor = refund_minor(prices[percent, currency], percent, currency) - refunds[percent, currency]
         refunds[percent, currency] += share_minor
         if any(ticket.refunded_minor for ticket in priced):
-            share_minor = sum(seat_refund_minor(ticket, percent) for ticket in priced)
+            share_minor = sum(ticket_refund_minor(ticket, percent) for ticket in priced)
         rounded_minor += sum(refund_minor(ticket.price_minor, percent, currency) for ticket in priced)
         paid_minor = max(0, min(price_minor, registration.spendable_minor() - registration.kept_minor()))
         fees[registration.id] = fee_minor = price_minor - share_minor
@@ -62,7 +62,7 @@ def with_fee(registration: Registration, fee_minor: int, *, decides: bool) -> tu
     """
     left_minor, priced, tickets = (
         max(0, registration.spendable_minor() - registration.kept_minor()),
-        _priced_seats(registration),
+        _priced_tickets(registration),
         [],
     )
     for ticket in registration.seats:
@@ -106,7 +106,7 @@ def _fee_of(ticket: Ticket) -> int:
     )
 
 
-def _priced_seats(registration: Registration) -> list[Ticket]:
+def _priced_tickets(registration: Registration) -> list[Ticket]:
     """Return the confirmed tickets that have a price."""
     if registration.status is not RegistrationStatus.CONFIRMED:
         return []

@@ -73,7 +73,9 @@ def less_refunded_days(event: Event, registration: Registration, ticket: Ticket)
     days = _finished_days(event, registration)
     if not days or ticket.addon is not UNSET:
         return ticket
-    return replace(ticket, price_minor=_without(ticket, bought_days(event.spec, registration, ticket), days))
+    return replace(
+        ticket, price_minor=_price_without_days(ticket, bought_days(event.spec, registration, ticket), days)
+    )
 
 
 def record_refunded_days(
@@ -122,11 +124,11 @@ def bought_days(spec: EventSpec, registration: Registration, ticket: Ticket) -> 
         day
         for day in spec.days
         if (keys is UNSET or day.key in keys) and spec.day_admits(day.key, (ticket.category,))
-        if not (ticket.donation or _is_spared(spec, ticket, day))
+        if not (ticket.donation or _is_exempt_from_refund(spec, ticket, day))
     ]
 
 
-def _is_spared(spec: EventSpec, ticket: Ticket, day: Day) -> bool:
+def _is_exempt_from_refund(spec: EventSpec, ticket: Ticket, day: Day) -> bool:
     """Whether the day's refund leaves out the ticket, whose entry time is on another day."""
     slot = find_slot(spec, ticket.slot) if day.refund and day.refund.follows_slots else None
     return slot is not None and slot.row.day != day.key
@@ -134,10 +136,10 @@ def _is_spared(spec: EventSpec, ticket: Ticket, day: Day) -> bool:
 
 def price_without(spec: EventSpec, registration: Registration, ticket: Ticket, days: Iterable[Day]) -> int:
     bought = bought_days(spec, registration, ticket)
-    return _without(ticket, [day for day in bought if not has_day_refund(registration, day)], days)
+    return _price_without_days(ticket, [day for day in bought if not has_day_refund(registration, day)], days)
 
 
-def _without(ticket: Ticket, priced: list[Day], days: Iterable[Day]) -> int:
+def _price_without_days(ticket: Ticket, priced: list[Day], days: Iterable[Day]) -> int:
     """The price of a ticket for the `priced` days, less the shares of `days`."""
     price_minor, keys = ticket.price_minor, {day.key for day in priced}
     for day in days:

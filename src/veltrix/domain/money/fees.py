@@ -23,13 +23,13 @@ from veltrix.domain.money.refunds import (
     may_return,
     percent_back,
     refund_minor,
-    seat_refund_minor,
+    ticket_refund_minor,
     used_tickets,
 )
 from veltrix.domain.money.repricing import reprice_after_return
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
-from veltrix.domain.slots.cancelled_days import seats_on_refunded_days
-from veltrix.domain.slots.schedule import closed_slots, seats_in_slots, stranded_tickets
+from veltrix.domain.slots.cancelled_days import tickets_on_refunded_days
+from veltrix.domain.slots.schedule import closed_slots, stranded_tickets, tickets_in_slots
 
 
 def is_firm(registration: Registration, ticket: Ticket) -> bool:
@@ -42,8 +42,8 @@ def waive_called_off(event: Event, before: Registration, after: Registration, nu
     """Refund in full the cancelled tickets whose slots or days do not take place, whatever the terms say.
     Returns the numbers of the other cancelled tickets."""
     spec = event.spec
-    in_closed_slots = seats_in_slots(before, closed_slots(spec, before)) | stranded_tickets(spec, before)
-    if called_off := numbers & (in_closed_slots | seats_on_refunded_days(spec, before)):
+    in_closed_slots = tickets_in_slots(before, closed_slots(spec, before)) | stranded_tickets(spec, before)
+    if called_off := numbers & (in_closed_slots | tickets_on_refunded_days(spec, before)):
         set_fees(
             after,
             {
@@ -69,7 +69,7 @@ def charge_cancellation_fees(
     left_minor, fees = _released_minor(event, after), {}
     for ticket in cancelled:
         if is_firm(before, ticket):
-            fee_minor = ticket.price_minor - seat_refund_minor(ticket, percent)
+            fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percent)
             fees[ticket.number] = min(left_minor, fee_minor)
             left_minor -= fees[ticket.number]
     set_fees(after, fees)
@@ -90,7 +90,7 @@ def promise_refunds(
     for index, item in enumerate(tickets):
         ticket = item.number if item.addon is UNSET else item.addon.ticket
         if item.number in numbers and ticket not in used and is_undecided(after, item):
-            promised_minor = seat_refund_minor(item, percent)
+            promised_minor = ticket_refund_minor(item, percent)
             is_all = promised_minor == item.price_minor
             tickets[index] = (
                 replace(item, kept_minor=0) if is_all else replace(item, promised_minor=promised_minor)
@@ -202,7 +202,7 @@ def refund_days_from(event: Event, after: Registration, key: str) -> None:
             )
             used_minor = ticket.price_minor if ticket.addon else price_without(spec, after, ticket, lost)
             fees[ticket.number] = (
-                min(used_minor, ticket.price_minor - seat_refund_minor(ticket, percent)) if is_used else 0
+                min(used_minor, ticket.price_minor - ticket_refund_minor(ticket, percent)) if is_used else 0
             )
     set_fees(after, fees)
 

@@ -109,23 +109,23 @@ def other_lines(invoice: Invoice, registration: Registration) -> tuple[InvoiceLi
     return tuple(line for line in invoice.lines if line.event or line.seats[0] not in own_numbers)
 
 
-def reaches_beyond(invoice: Invoice, registration: Registration) -> bool:
+def spans_other_registrations(invoice: Invoice, registration: Registration) -> bool:
     """Whether some invoiced tickets are now in other registrations, which the decider cannot read."""
     if other_lines(invoice, registration) or is_rebooked(registration):
         return True
-    return without_seats(invoice.lines, passed_seats(registration)) != invoice.lines
+    return without_tickets(invoice.lines, transferred_ticket_numbers(registration)) != invoice.lines
 
 
 def is_rebooked(registration: Registration) -> bool:
     return registration.account is not UNSET and registration.account.rebooked is not None
 
 
-def passed_seats(registration: Registration) -> list[int]:
+def transferred_ticket_numbers(registration: Registration) -> list[int]:
     """Return the numbers of the tickets that were transferred to registrations of their own."""
     return [ticket.number for ticket in registration.seats if ticket.passed_on is True]
 
 
-def without_seats(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tuple[InvoiceLine, ...]:
+def without_tickets(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tuple[InvoiceLine, ...]:
     """Return the invoice lines without the tickets with these numbers."""
     rest = (replace(line, seats=tuple(seat for seat in line.seats if seat not in seats)) for line in lines)
     return tuple(line for line in rest if line.seats)

@@ -22,7 +22,9 @@ def elsewhere_refund_minor(event: Event, registration: Registration) -> int:
 
 
 def mark_refunded_elsewhere(event: Event, after: Registration) -> None:
-    after.seats = tuple(_settled(ticket, _open_minor(event, after, ticket)) for ticket in after.seats)
+    after.seats = tuple(
+        _add_settled_amount(ticket, _open_minor(event, after, ticket)) for ticket in after.seats
+    )
 
 
 def retain_fees_elsewhere(spec: EventSpec, after: Registration, numbers: Set[int], now_ms: int) -> None:
@@ -33,7 +35,7 @@ def retain_fees_elsewhere(spec: EventSpec, after: Registration, numbers: Set[int
     for index, ticket in enumerate(tickets):
         if ticket.number in numbers and _was_paid(ticket):
             value_minor = ticket.covered_minor - _refunded_days_minor(spec, after, ticket)
-            tickets[index] = _settled(
+            tickets[index] = _add_settled_amount(
                 ticket, value_minor - refund_minor(value_minor, percent, ticket.currency)
             )
     after.seats = tuple(tickets)
@@ -63,7 +65,7 @@ def _refunded_days_minor(spec: EventSpec, registration: Registration, ticket: Ti
     return refunded and part_minor(ticket.covered_minor, refunded, len(days), ticket.currency)
 
 
-def _settled(ticket: Ticket, amount_minor: int) -> Ticket:
+def _add_settled_amount(ticket: Ticket, amount_minor: int) -> Ticket:
     if ticket.arranged is UNSET or not amount_minor:
         return ticket
     settled_minor = (ticket.arranged.settled_minor or 0) + amount_minor

@@ -82,8 +82,8 @@ def read_payment_reference(text: str, event: str) -> int | None:
 
     Letter case, spaces, dashes and look-alike characters do not matter.
     """
-    normalized = _plain(text)
-    return _number(normalized, event) if len(normalized) in _LENGTHS else None
+    normalized = _normalize(text)
+    return _decode(normalized, event) if len(normalized) in _LENGTHS else None
 
 
 def find_payment_references(text: str, event: str) -> list[int]:
@@ -91,12 +91,12 @@ def find_payment_references(text: str, event: str) -> list[int]:
 
     Banks break such texts anywhere, so spaces and dashes do not matter here either.
     """
-    normalized, prefix = _plain(text[:_TEXT_MAX_CHARS]), _event_part(event)
+    normalized, prefix = _normalize(text[:_TEXT_MAX_CHARS]), _event_part(event)
     numbers: dict[int, None] = {}
     position = normalized.find(prefix)
     while position >= 0:
         for length in _LENGTHS:
-            number = _number(normalized[position : position + length], event)
+            number = _decode(normalized[position : position + length], event)
             if number is not None:
                 numbers[number] = None
                 break
@@ -106,11 +106,11 @@ def find_payment_references(text: str, event: str) -> list[int]:
 
 def named_event(text: str, events: Mapping[str, str]) -> str:
     """Return the event that a reference in the text belongs to, or "". `events` is keyed by `event_key`."""
-    normalized = _plain(text[:_TEXT_MAX_CHARS])
+    normalized = _normalize(text[:_TEXT_MAX_CHARS])
     for position in range(len(normalized) - _SHORT + 1):
         event = events.get(normalized[position : position + _EVENT_CHARS])
         if event is not None and any(
-            _number(normalized[position : position + length], event) is not None for length in _LENGTHS
+            _decode(normalized[position : position + length], event) is not None for length in _LENGTHS
         ):
             return event
     return ""
@@ -131,7 +131,7 @@ def transfer_code(account: BankTransfer, due_minor: int, reference: str) -> str:
     return "\n".join(("BCD", "002", "1", "SCT", account.bic, name, account.iban, amount, "", "", reference))
 
 
-def _plain(text: str) -> str:
+def _normalize(text: str) -> str:
     return _SEPARATORS.sub("", text).upper().translate(_LOOKALIKES)
 
 
@@ -157,16 +157,16 @@ def _encode(event: str, number: int) -> str:
     body = _event_part(event) + _digits(number * _SPREAD % _BASE**chars, chars)
     if number >= _LATER_HOLDERS:
         start, rest = body[: _SHORT - 1], body[_SHORT - 1 :]
-        body = start + _ALPHABET[_ALPHABET.index(_check(start)) - 1] + rest
-    return body + _check(body)
+        body = start + _ALPHABET[_ALPHABET.index(_check_character(start)) - 1] + rest
+    return body + _check_character(body)
 
 
-def _number(normalized: str, event: str) -> int | None:
+def _decode(normalized: str, event: str) -> int | None:
     body, check = normalized[:-1], normalized[-1:]
     if (
         len(normalized) not in _LENGTHS
         or any(char not in _ALPHABET for char in normalized)
-        or _check(body) != check
+        or _check_character(body) != check
     ):
         return None
     if not body.startswith(_event_part(event)):
@@ -199,6 +199,6 @@ def _digits(number: int, chars: int) -> str:
     return digits
 
 
-def _check(body: str) -> str:
+def _check_character(body: str) -> str:
     """Return the check character, computed from a sum weighted by position."""
     return _ALPHABET[sum(place * _ALPHABET.index(char) for place, char in enumerate(body, 1)) % _BASE]

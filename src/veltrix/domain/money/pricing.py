@@ -13,7 +13,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 
-from veltrix.domain.codes import find_code, locked_categories
+from veltrix.domain.codes import find_code, locked_ticket_types
 from veltrix.domain.commands import Register
 from veltrix.domain.events.event import AccessCode, EventSpec, TicketType
 from veltrix.domain.events.terms import QuantityDiscount
@@ -84,7 +84,7 @@ def quote(
     a waitlist, are omitted.
     """
     code = None if applied is None else applied.code
-    type_keys = seats_across_steps(spec, [ticket.category for ticket in tickets], now_ms, free, code)
+    type_keys = ticket_types_across_steps(spec, [ticket.category for ticket in tickets], now_ms, free, code)
     remaining, granted, waiting = Counter(free), [], set()
     remaining.subtract(
         pool for ticket_type in filter(None, map(spec.category, type_keys)) for pool in ticket_type.pools
@@ -225,7 +225,7 @@ def _covered_tickets(
     ]
     if applied.left is None or applied.left >= len(covered):
         return covered
-    locked = locked_categories(spec)
+    locked = locked_ticket_types(spec)
     return sorted(covered, key=lambda index: locked.isdisjoint(keys[index]))[: max(0, applied.left)]
 
 
@@ -265,7 +265,7 @@ def ordered_minor(spec: EventSpec, body: Register, now_ms: int) -> list[int]:
     return [line.price_minor for line in price_lines(spec, choices_of(body), applied, now_ms)]
 
 
-def seats_across_steps(
+def ticket_types_across_steps(
     spec: EventSpec,
     tickets: Sequence[str],
     now_ms: int,
@@ -318,7 +318,9 @@ def all_steps(spec: EventSpec, key: str) -> list[TicketType]:
     Restricted steps are included only if the ticket type is itself restricted.
     """
     ticket_type = spec.category(key)
-    code = AccessCode("") if ticket_type and (ticket_type.hidden or key in locked_categories(spec)) else None
+    code = (
+        AccessCode("") if ticket_type and (ticket_type.hidden or key in locked_ticket_types(spec)) else None
+    )
     later = price_steps(spec, key, code)
     return later + [
         step for step in price_steps(spec, first_step(spec, key, code), code) if step not in later
@@ -385,7 +387,7 @@ def _is_step_for(spec: EventSpec, step: TicketType, other: TicketType, code: Acc
     """Whether the buyer of `step` may get `other` instead."""
     if other.addon_to is not None or step.addon_to is not None:
         return False
-    locked = locked_categories(spec)
+    locked = locked_ticket_types(spec)
     if code is None:
         return not other.hidden and other.key not in locked
     return code.unlocks((other.key,)) or not (other.hidden or {other.key, ""} & locked)

@@ -148,7 +148,7 @@ def refund_minor(price_minor: int, percent: int, currency: str) -> int:
     return part_minor(price_minor, percent, _ALL, currency)
 
 
-def seat_refund_minor(ticket: Ticket, percent: int) -> int:
+def ticket_refund_minor(ticket: Ticket, percent: int) -> int:
     """Return what is left to refund for a ticket if the terms promise this percentage."""
     refunded_minor = ticket.refunded_minor or 0
     return max(

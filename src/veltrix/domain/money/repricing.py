@@ -68,7 +68,7 @@ def add_priced_ticket(
     ]
     if as_checkout and event.spec.prorated:
         ticket.list_minor, ticket.late_join = ticket_type.price_minor, _late_join(event.spec, now_ms)
-    after.set_seats((*after.seats, repriced(event, after, ticket, ticket_type, None), *further))
+    after.set_tickets((*after.seats, repriced(event, after, ticket, ticket_type, None), *further))
     if as_checkout:
         share_quantity_discount(event, after)
 

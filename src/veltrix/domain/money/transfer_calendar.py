@@ -41,7 +41,7 @@ def _needed_ms(spec: EventSpec, now_ms: int) -> int:
 
 def _next_start_ms(spec: EventSpec, from_ms: int) -> int:
     """Return the start of the next day, or else of the event. For a sale of passes, return its end."""
-    if spec.sells_cards:
+    if spec.sells_passes:
         return spec.ends_ms()
     starts_ms = (day.starts_ms(spec.time_zone) for day in spec.scheduled_days())
     return next((start_ms for start_ms in starts_ms if start_ms >= from_ms), spec.starts_ms())

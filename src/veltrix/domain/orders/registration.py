@@ -357,7 +357,7 @@ class Invoice:
     """The dates of the cancelled days whose share was taken off its prices."""
 
     @property
-    def is_practice(self) -> bool:
+    def is_test_mode(self) -> bool:
         """Whether this is a sample invoice for a test-mode order. Samples are never stored."""
         return not self.number
 
@@ -543,16 +543,16 @@ class Registration:
         )
         return f"{int(last.date[:4]) + years}-12-31"
 
-    def is_theirs(self, holder: int) -> bool:
+    def is_current_holder(self, holder: int) -> bool:
         """Whether a holder version is one of the person who has the registration now."""
         return self.held_since(holder) == self.held_since(self.holder)
 
     @property
     def is_passed_on(self) -> bool:
         """Whether somebody else than its buyer has it."""
-        return not self.is_theirs(1)
+        return not self.is_current_holder(1)
 
-    def set_seats(self, tickets: tuple[Ticket, ...]) -> None:
+    def set_tickets(self, tickets: tuple[Ticket, ...]) -> None:
         """Replace the tickets, and derive a confirmed registration's deadline from its held add-ons."""
         self.seats = tickets
         if self.status is not RegistrationStatus.CONFIRMED:
@@ -588,7 +588,7 @@ class Registration:
     def has_paid_elsewhere(self) -> bool:
         return any(ticket.active and ticket.is_paid_elsewhere for ticket in self.seats)
 
-    def active_seats(self) -> list[Ticket]:
+    def active_tickets(self) -> list[Ticket]:
         """Return the tickets and add-ons that were not cancelled individually."""
         return [ticket for ticket in self.seats if ticket.active]
 
@@ -608,7 +608,7 @@ class Registration:
         group = self.group_of(ticket)
         numbers = {ticket.number for ticket in group}
         return group + [
-            other for other in self.active_seats() if other.addon and other.addon.ticket in numbers
+            other for other in self.active_tickets() if other.addon and other.addon.ticket in numbers
         ]
 
     @property
@@ -619,13 +619,13 @@ class Registration:
     def ticket_kinds(self) -> tuple[str, ...]:
         return tuple(ticket.kind for ticket in self.tickets())
 
-    def spot_of(self, ticket: Ticket) -> str | None:
+    def seat_of(self, ticket: Ticket) -> str | None:
         """Return the reserved seat that the ticket occupies, if any."""
         return ticket.spot if ticket.spot is not UNSET and ticket.active and self.status in SEATED else None
 
     def spots(self) -> dict[int, str]:
         """Return the occupied reserved seats, by ticket number."""
-        return {ticket.number: seat for ticket in self.seats if (seat := self.spot_of(ticket))}
+        return {ticket.number: seat for ticket in self.seats if (seat := self.seat_of(ticket))}
 
     def mailed_tickets(self) -> list[Ticket]:
         """The tickets whose codes are in the contact's mails, and were not used yet."""
@@ -639,7 +639,7 @@ class Registration:
         """Return the ticket's position in the order, from 1. Cancelled tickets count, and add-ons do not."""
         return [ticket.number for ticket in self.seats if ticket.addon is UNSET].index(ticket) + 1
 
-    def categories_of(self, ticket: int) -> list[str]:
+    def ticket_types_of(self, ticket: int) -> list[str]:
         """Return the types of an active ticket and its add-ons. A donation has no attendee and gives none."""
         return [
             item.category
@@ -672,7 +672,7 @@ class Registration:
         )
 
     @property
-    def is_practice(self) -> bool:
+    def is_test_mode(self) -> bool:
         """Whether the order was placed in test mode."""
         return self.payment is not UNSET and self.payment.practice is True
 
@@ -684,7 +684,7 @@ class Registration:
     @property
     def has_sample_invoice(self) -> bool:
         """Whether an invoice would be a sample without a number, because no real money was paid."""
-        return self.is_practice or (self.is_test and not self.invoices)
+        return self.is_test_mode or (self.is_test and not self.invoices)
 
     def total_minor(self) -> int:
         """Return the sum of the prices of current tickets and of all cancellation fees."""
@@ -716,7 +716,7 @@ class Registration:
             return 0 if self.payment is UNSET else self.payment.paid_minor
         spendable_minor = self.account.spendable_minor()
         if self.status is RegistrationStatus.EXPIRED:
-            parts = self.account.undecided_of_others({ticket.number for ticket in self.active_seats()})
+            parts = self.account.undecided_of_others({ticket.number for ticket in self.active_tickets()})
             spendable_minor += sum(part.amount_minor for part in parts)
         return spendable_minor
 

@@ -25,11 +25,11 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.rules.admission import category_refusal, closed_refusal, has_lapsed, ticket_code
+from veltrix.domain.rules.admission import closed_refusal, has_lapsed, ticket_code, ticket_type_refusal
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import (
-    active_seat,
-    addon_seats,
+    active_addons,
+    active_ticket,
     find_active_registration,
     is_addon_to,
     next_version,
@@ -49,17 +49,17 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
         return registration
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
-    ticket = active_seat(registration, body.seat)
+    ticket = active_ticket(registration, body.seat)
     if ticket is None or ticket.addon is not UNSET:
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
     event, code = context.event_state, ticket_code(context, registration, ticket)
-    if refusal := category_refusal(context, body.category, code):
+    if refusal := ticket_type_refusal(context, body.category, code):
         return refusal
     slot = chosen_slot(context, body.category, body.slot)
     if isinstance(slot, Decided):
         return slot
     kind = seat_kind(body.category, slot)
-    other_addons = [ticket.kind for ticket in addon_seats(registration, ticket.number)]
+    other_addons = [ticket.kind for ticket in active_addons(registration, ticket.number)]
     if conflict := addon_conflict(context, ticket.category, other_addons, kind):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
     free = None if registration.status is RegistrationStatus.WAITLISTED else event.free_seats()
@@ -73,7 +73,7 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
     if status is AddOnStatus.GIVEN and registration.status in SEATED:
         addon = seated_addon(event, registration, addon, addon.price_minor, context.now_ms)
     after = next_version(context, registration)
-    after.set_seats((*(ticket for ticket in registration.seats if ticket.number != addon.number), addon))
+    after.set_tickets((*(ticket for ticket in registration.seats if ticket.number != addon.number), addon))
     return accepted(context.fact(FactKind.ADDON_CHOSEN, after, seat=addon.number))
 
 
@@ -203,7 +203,7 @@ def move_conflict(
 ) -> str | None:
     """Return why `item`, which is `ticket` or one of its add-ons, cannot change to this kind, or None."""
     spec, (key, _) = context.event.spec, split_seat_kind(kind)
-    addons = addon_seats(registration, ticket.number)
+    addons = active_addons(registration, ticket.number)
     if item.addon is not UNSET:
         other_addons = [addon.kind for addon in addons if addon is not item]
         return addon_conflict(context, ticket.category, other_addons, kind)

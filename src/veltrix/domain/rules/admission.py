@@ -48,7 +48,7 @@ def code_refusal(context: Context, body: Register) -> Decided | None:
     if not (spec.access_codes or spec.code_batches or context.event_state.locked):
         return None
     if spec.codes_by_category:
-        return _category_code_refusal(context, body)
+        return _ticket_type_code_refusal(context, body)
     return _event_code_refusal(context, body)
 
 
@@ -69,7 +69,7 @@ def _event_code_refusal(context: Context, body: Register) -> Decided | None:
     return None
 
 
-def _category_code_refusal(context: Context, body: Register) -> Decided | None:
+def _ticket_type_code_refusal(context: Context, body: Register) -> Decided | None:
     """Check the access code where codes lock only their ticket types.
 
     A ticket with its add-ons is one use.
@@ -183,7 +183,7 @@ def party_refusal(context: Context, body: Register) -> Decided | None:
     return None
 
 
-def category_refusal(context: Context, key: str, code: AccessCode | None) -> Decided | None:
+def ticket_type_refusal(context: Context, key: str, code: AccessCode | None) -> Decided | None:
     """Refuse if an existing order with this access code cannot get the ticket type."""
     ticket_type = context.event.spec.category(key)
     if ticket_type is None:
@@ -215,7 +215,7 @@ def is_on_sale(
 
 def has_lapsed(context: Context, order: Registration, ticket: Ticket, channel: SalesChannel) -> bool:
     """Whether the ticket can no longer get a seat because its days or slot are over or cancelled."""
-    until_ms = context.event_state.lapses.seat_until_ms(order, ticket, channel)
+    until_ms = context.event_state.lapses.ticket_until_ms(order, ticket, channel)
     return until_ms <= context.now_ms and context.has(Fix.ONE_ADMISSION)
 
 

@@ -33,7 +33,7 @@ def invoiced_orders(registration: Registration) -> list[str]:
     return list(dict.fromkeys(orders))
 
 
-def wished_order(registration: Registration) -> str | None:
+def order_awaiting_invoice(registration: Registration) -> str | None:
     """The order whose buyer asked for an invoice when registering, until it is issued."""
     return None if registration.invoice_wish is UNSET else order_of_holder(registration, 1)
 
@@ -46,7 +46,7 @@ def open_invoice(registration: Registration, order: str) -> Invoice | None:
 
 def is_invoiced(registration: Registration, order: str) -> bool:
     """Whether the order has an open invoice in this registration, or its buyer waits for one."""
-    return wished_order(registration) == order or open_invoice(registration, order) is not None
+    return order_awaiting_invoice(registration) == order or open_invoice(registration, order) is not None
 
 
 def charged_to(

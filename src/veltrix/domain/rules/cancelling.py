@@ -22,11 +22,11 @@ from veltrix.domain.money.paid_elsewhere import retain_fees_elsewhere
 from veltrix.domain.money.refunds import may_return
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.passes import cards_of, is_late
+from veltrix.domain.passes import is_late, pass_terms_of
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.holds import ask_to_confirm
 from veltrix.domain.rules.lookup import (
-    active_seat,
+    active_ticket,
     find_registration,
     link_covers,
     next_version,
@@ -52,7 +52,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
         return not_active(registration)
     if body.unless_confirmed:
         return ask_to_confirm(context, registration)
-    tickets = _requested_seats(context, registration, body.seat)
+    tickets = _requested_tickets(context, registration, body.seat)
     if context.by_registrant and not isinstance(tickets, Decided):
         tickets = _cancellable_by_registrant(context, registration, tickets, body.seat)
     if isinstance(tickets, Decided):
@@ -99,15 +99,15 @@ def _mark_suspicious(after: Registration) -> None:
         after.payment = replace(after.payment, suspicious=True)
 
 
-def _requested_seats(
+def _requested_tickets(
     context: Context, registration: Registration, number: int | None
 ) -> list[Ticket] | Decided:
     """Return the ticket with this number, its group and their add-ons, or all active tickets for None."""
     if number is None:
         if context.envelope.seat is not None:
             return refused(Refusal.UNKNOWN_SEAT, "a ticket's link cancels only that ticket; name its seat")
-        return registration.active_seats()
-    ticket = active_seat(registration, number)
+        return registration.active_tickets()
+    ticket = active_ticket(registration, number)
     if ticket is None or not link_covers(context, ticket):
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {number}")
     if context.envelope.seat is not None and len(registration.group_of(ticket)) > 1:
@@ -135,16 +135,16 @@ def _cancellable_by_registrant(
     if has_confirmed_ticket and has_begun_slot(spec, tickets, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels a slot that has begun")
     if context.envelope.seat is None:
-        transferred = _transferred_seats(registration)
+        transferred = _transferred_ticket_numbers(registration)
         if number in transferred:
             return refused(Refusal.UNKNOWN_SEAT, f"ticket {number} was passed on")
         tickets = [ticket for ticket in tickets if ticket.number not in transferred]
-    if tickets and is_confirmed and cards_of(spec, registration):
+    if tickets and is_confirmed and pass_terms_of(spec, registration):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer takes back cards")
     return tickets
 
 
-def _transferred_seats(registration: Registration) -> set[int]:
+def _transferred_ticket_numbers(registration: Registration) -> set[int]:
     """The numbers of the tickets that were transferred but stayed in the party, with groups and add-ons."""
     return {
         item.number
@@ -171,7 +171,7 @@ def _apply_refund_terms(
             retain_fees_elsewhere(spec, after, numbers, now_ms)
         if before.visit is not UNSET and was_confirmed and is_late(spec, before, now_ms):
             after.visit = replace(before.visit, spent=True)
-    elif not cards_of(spec, before):
+    elif not pass_terms_of(spec, before):
         promise_refunds(context.event, before, after, numbers, now_ms)
 
 

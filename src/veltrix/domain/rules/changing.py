@@ -28,19 +28,19 @@ from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.orders.groups import seat_count
 from veltrix.domain.orders.registration import SEATED, UNDECIDED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.passes import cards_of
+from veltrix.domain.passes import pass_terms_of
 from veltrix.domain.rules.addons import move_conflict
 from veltrix.domain.rules.admission import (
-    category_refusal,
     closed_refusal,
     form_refusal,
     mailbox_refusal,
     network_refusal,
     person_limit_refusal,
     ticket_code,
+    ticket_type_refusal,
 )
 from veltrix.domain.rules.context import Context, accepted, refused
-from veltrix.domain.rules.lookup import active_seat, find_active_registration, next_version, seats_with
+from veltrix.domain.rules.lookup import active_ticket, find_active_registration, next_version, tickets_with
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
 from veltrix.domain.rules.slots.choosing import chosen_slot
 from veltrix.domain.rules.transfers import with_new_code
@@ -65,13 +65,13 @@ def move(context: Context, body: Move) -> Decided:
     numbers = [firsts.get(number, number) for number in (body.seat, *(body.together or ()))]
     body = replace(body, seat=numbers[0])
     for number in dict.fromkeys(numbers + [number for number, first in firsts.items() if first in numbers]):
-        moved = _move_seat(context, after, number, body, taken)
+        moved = _move_ticket(context, after, number, body, taken)
         if isinstance(moved, Decided):
             return moved
-        after.seats = seats_with(after, moved)
+        after.seats = tickets_with(after, moved)
     if after.seats == registration.seats:
         return accepted()
-    old, new = (active_seat(side, body.seat) for side in (registration, after))
+    old, new = (active_ticket(side, body.seat) for side in (registration, after))
     if context.by_registrant and old and new and old.category != new.category:
         before = reprice_after_change(context.event, registration, after, old, new)
         charge_downgrade_fee(context.event, before, after, body.seat, context.now_ms)
@@ -93,24 +93,24 @@ def move(context: Context, body: Move) -> Decided:
     return accepted(fact, *confirm_if_paid(context, after))
 
 
-def _move_seat(
+def _move_ticket(
     context: Context, registration: Registration, number: int, body: Move, taken: Counter[str]
 ) -> Ticket | Decided:
     """Validate the move of one ticket or add-on and return it moved, or a refusal.
 
     `taken` accumulates the additional seats that the command needs in each pool.
     """
-    item = active_seat(registration, number)
+    item = active_ticket(registration, number)
     if item is None:
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {number}")
     if context.by_registrant and item.checked_in_ms is not None:
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be moved")
-    ticket = item if item.addon is UNSET else active_seat(registration, item.addon.ticket)
+    ticket = item if item.addon is UNSET else active_ticket(registration, item.addon.ticket)
     assert ticket is not None, "add-ons are cancelled with their ticket"
     code = ticket_code(context, registration, ticket)
     key = body.category if body.seat in (number, item.part_of) else item.category
     is_swap = body.slot is not UNSET and key == item.category
-    if not is_swap and (refusal := category_refusal(context, key, code)):
+    if not is_swap and (refusal := ticket_type_refusal(context, key, code)):
         return refusal
     kind = _kind_after_move(context, item, key, body.slot)
     if isinstance(kind, Decided):
@@ -122,7 +122,7 @@ def _move_seat(
     is_limited = context.by_registrant and not is_swap
     if is_limited and "" in context.event_state.locked and code is not None and not code.opens((key,)):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for this category")
-    moved = _moved_seat(context, registration, item, kind, code, taken)
+    moved = _apply_move(context, registration, item, kind, code, taken)
     if (
         is_limited
         and isinstance(moved, Ticket)
@@ -170,7 +170,7 @@ def _why_organizer_moves(context: Context, registration: Registration, key: str)
     An approval covers all ticket types except those that need their own approval.
     """
     spec = context.event.spec
-    if registration.visit is not UNSET or cards_of(spec, registration):
+    if registration.visit is not UNSET or pass_terms_of(spec, registration):
         return "a card is for one kind of ticket"
     ticket_type, is_decided = spec.category(key), registration.status is not RegistrationStatus.APPLIED
     if is_decided and ticket_type is not None and ticket_type.needs_approval:
@@ -178,7 +178,7 @@ def _why_organizer_moves(context: Context, registration: Registration, key: str)
     return None
 
 
-def _moved_seat(
+def _apply_move(
     context: Context,
     registration: Registration,
     ticket: Ticket,
@@ -233,7 +233,7 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
     ticket_type = event.event.spec.category(body.category)
     if ticket_type is None or ticket_type.addon_to is not None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no ticket {body.category!r}")
-    if refusal := category_refusal(context, body.category, None):
+    if refusal := ticket_type_refusal(context, body.category, None):
         return refusal
     if len(registration.tickets()) + ticket_type.seat_count > limits.SEATS_PER_REGISTRATION_MAX:
         return refused(Refusal.SEATS_PER_PERSON, f"it has {limits.SEATS_PER_REGISTRATION_MAX} tickets")
@@ -274,7 +274,7 @@ def _companion_refusal(context: Context, registration: Registration, body: AddTi
     allowance = body.allowance
     if allowance is UNSET or allowance.person != registration.person or context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
-    if refusal := closed_refusal(context) or category_refusal(context, body.category, None):
+    if refusal := closed_refusal(context) or ticket_type_refusal(context, body.category, None):
         return refusal
     added = seat_count(context.event.spec, body.category)
     if party_size(registration) + added > 1 + allowance.companions:
@@ -312,5 +312,5 @@ def change_answers(context: Context, body: ChangeAnswers) -> Decided:
             changed.claimed = True
     elif ticket.person is not UNSET and ticket.person != body.person:
         changed, reason = replace(with_new_code(context, changed), person=body.person), TICKET_CLAIMED
-    after = next_version(context, registration, seats=seats_with(registration, changed))
+    after = next_version(context, registration, seats=tickets_with(registration, changed))
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=number, reason=reason))

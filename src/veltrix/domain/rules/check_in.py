@@ -13,7 +13,7 @@ from veltrix.domain.orders.registration import Registration, RegistrationStatus,
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import spanned
-from veltrix.domain.rules.lookup import next_version, seats_with
+from veltrix.domain.rules.lookup import next_version, tickets_with
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import admissions, ticket_schedule
 
@@ -35,7 +35,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
     if at_ms == context.now_ms:  # a scan after a rescheduling counts, even in the same millisecond
         at_ms = max(at_ms, revalidated_ms)
     if 0 <= at_ms < revalidated_ms:  # an offline door reports the previous date
-        return _recorded(context, kind, registration, ticket, body)
+        return _record_scan(context, kind, registration, ticket, body)
     spec = context.event.spec
     spec = spanned(context, spec) if spec.days else spec
     day = spec.current_day(at_ms) if body.list_key is UNSET else None
@@ -66,13 +66,13 @@ def check_in(context: Context, body: CheckIn) -> Decided:
     else:
         visits = Visits(key, 1 if earlier is None else earlier.times + 1, at_ms, body.device or "")
         changed = _checked_in(ticket, visits, body)
-    return _recorded(context, kind, registration, changed, body)
+    return _record_scan(context, kind, registration, changed, body)
 
 
-def _recorded(
+def _record_scan(
     context: Context, kind: FactKind, registration: Registration, ticket: Ticket, body: CheckIn
 ) -> Decided:
-    after = next_version(context, registration, seats=seats_with(registration, ticket))
+    after = next_version(context, registration, seats=tickets_with(registration, ticket))
     fact = context.fact(kind, after, seat=ticket.number)
     fact.scan_id = body.scan_id
     return accepted(fact)
@@ -105,7 +105,7 @@ def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Tick
         return refused(Refusal.UNKNOWN_SEAT, f"there is no active seat {body.seat}")
     if ticket.holder != body.holder:
         return refused(Refusal.TICKET_REPLACED, "the seat has a newer ticket")
-    if registration.is_practice:
+    if registration.is_test_mode:
         return refused(Refusal.PRACTICE_TICKET, "no money was paid for the ticket")
     if registration.status is not RegistrationStatus.CONFIRMED:
         return refused(Refusal.NOT_CONFIRMED, f"the registration is {registration.status}")

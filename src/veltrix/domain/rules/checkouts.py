@@ -14,14 +14,14 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor, ClosePayment, OpenPayment
 from veltrix.domain.facts import PAYMENT_OPENED, FactKind
 from veltrix.domain.money.bookings import is_incomplete
-from veltrix.domain.money.invoicing import passed_seats
+from veltrix.domain.money.invoicing import transferred_ticket_numbers
 from veltrix.domain.orders.registration import OpenedPayment, Registration
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.deadlines import set_next_deadline
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_registration, next_version, payment_of
-from veltrix.domain.rules.test_mode import practice_refusal
+from veltrix.domain.rules.test_mode import payment_mode_refusal
 from veltrix.domain.waitlist_promotion import hold_end_ms
 
 
@@ -44,7 +44,7 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
         return refused(Refusal.PAYMENT_REFUSED, "online payment is not offered")
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not pay for the registration")
-    if refusal := practice_refusal(registration, practice=body.practice is True):
+    if refusal := payment_mode_refusal(registration, practice=body.practice is True):
         return refusal
     if payment.opened is not UNSET:
         if payment.opened.id != body.payment:
@@ -56,7 +56,9 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
         return refused(Refusal.PAYMENT_REFUSED, "nothing is owed")
     if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= context.now_ms:
         return refused(Refusal.NOT_HELD, "the time to pay is over")
-    checkout = OpenedPayment(body.payment, due_minor, not_for=tuple(passed_seats(registration)) or UNSET)
+    checkout = OpenedPayment(
+        body.payment, due_minor, not_for=tuple(transferred_ticket_numbers(registration)) or UNSET
+    )
     after = _with_checkout(context, registration, checkout)
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=PAYMENT_OPENED))
 

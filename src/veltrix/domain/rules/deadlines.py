@@ -20,7 +20,7 @@ from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus, Ticket
 from veltrix.domain.policies import SalesChannel
 from veltrix.domain.rules.context import Context
-from veltrix.domain.rules.lookup import payment_of, seats_with
+from veltrix.domain.rules.lookup import payment_of, tickets_with
 from veltrix.domain.rules.settlement import firm_total_minor
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
@@ -32,7 +32,7 @@ def move_deadlines(after: Registration, new_deadline_ms: Callable[[int], int]) -
     if after.status is RegistrationStatus.HELD and after.hold_deadline_ms is not None:
         after.hold_number += 1
         after.hold_deadline_ms = new_deadline_ms(after.hold_deadline_ms)
-    after.set_seats(
+    after.set_tickets(
         tuple(
             ticket
             if ticket.held_until_ms is None
@@ -74,12 +74,13 @@ def limit_holds(event: EventState, after: Registration, now_ms: int) -> None:
             ticket.held_until_ms
             and now_ms < (until_ms := _usable_until_ms(event, after, [ticket])) < ticket.held_until_ms
         ):
-            after.set_seats(seats_with(after, addon_held_until(ticket, until_ms)))
+            after.set_tickets(tickets_with(after, addon_held_until(ticket, until_ms)))
 
 
 def _usable_until_ms(event: EventState, order: Registration, tickets: list[Ticket]) -> int:
     return max(
-        [event.lapses.seat_until_ms(order, ticket, SalesChannel.RESERVATION) for ticket in tickets], default=0
+        [event.lapses.ticket_until_ms(order, ticket, SalesChannel.RESERVATION) for ticket in tickets],
+        default=0,
     )
 
 
@@ -97,7 +98,7 @@ def grant_grace(context: Context, after: Registration) -> bool:
     if until_ms <= context.now_ms or is_provisional(after) or is_excluded:
         return False
     if after.status is not RegistrationStatus.HELD:
-        after.set_seats(
+        after.set_tickets(
             tuple(
                 replace(ticket, addon=replace(ticket.addon, until_ms=until_ms, missed_ms=due_ms))
                 if ticket.addon and ticket.held_until_ms == due_ms and not ticket.overdue_since_ms

@@ -32,7 +32,7 @@ from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.rescheduling import has_just_ended, with_following_slots
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules_versions import Fix
-from veltrix.domain.seats.validation import check_taken_spots
+from veltrix.domain.seats.validation import check_taken_seats
 from veltrix.domain.slots.cancelled_days import with_lifted_day_limits
 from veltrix.domain.slots.spanning import spanning, with_earlier_start
 from veltrix.domain.slots.timetable import moved_rows
@@ -55,7 +55,7 @@ def create_event(context: Context, body: CreateEvent) -> Decided:
     slug_owner = context.state.slugs.get((context.envelope.organizer, body.spec.slug))
     if slug_owner is not None:
         return refused(Refusal.SLUG_TAKEN, f"slug {body.spec.slug!r} is event {slug_owner}")
-    if faults := check_spec(body.spec, _pools_most(context)):
+    if faults := check_spec(body.spec, _max_pools_per_ticket_type(context)):
         return refused(Refusal.INVALID_CHANGE, recorded(faults[0]))
     event = Event(
         id=entity_id(EVENT, context.now_ms, context.state.partition, context.envelope.id),
@@ -75,7 +75,7 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
     """
     event, spec = context.event, body.spec
     if event.version != body.if_version and not (
-        body.rescheduling and _has_only_ticked(event, body.if_version)
+        body.rescheduling and _has_only_automatic_change(event, body.if_version)
     ):
         detail = f"the event has version {event.version}, not {body.if_version}"
         return refused(Refusal.VERSION_CONFLICT, detail)
@@ -114,7 +114,7 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
     return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed))
 
 
-def _has_only_ticked(event: Event, version: int) -> bool:
+def _has_only_automatic_change(event: Event, version: int) -> bool:
     """Whether the one change since this version is a reminder or the end, which nobody can foresee."""
     was_reminded = event.changed_ms == event.reminded_ms != event.moves.rescheduled_ms
     return event.version == version + 1 and (was_reminded or event.status is EventStatus.ENDED)
@@ -197,18 +197,21 @@ def _announced(
 def change_faults(context: Context, spec: EventSpec) -> list[Fault]:
     event = context.event
     faults = check_change(
-        event.spec, spec, published=event.status is not EventStatus.DRAFT, pools_most=_pools_most(context)
+        event.spec,
+        spec,
+        published=event.status is not EventStatus.DRAFT,
+        pools_most=_max_pools_per_ticket_type(context),
     )
     taken = {key: pool.taken for key, pool in context.event_state.pools.items()}
     if not faults and context.envelope.actor is not Actor.SYSTEM:
         faults = check_booked_slots(event.spec, spec, taken)
-    faults = faults or check_taken_spots(event.spec, spec, context.event_state.taken_spots, taken)
+    faults = faults or check_taken_seats(event.spec, spec, context.event_state.taken_seats, taken)
     if context.event_state.counters.has_entries or event.draw is not None:
         faults += check_entered_draw(event, spec, context.now_ms)
     return faults + check_sold_days(event.spec, spec) if has_registrations(context) else faults
 
 
-def _pools_most(context: Context) -> int:
+def _max_pools_per_ticket_type(context: Context) -> int:
     return (
         limits.POOLS_PER_CATEGORY_MAX if context.has(Fix.DAY_TICKETS) else limits.POOLS_PER_CATEGORY_BASE_MAX
     )

@@ -19,7 +19,7 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import LAPSED, Fact, FactKind
 from veltrix.domain.money.day_refunds import apply_missed_reductions
 from veltrix.domain.money.fees import set_fees
-from veltrix.domain.money.pricing import seats_across_steps
+from veltrix.domain.money.pricing import ticket_types_across_steps
 from veltrix.domain.money.repricing import prorate_waiting_tickets
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
@@ -28,7 +28,7 @@ from veltrix.domain.rules.addons import redecide_addons
 from veltrix.domain.rules.admission import person_limit_refusal, waitlist_refusal
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules_versions import Fix
-from veltrix.domain.slots.cancelled_days import called_off_reason, seats_on_cancelled_days
+from veltrix.domain.slots.cancelled_days import called_off_reason, tickets_on_cancelled_days
 from veltrix.domain.slots.schedule import closed_slots
 from veltrix.domain.state import EventState
 from veltrix.domain.waitlist_promotion import can_seat, give_seats, take_seats
@@ -48,11 +48,11 @@ def readmit(
     if context.has(Fix.ONE_ADMISSION):
         if before.status not in ACTIVE:
             apply_missed_reductions(spec, after)
-        if not _keep_usable_seats(event, after, context.now_ms, channel):
+        if not _keep_usable_tickets(event, after, context.now_ms, channel):
             return refused(Refusal.CATEGORY_NOT_ON_SALE, "its days or slots are over or cancelled")
     elif before.status in (RegistrationStatus.DECLINED, RegistrationStatus.EXPIRED):
         slots = closed_slots(spec, after)
-        if seats_on_cancelled_days(spec, after) or any(ticket.slot in slots for ticket in after.tickets()):
+        if tickets_on_cancelled_days(spec, after) or any(ticket.slot in slots for ticket in after.tickets()):
             return refused(Refusal.CATEGORY_NOT_ON_SALE, "its day or slot was cancelled meanwhile")
         apply_missed_reductions(spec, after)
     if before.status in ACTIVE:
@@ -68,13 +68,13 @@ def readmit(
     return duplicate or person_limit_refusal(context, after.person, len(after.tickets()))
 
 
-def _keep_usable_seats(event: EventState, after: Registration, now_ms: int, channel: SalesChannel) -> bool:
+def _keep_usable_tickets(event: EventState, after: Registration, now_ms: int, channel: SalesChannel) -> bool:
     """Cancel lapsed tickets and give the others the channel's price. Return whether any ticket remains."""
     if event.lapses.are_possible:
         lapsed = [
             ticket.number
-            for ticket in after.active_seats()
-            if event.lapses.seat_until_ms(after, ticket, channel) <= now_ms
+            for ticket in after.active_tickets()
+            if event.lapses.ticket_until_ms(after, ticket, channel) <= now_ms
         ]
         _cancel_without_fee(after, lapsed)
         if after.status is RegistrationStatus.CANCELLED:
@@ -88,7 +88,7 @@ def _cancel_without_fee(after: Registration, numbers: Collection[int]) -> None:
     """Cancel these tickets with their add-ons. Cancelling all tickets cancels the order."""
     prices = {
         ticket.number: ticket.price_minor
-        for ticket in after.active_seats()
+        for ticket in after.active_tickets()
         if ticket.number in numbers or (ticket.addon and ticket.addon.ticket in numbers)
     }
     set_fees(after, {number: 0 for number, price_minor in prices.items() if price_minor})
@@ -119,7 +119,7 @@ def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> 
         now_ms,
         most,
         offering=offering,
-        readmit=lambda after: _keep_usable_seats(event, after, now_ms, SalesChannel.WAITLIST),
+        readmit=lambda after: _keep_usable_tickets(event, after, now_ms, SalesChannel.WAITLIST),
     )
 
 
@@ -127,7 +127,9 @@ def _leave_waitlist(event: EventState, order: Registration, now_ms: int) -> Fact
     """Cancel a fully lapsed order, or else its first lapsed ticket, because a fact can name only one
     ticket.
     """
-    lapsed = {number for number, until_ms in event.lapses.waiting_seats(order).items() if until_ms <= now_ms}
+    lapsed = {
+        number for number, until_ms in event.lapses.waiting_tickets(order).items() if until_ms <= now_ms
+    }
     kind, ticket_number = FactKind.REGISTRATION_CANCELLED, None
     if any(ticket.number not in lapsed for ticket in order.tickets()):
         kind, ticket_number = FactKind.REGISTRATION_SEAT_CANCELLED, min(lapsed)
@@ -180,7 +182,7 @@ def _in_later_steps(context: Context, registration: Registration) -> tuple[Ticke
     """
     spec, tickets = context.event.spec, registration.tickets()
     code = next((find_code(spec, ticket.code) for ticket in tickets if ticket.code is not UNSET), None)
-    keys = seats_across_steps(
+    keys = ticket_types_across_steps(
         spec, [ticket.category for ticket in tickets], context.now_ms, context.event_state.free_seats(), code
     )
     steps = {ticket.number: replace(ticket, category=key) for ticket, key in zip(tickets, keys, strict=True)}

@@ -62,7 +62,7 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
     after = next_version(context, registration, status=RegistrationStatus.CONFIRMED)
     after.external_ref = body.external_ref or registration.external_ref
-    after.set_seats(
+    after.set_tickets(
         tuple(ticket if ticket.held_until_ms is None else granted_addon(ticket) for ticket in after.seats)
     )
     return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
@@ -98,7 +98,7 @@ def _verify_mailbox(context: Context, registration: Registration, mailbox: str) 
     after.origin = Origin(origin.network, mailbox, verified=True)
     if (ttl_s := hold_s(context.event_state, after)) is None:
         after.status = RegistrationStatus.CONFIRMED
-        after.set_seats(after.seats)
+        after.set_tickets(after.seats)
         return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after, reason=MAILBOX_VERIFIED))
     until_ms = max(context.now_ms + ttl_s * 1000, registration.hold_deadline_ms or 0)
     forget_missed_deadlines(after)
@@ -152,7 +152,7 @@ def _end_grace(context: Context, registration: Registration) -> Decided:
     if after.status is RegistrationStatus.HELD:
         after.status, after.hold_deadline_ms = RegistrationStatus.EXPIRED, None
         return accepted(context.fact(FactKind.REGISTRATION_EXPIRED, after))
-    after.set_seats(
+    after.set_tickets(
         tuple(expired_addon(ticket) if ticket.overdue_since_ms else ticket for ticket in after.seats)
     )
     return accepted(context.fact(FactKind.ADDON_EXPIRED, after))
@@ -183,7 +183,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
     else:
         kind, after = FactKind.ADDON_EXPIRED, _expire_addons(context, registration)
     payment = payment_of(after)
-    if after.status in SEATED and len(after.active_seats()) == len(registration.active_seats()):
+    if after.status in SEATED and len(after.active_tickets()) == len(registration.active_tickets()):
         reason = PAYMENT_QUESTION if payment.questions else NEARLY_PAID
         return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=reason))
     if grant_grace(context, overdue := next_version(context, registration)):
@@ -222,7 +222,7 @@ def _expire_addons(context: Context, registration: Registration) -> Registration
             after.payment = replace(payment_of(registration), overdue=True)
         else:
             tickets[index] = expired_addon(ticket)
-    after.set_seats(tuple(tickets))
+    after.set_tickets(tuple(tickets))
     return after
 
 

@@ -27,10 +27,10 @@ from veltrix.domain.money.invoicing import (
     box_of,
     is_rebooked,
     is_wrongly_marked_paid,
-    passed_seats,
-    reaches_beyond,
+    spans_other_registrations,
     total_of,
-    without_seats,
+    transferred_ticket_numbers,
+    without_tickets,
 )
 from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.orders.holder_versions import earlier_versions
@@ -46,7 +46,13 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import service_time
-from veltrix.domain.rules.billing import charged_to, invoiced_orders, invoices_of, open_invoice, wished_order
+from veltrix.domain.rules.billing import (
+    charged_to,
+    invoiced_orders,
+    invoices_of,
+    open_invoice,
+    order_awaiting_invoice,
+)
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_any_registration, next_version
 from veltrix.domain.rules.restores import invoice_range
@@ -75,7 +81,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not show what others pay")
     if registration.has_sample_invoice:
-        return _wish_for_practice(context, registration, body)
+        return _request_sample_invoice(context, registration, body)
     is_correction = context.envelope.actor is Actor.SYSTEM
     if not is_correction and len(registration.invoices or ()) >= limits.INVOICES_ASKED_MAX:
         return refused(Refusal.PAYMENT_REFUSED, f"it has {limits.INVOICES_ASKED_MAX} invoices already")
@@ -89,7 +95,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
     _issue(context.event_state, after, context.now_ms, draft)
     if after.invoices == registration.invoices:
         if registration.status in ACTIVE and any(
-            ticket.covered_minor for ticket in registration.active_seats()
+            ticket.covered_minor for ticket in registration.active_tickets()
         ):
             return refused(Refusal.PAYMENT_REFUSED, "nothing is charged here for these tickets")
         return refused(
@@ -98,7 +104,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=INVOICE_ISSUED))
 
 
-def _wish_for_practice(context: Context, registration: Registration, body: IssueInvoice) -> Decided:
+def _request_sample_invoice(context: Context, registration: Registration, body: IssueInvoice) -> Decided:
     """Store only the invoice's recipient, because test mode must not use up invoice numbers."""
     is_first_order = body.order == order_of_holder(registration, 1)
     if registration.invoice_wish is not UNSET or not is_first_order:
@@ -130,7 +136,9 @@ def _with_order(body: IssueInvoice, registration: Registration, *, is_correction
         *_, order = order_of_holder(registration, 1), *invoiced_orders(registration)
     invoice = open_invoice(registration, order)
     was_split = invoice is not None and invoice.order is UNSET
-    return replace(body, order=order, elsewhere=tuple(passed_seats(registration)) if was_split else UNSET)
+    return replace(
+        body, order=order, elsewhere=tuple(transferred_ticket_numbers(registration)) if was_split else UNSET
+    )
 
 
 def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> None:
@@ -144,7 +152,7 @@ def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> 
         after.invoice_wish = stored.invoice_wish
     for order in invoiced_orders(after):
         last = invoices_of(after, order)[-1]
-        if reaches_beyond(last, after):
+        if spans_other_registrations(last, after):
             continue
         lines, paid_minor = charged_to(order, event.event, after, last.language)
         is_outdated = amounts_of(() if last.cancels else last.lines) != amounts_of(lines)
@@ -157,7 +165,7 @@ def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> 
             _credit(event, after, draft, _local_date(event.event.spec, now_ms))
         elif is_outdated or is_reversed:
             _issue(event, after, now_ms, draft)
-    _issue_wished(event, after, now_ms)
+    _issue_requested(event, after, now_ms)
 
 
 def is_billable(registration: Registration) -> bool:
@@ -167,12 +175,12 @@ def is_billable(registration: Registration) -> bool:
     return registration.status is RegistrationStatus.CONFIRMED
 
 
-def _issue_wished(event: EventState, after: Registration, now_ms: int) -> None:
+def _issue_requested(event: EventState, after: Registration, now_ms: int) -> None:
     """Issue the invoice that the buyer asked for when registering, if all their tickets are here."""
-    wish, order = after.invoice_wish, wished_order(after)
+    wish, order = after.invoice_wish, order_awaiting_invoice(after)
     if wish is UNSET or order is None or after.has_sample_invoice or not is_billable(after):
         return
-    if wish.together or is_rebooked(after) or passed_seats(after):
+    if wish.together or is_rebooked(after) or transferred_ticket_numbers(after):
         return
     lines, paid_minor = charged_to(order, event.event, after, wish.language)
     if total_of(lines) and not (wish.receipt and paid_minor < total_of(lines)):
@@ -218,14 +226,14 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
         refunded_dates=tuple(day.starts_local[:10] for day in refunded_days(spec, after)) or UNSET,
     )
     after.invoices = (*(after.invoices or ()), invoice)
-    if order == wished_order(after):
+    if order == order_awaiting_invoice(after):
         after.invoice_wish = UNSET
 
 
 def _credit(event: EventState, after: Registration, draft: _Draft, date: str) -> None:
     """Add a credit note for the order's open invoice, apart from the lines that others correct."""
     invoice = open_invoice(after, draft.order)
-    if invoice is None or not (lines := without_seats(invoice.lines, draft.elsewhere)):
+    if invoice is None or not (lines := without_tickets(invoice.lines, draft.elsewhere)):
         return
     credit_note = replace(
         invoice,

@@ -30,7 +30,7 @@ def find_any_registration(context: Context, registration_id: str) -> Registratio
         return unknown_registration(registration_id)
     envelope, holder = context.envelope, registration.holder
     if envelope.seat is not None:  # the link of a single ticket
-        ticket = active_seat(registration, envelope.seat)
+        ticket = active_ticket(registration, envelope.seat)
         holder = 0 if ticket is None else ticket.holder
     if (context.by_registrant or envelope.holder is not None) and envelope.holder != holder:
         return refused(Refusal.LINK_REPLACED, "the registration was transferred; this link no longer counts")
@@ -79,11 +79,11 @@ def not_active(registration: Registration) -> Decided:
     return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
 
 
-def active_seat(registration: Registration, number: int) -> Ticket | None:
+def active_ticket(registration: Registration, number: int) -> Ticket | None:
     return next((ticket for ticket in registration.seats if ticket.active and ticket.number == number), None)
 
 
-def addon_seats(registration: Registration, ticket: int) -> list[Ticket]:
+def active_addons(registration: Registration, ticket: int) -> list[Ticket]:
     """The active add-ons of the ticket with this number."""
     return [item for item in registration.seats if item.active and is_addon_to(item, ticket)]
 
@@ -98,7 +98,7 @@ def link_covers(context: Context, item: Ticket) -> bool:
     return linked_number is None or item.number == linked_number or is_addon_to(item, linked_number)
 
 
-def seats_with(registration: Registration, changed: Ticket) -> tuple[Ticket, ...]:
+def tickets_with(registration: Registration, changed: Ticket) -> tuple[Ticket, ...]:
     """Return the registration's tickets, with `changed` replacing the ticket of the same number."""
     return tuple(changed if ticket.number == changed.number else ticket for ticket in registration.seats)
 

@@ -23,8 +23,8 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.passes import (
-    cards_of,
     may_withdraw,
+    pass_terms_of,
     set_withdrawn,
     state_of,
     valid_until_ms,
@@ -53,7 +53,7 @@ def use_visit(context: Context, body: UsePass) -> Decided:
         return accepted()
     if registration.status not in ACTIVE:
         return not_active(registration)
-    if registration.is_practice:
+    if registration.is_test_mode:
         return refused(Refusal.PRACTICE_TICKET, "no money was paid for the card")
     if registration.status is not RegistrationStatus.CONFIRMED:
         return refused(Refusal.NOT_CONFIRMED, f"the registration is {registration.status}")
@@ -89,7 +89,7 @@ def correct_pass(context: Context, body: CorrectPass) -> Decided:
         return registration
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer corrects cards")
-    if not cards_of(context.event.spec, registration) or abs(body.more) > limits.CARD_VISITS_MAX:
+    if not pass_terms_of(context.event.spec, registration) or abs(body.more) > limits.CARD_VISITS_MAX:
         return refused(Refusal.UNKNOWN_CATEGORY, "it has no card, or not so many visits")
     state = state_of(registration)
     corrected = replace(state, more=body.more, until_ms=UNSET if body.until_ms is None else body.until_ms)

@@ -38,8 +38,8 @@ from veltrix.domain.rules.context import Context, accepted, by_device, refused
 from veltrix.domain.rules.deadlines import review_overdue_hold
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_for_payment, next_version, payment_of
 from veltrix.domain.rules.settlement import Settlement, settle_payment, waive_shortfall
-from veltrix.domain.rules.test_mode import drop_practice_money, practice_refusal
-from veltrix.domain.rules.transferred_payments import excluded_seats, forwardable_minor, unpaid_recipients
+from veltrix.domain.rules.test_mode import drop_test_mode_money, payment_mode_refusal
+from veltrix.domain.rules.transferred_payments import excluded_tickets, forwardable_minor, unpaid_recipients
 
 
 def record_payment(context: Context, body: RecordPayment) -> Decided:
@@ -52,11 +52,11 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
     if isinstance(registration, Decided):
         return registration
     after = next_version(context, registration, payment=payment_of(registration))
-    if after.is_practice and body.amount_minor and not body.practice:
-        drop_practice_money(context, after)
-    if refusal := practice_refusal(after, practice=body.practice is True) or _limit_refusal(after, body):
+    if after.is_test_mode and body.amount_minor and not body.practice:
+        drop_test_mode_money(context, after)
+    if refusal := payment_mode_refusal(after, practice=body.practice is True) or _limit_refusal(after, body):
         return refusal
-    payment, excluded = _received(context, body, after), excluded_seats(after, body)
+    payment, excluded = _received(context, body, after), excluded_tickets(after, body)
     forwarded_minor = forwardable_minor(context, after, body.amount_minor, excluded)
     after.external_ref = body.reference or after.external_ref
     after.payment = _without_question(payment_of(after), body.question or "")

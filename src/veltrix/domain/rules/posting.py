@@ -17,11 +17,11 @@ from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.rules.bridge.accounts import account_of, open_account
 from veltrix.domain.rules.deadlines import limit_holds
 from veltrix.domain.rules.invoices import update_invoice
-from veltrix.domain.rules.seats.assigning import assign_spots
+from veltrix.domain.rules.seats.assigning import assign_seats
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
 
-_NOTHING: Final = Account("")
+_EMPTY_ACCOUNT: Final = Account("")
 _MINUTE_MS: Final = 60_000
 
 
@@ -38,15 +38,15 @@ def complete_fact(version: int, event: EventState, fact: Fact, now_ms: int) -> N
     spec, before = event.event.spec, event.registrations.get(after.id)
     if event.occupancy is not None:
         if fact.reason != SPOTS_CHANGED:
-            assign_spots(event, before, after)
+            assign_seats(event, before, after)
     elif before is not None and before.status is RegistrationStatus.EXPIRED:
-        assign_spots(event, before, after)  # it may name seats of a plan that was removed
+        assign_seats(event, before, after)  # it may name seats of a plan that was removed
     if before is not None:
         open_account(spec, before, after)
     settle(event.event, after)
     if after.account is not UNSET:
-        old = _NOTHING if before is None or before.is_practice else account_of(spec, before)
-        new = _NOTHING if after.is_practice else after.account
+        old = _EMPTY_ACCOUNT if before is None or before.is_test_mode else account_of(spec, before)
+        new = _EMPTY_ACCOUNT if after.is_test_mode else after.account
         today = _local_day(now_ms // _MINUTE_MS, spec.time_zone)
         fact.charges, fact.entries = charges_between(old, new, today), entries_between(old, new, today)
     update_invoice(version, event, fact, now_ms)

@@ -38,12 +38,12 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
         return registration
     if context.by_registrant or (registration.account is not UNSET and registration.account.rebooked):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a registration is rebooked once, by its series")
-    if sorted(body.seats) != sorted(ticket.number for ticket in registration.active_seats()):
+    if sorted(body.seats) != sorted(ticket.number for ticket in registration.active_tickets()):
         return refused(Refusal.VERSION_CONFLICT, "its seats have changed")
     if registration.checked_in():
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be rebooked")
     event, after = context.event, next_version(context, registration)
-    hand_over_seats(event, after, body.to, body.seats)
+    hand_over_tickets(event, after, body.to, body.seats)
     if context.has(Fix.TICKETS_MOVE_WHOLE):
         after.seats = tuple(
             replace(ticket, rebooked=True) if ticket.active and not ticket.addon else ticket
@@ -54,7 +54,7 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
     return accepted(context.fact(kind, after, reason=DATE_CHANGED))
 
 
-def hand_over_seats(event: Event, after: Registration, to: str, numbers: Sequence[int]) -> Handover:
+def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Sequence[int]) -> Handover:
     """End these tickets in `after`, and remove their prices and money from its account."""
     settle(event, after)
     books, tickets = bookkeeper_of(after), {ticket.number: ticket for ticket in after.seats}
@@ -126,7 +126,7 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
     if not _is_consistent(body, registration):
         return refused(Refusal.UNKNOWN_SEAT, "the handover is not for these seats")
     event, after = context.event, next_version(context, registration)
-    after.seats = tuple(_joined_seat(ticket, body) for ticket in after.seats)
+    after.seats = tuple(_joined_ticket(ticket, body) for ticket in after.seats)
     books = bookkeeper_of(after)
     books.take_over(handover, body.seats)
     books.test_payments += body.test_payments or ()
@@ -143,7 +143,7 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
         after.booking = UNSET if is_held else after.booking  # so that it can be rebooked again
     elif is_held and (body.confirm or hold_s(context.event_state, after) is None):
         kind, after.status = FactKind.REGISTRATION_CONFIRMED, RegistrationStatus.CONFIRMED
-        after.set_seats(
+        after.set_tickets(
             tuple(ticket if ticket.held_until_ms is None else granted_addon(ticket) for ticket in after.seats)
         )
     elif is_held:
@@ -156,7 +156,7 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
     return accepted(context.fact(kind, after, reason=reason))
 
 
-def _joined_seat(ticket: Ticket, body: JoinOccurrence) -> Ticket:
+def _joined_ticket(ticket: Ticket, body: JoinOccurrence) -> Ticket:
     if ticket.number not in body.seats:
         return ticket
     index = body.seats.index(ticket.number)

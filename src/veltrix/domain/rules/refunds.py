@@ -25,7 +25,7 @@ from veltrix.domain.commands import (
     RefundDay,
     ReturnMoney,
 )
-from veltrix.domain.events.event import Event, EventStatus, Told
+from veltrix.domain.events.event import Event, EventStatus, SeriesAnnouncement
 from veltrix.domain.facts import (
     AFTER_RESTORE,
     CHARGEBACK,
@@ -124,7 +124,9 @@ def _reason(event: Event, body: ReturnMoney, after: Registration) -> str:
         return KEPT_TOGETHER if body.told else MONEY_KEPT
     series, books = event.spec.series, bookkeeper_of(after)
     is_announced = body.told or (
-        event.status is EventStatus.CANCELLED and series is not None and series.told is Told.REFUNDS
+        event.status is EventStatus.CANCELLED
+        and series is not None
+        and series.told is SeriesAnnouncement.REFUNDS
     )
     organizer_sends = any(key.pot is Pot.OWED and not books.is_online(key) for key in books.funds)
     return REFUND_OWED if organizer_sends and not is_announced else MONEY_RETURNS
@@ -447,7 +449,7 @@ def _lower_price(after: Registration, number: int, parts: Sequence[Funds]) -> No
     """
     refunded_minor = sum(part.amount_minor for part in parts if part.pot is Pot.PRICE)
     waived_minor = min(refunded_minor, max(0, after.total_minor() - after.spendable_minor()))
-    after.set_seats(
+    after.set_tickets(
         tuple(
             replace(ticket, price_minor=max(0, ticket.price_minor - waived_minor))
             if ticket.number == number and ticket.has_place

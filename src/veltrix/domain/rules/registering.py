@@ -27,8 +27,8 @@ from veltrix.domain.money.pricing import (
     TicketChoice,
     price_lines,
     price_with,
-    seats_across_steps,
     steps_with_room,
+    ticket_types_across_steps,
 )
 from veltrix.domain.money.refunds import promised_now
 from veltrix.domain.money.unpaid import priced_tickets
@@ -67,8 +67,8 @@ from veltrix.domain.rules.admission import (
     waitlist_refusal,
 )
 from veltrix.domain.rules.context import Context, accepted, by_device, refused
-from veltrix.domain.rules.lookup import addon_seats, next_version, payment_of
-from veltrix.domain.rules.seats.assigning import note_wishes
+from veltrix.domain.rules.lookup import active_addons, next_version, payment_of
+from veltrix.domain.rules.seats.assigning import record_requested_seats
 from veltrix.domain.rules.slots.choosing import ordered_slot, ticket_kinds, with_chosen_slots
 from veltrix.domain.rules_versions import Fix
 from veltrix.domain.waitlist_promotion import can_seat, could_ever_fit, give_seats
@@ -123,21 +123,21 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         or payment_method_refusal(context, body)
     )
     event = context.event_state
-    if refusal is None and event.event.has_pending_draw and _is_stranger(context, body):
-        return _enter(context, body)
+    if refusal is None and event.event.has_pending_draw and _is_subject_to_selection(context, body):
+        return _enter_draw(context, body)
     if refusal := refusal or person_limit_refusal(context, body.person, len(body.categories), replaced):
         return _record_refusal(context, body, refusal)
     is_seated = can_seat(event, event.need_of(ticket_kinds(body)))
     if not is_seated and (refusal := _price_step_refusal(context, body) or _waitlist_refusal(context, body)):
         return _record_refusal(context, body, refusal)
     status = RegistrationStatus.CONFIRMED if is_seated else RegistrationStatus.WAITLISTED
-    registration = _with_seats(context, body, status)
+    registration = _build_registration(context, body, status)
     if refusal := _total_refusal(body, registration) or (
         _appointment_refusal(context, registration) if body.device else None
     ):
         return _record_refusal(context, body, refusal)
     if _must_apply(context, body):
-        return _apply(context, body, registration)
+        return _create_application(context, body, registration)
     if _is_for_series(body) and (refusal := _bank_transfer_refusal(context, body, registration)):
         return _record_refusal(context, body, refusal)
     if body.origin is not UNSET and (refusal := _limit_unpaid(context, body, registration)):
@@ -145,7 +145,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
     if not is_seated:
         return accepted(context.fact(FactKind.REGISTRATION_WAITLISTED, registration))
     if body.spots is not UNSET:
-        note_wishes(event, registration, body.spots)
+        record_requested_seats(event, registration, body.spots)
     if is_paid_to_organizer(context, body):
         _receive_total(context, registration, body.paid_by or MoneySource.BY_HAND)
     give_seats(event, registration, context.now_ms, has_waited=False)
@@ -179,16 +179,16 @@ def _receive_total(context: Context, registration: Registration, source: MoneySo
         registration.account = books.account()
 
 
-def _is_stranger(context: Context, body: Register) -> bool:
+def _is_subject_to_selection(context: Context, body: Register) -> bool:
     """Whether approvals and draws apply. People whom the organizer adds or invites are exempt."""
     return context.enforces(Policy.SELECTION) and body.invitation is UNSET
 
 
 def _must_apply(context: Context, body: Register) -> bool:
-    return context.event.spec.needs_approval_for(body.categories) and _is_stranger(context, body)
+    return context.event.spec.needs_approval_for(body.categories) and _is_subject_to_selection(context, body)
 
 
-def _enter(context: Context, body: Register) -> Decided:
+def _enter_draw(context: Context, body: Register) -> Decided:
     """Create a draw entry (`draws/`).
 
     While the draw is open, an entry counts only once it is verified. A late entry is subject to the usual
@@ -200,7 +200,7 @@ def _enter(context: Context, body: Register) -> Decided:
         event.event.draw_phase(context.now_ms) is not DrawPhase.OPEN,
     )
     status = RegistrationStatus.CONFIRMED if can_seat(event, need) else RegistrationStatus.WAITLISTED
-    registration = _with_seats(context, body, status)  # so its add-ons show what is available
+    registration = _build_registration(context, body, status)  # so its add-ons show what is available
     refusal = _total_refusal(body, registration)
     if is_late:
         refusal = refusal or person_limit_refusal(context, body.person, len(body.categories))
@@ -217,7 +217,7 @@ def _enter(context: Context, body: Register) -> Decided:
     return accepted(context.fact(kind, registration))
 
 
-def _apply(context: Context, body: Register, registration: Registration) -> Decided:
+def _create_application(context: Context, body: Register, registration: Registration) -> Decided:
     """Turn a new registration into an application, which keeps its prices and refund terms."""
     if refusal := second_application_refusal(context, body.person):
         return _record_refusal(context, body, refusal)
@@ -244,7 +244,7 @@ def _price_step_refusal(context: Context, body: Register) -> Decided | None:
         return None
     event, spec = context.event_state, context.event.spec
     code = None if body.access_code is None else find_code(spec, body.access_code)
-    type_keys = seats_across_steps(spec, body.categories, context.now_ms, event.free_seats(), code)
+    type_keys = ticket_types_across_steps(spec, body.categories, context.now_ms, event.free_seats(), code)
     if tuple(type_keys) == body.categories:
         return None
     return refused(Refusal.PRICE_REFUSED, "there are not enough tickets left at this price")
@@ -322,7 +322,7 @@ def _new_registration(
     return registration
 
 
-def _with_seats(context: Context, body: Register, status: RegistrationStatus) -> Registration:
+def _build_registration(context: Context, body: Register, status: RegistrationStatus) -> Registration:
     """A new registration with its tickets, add-ons, prices and payment terms."""
     spec = context.event.spec
     registration = _new_registration(context, body, status, _tickets(context, body))
@@ -419,7 +419,7 @@ def _apply_discounts(
     context: Context, body: Register, code: AccessCode | None, registration: Registration
 ) -> None:
     """Lower the prices to those of `price_lines`. Stated prices stay, and so do free visits of a pass."""
-    attendees = [[ticket, *addon_seats(registration, ticket.number)] for ticket in registration.tickets()]
+    attendees = [[ticket, *active_addons(registration, ticket.number)] for ticket in registration.tickets()]
     choices = [
         TicketChoice(ticket.category, tuple(addon.category for addon in addons), ticket.price_minor)
         for ticket, *addons in attendees

@@ -39,7 +39,7 @@ def invoice_range(restored_ms: int) -> str:
     return f"{name}-"
 
 
-def seats_to_skip(since_ms: int, restored_ms: int, skipped_before: int) -> int:
+def ticket_numbers_to_skip(since_ms: int, restored_ms: int, skipped_before: int) -> int:
     """Return an upper bound on the tickets sold since the event's creation or its last restore.
 
     The number grows with time, so a second restore of the same backup also skips the sales after the first.

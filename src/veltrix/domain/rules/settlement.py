@@ -25,7 +25,7 @@ from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.granting import readmit
 from veltrix.domain.rules.lookup import is_addon_to, next_version
 from veltrix.domain.rules_versions import Fix
-from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
+from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
 from veltrix.domain.waitlist_promotion import can_seat, has_room, must_queue, take_seats
 
 
@@ -53,7 +53,7 @@ def settle_payment(context: Context, after: Registration, amount_minor: int, per
 def confirm_if_paid(context: Context, after: Registration, reason: str | None = None) -> list[Fact]:
     """The additional fact that confirms a hold, if a change of its seats or prices has left it paid.
     Tickets for cancelled days must be cancelled first."""
-    if not is_paid_hold(after) or seats_on_cancelled_days(context.event.spec, after):
+    if not is_paid_hold(after) or tickets_on_cancelled_days(context.event.spec, after):
         return []
     confirmed = next_version(context, after, status=RegistrationStatus.CONFIRMED)
     grant_paid_addons(context, confirmed)
@@ -91,7 +91,7 @@ def waive_shortfall(after: Registration) -> None:
     )
     unpaid = [(ticket.number, max(0, ticket.price_minor - paid[ticket.number])) for ticket in tickets]
     waived = dict(in_turn(shortfall_minor, unpaid))
-    after.set_seats(
+    after.set_tickets(
         tuple(
             replace(ticket, price_minor=ticket.price_minor - waived.get(ticket.number, 0))
             for ticket in after.seats
@@ -120,7 +120,7 @@ def _reinstate(context: Context, after: Registration) -> None:
     """Confirm the tickets of an expired registration, without fees. Its add-ons need free seats again."""
     if after.account is not UNSET:
         books, tickets = Bookkeeper(after.account), {ticket.number for ticket in after.tickets()}
-        for part in after.account.undecided_of_others({ticket.number for ticket in after.active_seats()}):
+        for part in after.account.undecided_of_others({ticket.number for ticket in after.active_tickets()}):
             position, ticket_number = position_of(part), part.seat if part.seat in tickets else 0
             books.move(position, position._replace(pot=Pot.UNASSIGNED, seat=ticket_number), part.amount_minor)
         after.account = books.account()
@@ -149,7 +149,7 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
                 take_seats(free, context.event_state.need_of((ticket.kind,)))
             tickets[index] = granted_addon(ticket)
             spare_minor -= ticket.price_minor
-    after.set_seats(tuple(tickets))
+    after.set_tickets(tuple(tickets))
 
 
 def _can_reinstate_addon(

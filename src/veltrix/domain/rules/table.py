@@ -35,7 +35,7 @@ from veltrix.domain.rules.bridge.commands import for_current_rules
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.draws import drawing, verification
 from veltrix.domain.rules.rule_set import RuleSet, Steps
-from veltrix.domain.rules.seats.changing import change_spots
+from veltrix.domain.rules.seats.changing import change_seats
 from veltrix.domain.rules_versions import NEW_COMMANDS, Fix
 
 
@@ -74,7 +74,7 @@ _STEPS: Final[Steps] = {
     commands.ChooseAddOn: addons.choose_addon,
     commands.Cancel: cancelling.cancel,
     commands.Move: changing.move,
-    commands.ChangeSeats: change_spots,
+    commands.ChangeSeats: change_seats,
     commands.AddTicket: changing.add_ticket,
     commands.ChangeAnswers: changing.change_answers,
     commands.Transfer: transfers.transfer,
@@ -102,7 +102,7 @@ _STEPS: Final[Steps] = {
     commands.ReturnVisit: passes.return_visit,
     commands.CorrectPass: passes.correct_pass,
     commands.Withdraw: passes.withdraw,
-    commands.EndTestMode: test_mode.end_practice,
+    commands.EndTestMode: test_mode.end_test_mode,
     commands.ErasePerson: erasure.erase_person,
     commands.RemoveAttendee: erasure.remove_attendee,
     commands.AttributeKey: erasure.attribute_key,

@@ -22,22 +22,22 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_registration, next_version, payment_of
 
 
-def end_practice(context: Context, body: EndTestMode) -> Decided:
+def end_test_mode(context: Context, body: EndTestMode) -> Decided:
     """Delete a test-mode registration, which frees its seats. Nobody is notified."""
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer ends practice")
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
-    if not registration.is_practice:
+    if not registration.is_test_mode:
         return accepted()
     after = next_version(context, registration, status=RegistrationStatus.DELETED, hold_deadline_ms=None)
     return accepted(context.fact(FactKind.REGISTRATION_DELETED, after))
 
 
-def practice_refusal(registration: Registration, *, practice: bool) -> Decided | None:
+def payment_mode_refusal(registration: Registration, *, practice: bool) -> Decided | None:
     """Refuse a real payment for test tickets, and a test-mode payment for real tickets."""
-    if practice == registration.is_practice:
+    if practice == registration.is_test_mode:
         return None
     if not practice:
         return refused(Refusal.PAYMENT_REFUSED, "the tickets are for practice, and take no real money")
@@ -47,7 +47,7 @@ def practice_refusal(registration: Registration, *, practice: bool) -> Decided |
     return None
 
 
-def drop_practice_money(context: Context, after: Registration) -> None:
+def drop_test_mode_money(context: Context, after: Registration) -> None:
     """Make a test-mode registration a real, unpaid one, because real money arrives for it."""
     after.payment = replace(payment_of(after), practice=UNSET)
     after.seats = tuple(

@@ -13,7 +13,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.money.invoicing import passed_seats
+from veltrix.domain.money.invoicing import transferred_ticket_numbers
 from veltrix.domain.orders.registration import SEATED, MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.lookup import payment_of
@@ -43,7 +43,7 @@ def passed_on_from(
                 yield from passed_on_from(event, recipient, depth + 1)
 
 
-def excluded_seats(origin: Registration, body: RecordPayment) -> tuple[int, ...]:
+def excluded_tickets(origin: Registration, body: RecordPayment) -> tuple[int, ...]:
     """Return the transferred tickets that this payment does not cover.
 
     Online payments cover only their checkout.
@@ -52,7 +52,7 @@ def excluded_seats(origin: Registration, body: RecordPayment) -> tuple[int, ...]
         return ()
     checkout = payment_of(origin).opened
     if checkout is UNSET or checkout.id != body.question:
-        return tuple(passed_seats(origin))
+        return tuple(transferred_ticket_numbers(origin))
     return checkout.not_for or ()
 
 
@@ -84,7 +84,7 @@ def _payable_minor(context: Context, registration: Registration) -> int:
     paid_minor = registration.spendable_minor()
     if registration.status in SEATED:
         return max(0, registration.total_minor() - paid_minor)
-    price_minor = sum(ticket.price_minor for ticket in registration.active_seats())
+    price_minor = sum(ticket.price_minor for ticket in registration.active_tickets())
     is_waitlisted = registration.status is RegistrationStatus.WAITLISTED
     if is_waitlisted or can_reinstate(context, registration, registration.person, price_minor):
         return max(0, price_minor - paid_minor)

@@ -38,12 +38,12 @@ from veltrix.domain.rules.billing import is_invoiced
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import has_passed
 from veltrix.domain.rules.lookup import (
-    addon_seats,
+    active_addons,
     find_active_registration,
     find_any_registration,
     link_covers,
     next_version,
-    seats_with,
+    tickets_with,
 )
 from veltrix.domain.rules.settlement import confirm_if_paid, is_paid_hold
 from veltrix.domain.rules_versions import Fix
@@ -116,7 +116,7 @@ def _transferred(context: Context, body: Transfer, before: Registration, after: 
 def _change_attendee(context: Context, body: Transfer, registration: Registration, ticket: Ticket) -> Decided:
     """Give a ticket to another attendee within its registration."""
     changed = replace(_with_next_holder(context, ticket), box=body.box, person=body.person, claimed=UNSET)
-    after = next_version(context, registration, seats=seats_with(registration, changed))
+    after = next_version(context, registration, seats=tickets_with(registration, changed))
     return accepted(_transferred(context, body, registration, after))
 
 
@@ -145,12 +145,12 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
 
 def _split_off(context: Context, body: Transfer, registration: Registration, ticket: Ticket) -> Decided:
     """Make a registration of its own from a ticket and its add-ons, with their prices and money."""
-    tickets = [ticket, *addon_seats(registration, ticket.number)]
+    tickets = [ticket, *active_addons(registration, ticket.number)]
     new_numbers = {
         ticket.number: number for number, ticket in enumerate(tickets, context.event_state.next_seat)
     }
     remaining = next_version(context, registration)
-    remaining.set_seats(
+    remaining.set_tickets(
         tuple(
             replace(ticket, active=False, passed_on=True) if ticket.number in new_numbers else ticket
             for ticket in registration.seats
@@ -173,8 +173,10 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
     )
     # Its id is the same as that of a registration that a restore has lost.
     received.holder, received.holder_skips = next_holder(0, UNSET, context.event_state.counters.holder_floor)
-    received.set_seats(
-        tuple(_received_seat(item, new_numbers[item.number], new_numbers[ticket.number]) for item in tickets)
+    received.set_tickets(
+        tuple(
+            _received_ticket(item, new_numbers[item.number], new_numbers[ticket.number]) for item in tickets
+        )
     )
     if not remaining.tickets():
         remaining.status, remaining.hold_deadline_ms = RegistrationStatus.CANCELLED, None
@@ -191,7 +193,7 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
     )
 
 
-def _received_seat(ticket: Ticket, number: int, ticket_number: int) -> Ticket:
+def _received_ticket(ticket: Ticket, number: int, ticket_number: int) -> Ticket:
     addon = UNSET if ticket.addon is UNSET else replace(ticket.addon, ticket=ticket_number)
     return replace(
         ticket,
@@ -295,7 +297,7 @@ def _correct_address(context: Context, body: Transfer) -> Decided:
     after.corrected = (*(registration.corrected or ()), after.holder)
     is_obsolete = body.follows and has_passed(context.event, context.now_ms)
     mailed = [] if is_obsolete else registration.mailed_tickets()
-    after.seats = tuple(_corrected_seat(context, ticket, mailed) for ticket in registration.seats)
+    after.seats = tuple(_corrected_ticket(context, ticket, mailed) for ticket in registration.seats)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=ADDRESS_CORRECTED)
     fact.previous = registration
     return accepted(fact)
@@ -325,7 +327,7 @@ def _correct_former_holder(context: Context, body: Transfer) -> Decided:
     return accepted(fact)
 
 
-def _corrected_seat(context: Context, ticket: Ticket, mailed: Sequence[Ticket]) -> Ticket:
+def _corrected_ticket(context: Context, ticket: Ticket, mailed: Sequence[Ticket]) -> Ticket:
     """Return the ticket after an address correction.
 
     An unused, unclaimed ticket gets a new link and code. Another attendee's ticket gets only a new code, and

@@ -166,7 +166,7 @@ class HallError(ValueError):
         return Fault("hall", self.code, {"line": self.line, "row": self.row, "given": self.value})
 
 
-def split_spot(key: str) -> tuple[str, str, str]:
+def split_seat_key(key: str) -> tuple[str, str, str]:
     """Split a seat's key into section, row and number."""
     section, row, number = key.rsplit("/", 2)
     return section, row, number

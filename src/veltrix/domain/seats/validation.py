@@ -41,21 +41,21 @@ def check_hall(spec: EventSpec) -> Iterator[Fault]:
             yield Fault(f"categories.{ticket_type.key}.pools", "hall_pools")
 
 
-def check_taken_spots(
+def check_taken_seats(
     old: EventSpec, new: EventSpec, seats: Collection[str], taken: Mapping[str, int]
 ) -> list[Fault]:
     """Check that every taken seat stays in its pool, and that no pool with sales gains reserved seating."""
     if old.hall == new.hall:
         return []
     before, after = hall_of(old) or Hall(()), hall_of(new) or Hall(())
-    if seat := _lost_spot(before, after, seats):
+    if seat := _first_removed_seat(before, after, seats):
         row = f"{seat.row} ({seat.section})" if seat.section else seat.row
         return [Fault("hall", "hall_seat_taken", {"row": row, "given": seat.number})]
     gained = (pool for pool in after.capacities if pool not in before.capacities and taken.get(pool))
     return [Fault("hall", "hall_after_sale", {"given": pool}) for pool in gained]
 
 
-def _lost_spot(before: Hall, after: Hall, seats: Collection[str]) -> Seat | None:
+def _first_removed_seat(before: Hall, after: Hall, seats: Collection[str]) -> Seat | None:
     """The first of these seats, or of their companion seats, that the new plan takes away."""
     for key, seat in before.spots.items():
         if key in seats and not after.offers(key, seat.pool):

@@ -8,7 +8,7 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import EventSpec, PoolSpec
 from veltrix.domain.facts import DAYS_CANCELLED, SLOT_CANCELLED
 from veltrix.domain.orders.registration import Registration, Ticket
-from veltrix.domain.slots.schedule import closed_slots, seats_in_slots
+from veltrix.domain.slots.schedule import closed_slots, tickets_in_slots
 
 
 def with_lifted_day_limits(spec: EventSpec) -> EventSpec:
@@ -32,32 +32,32 @@ def with_lifted_day_limits(spec: EventSpec) -> EventSpec:
     return replace(spec, pools=tuple(lifted(pool) if pool.key in cancelled else pool for pool in spec.pools))
 
 
-def seats_on_cancelled_days(spec: EventSpec, registration: Registration) -> set[int]:
+def tickets_on_cancelled_days(spec: EventSpec, registration: Registration) -> set[int]:
     """The numbers of the unused day tickets whose days are all cancelled, and of their add-ons."""
-    return _seats_only_on(spec, registration, {day.key for day in spec.days if day.cancelled})
+    return _tickets_only_on(spec, registration, {day.key for day in spec.days if day.cancelled})
 
 
-def seats_on_refunded_days(spec: EventSpec, registration: Registration) -> set[int]:
+def tickets_on_refunded_days(spec: EventSpec, registration: Registration) -> set[int]:
     """Like `tickets_on_cancelled_days`, but count only the days that were cancelled with a refund."""
-    return _seats_only_on(spec, registration, {day.key for day in spec.days if day.refund})
+    return _tickets_only_on(spec, registration, {day.key for day in spec.days if day.refund})
 
 
 def called_off_reason(spec: EventSpec, registration: Registration, numbers: set[int]) -> str | None:
     """Return the cancellation reason if the slots or the days of all these tickets were cancelled."""
-    if seats_in_slots(registration, closed_slots(spec, registration)) >= numbers:
+    if tickets_in_slots(registration, closed_slots(spec, registration)) >= numbers:
         return SLOT_CANCELLED
-    if seats_on_cancelled_days(spec, registration) >= numbers:
+    if tickets_on_cancelled_days(spec, registration) >= numbers:
         return DAYS_CANCELLED
     return None
 
 
-def _seats_only_on(spec: EventSpec, registration: Registration, days: set[str]) -> set[int]:
+def _tickets_only_on(spec: EventSpec, registration: Registration, days: set[str]) -> set[int]:
     if not days:
         return set()
     tickets = {ticket.number for ticket in registration.tickets() if _is_only_for(spec, ticket, days)}
     return tickets | {
         ticket.number
-        for ticket in registration.active_seats()
+        for ticket in registration.active_tickets()
         if ticket.addon and ticket.addon.ticket in tickets
     }
 

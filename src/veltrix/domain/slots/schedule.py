@@ -121,7 +121,7 @@ def admissions(spec: EventSpec, door: CheckInList, registration: Registration, t
     return None if is_other_day else door.times
 
 
-def category_days(spec: EventSpec, ticket_type: TicketType | None) -> list[Day] | None:
+def ticket_type_days(spec: EventSpec, ticket_type: TicketType | None) -> list[Day] | None:
     """The days that admit a ticket with any add-ons, cancelled days too. None if days do not limit it."""
     if (
         not ticket_type
@@ -138,7 +138,7 @@ def category_days(spec: EventSpec, ticket_type: TicketType | None) -> list[Day] 
 
 def has_no_day_left(spec: EventSpec, ticket_type: TicketType, now_ms: int) -> bool:
     """Whether the event goes on, but on no day of this ticket."""
-    days, coming = category_days(spec, ticket_type), spec.coming_days(now_ms)
+    days, coming = ticket_type_days(spec, ticket_type), spec.coming_days(now_ms)
     return days is not None and bool(coming) and set(coming).isdisjoint(days)
 
 
@@ -148,7 +148,7 @@ def overlapping_slots(spec: EventSpec, registration: Registration, ticket: Ticke
         return []
     others = (
         find_slot(spec, other.slot)
-        for other in registration.active_seats()
+        for other in registration.active_tickets()
         if other.addon and other.addon.ticket == ticket.addon.ticket and other.number != ticket.number
     )
     return [slot for slot in others if slot and slot.overlaps(own_slot)]
@@ -160,9 +160,9 @@ def closed_slots(spec: EventSpec, registration: Registration) -> set[str]:
     return {slot.key for slot in slots if slot and slot.is_closed}
 
 
-def seats_in_slots(registration: Registration, slots: Collection[str]) -> set[int]:
+def tickets_in_slots(registration: Registration, slots: Collection[str]) -> set[int]:
     """Return the numbers of the active tickets and add-ons in these slots, and of those tickets' add-ons."""
-    tickets = registration.active_seats()
+    tickets = registration.active_tickets()
     numbers = {ticket.number for ticket in tickets if ticket.slot in slots}
     return numbers | {ticket.number for ticket in tickets if ticket.addon and ticket.addon.ticket in numbers}
 

@@ -51,7 +51,7 @@ def _last_end(spec: EventSpec, period: Day | EventSpec, day: str | None) -> str:
 
 def has_only_slots(spec: EventSpec) -> bool:
     """Whether every ticket is valid only for its slots, so that the event's own times concern no ticket."""
-    timed = spec.timed_categories
+    timed = spec.timed_ticket_types
     return all(
         ticket_type.key in timed
         or ticket_type.valid_days == ()

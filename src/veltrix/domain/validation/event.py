@@ -50,7 +50,7 @@ _HTTPS_URL = re.compile(r'https://[\w-]+(?:\.[\w-]+)*(?::\d{1,5})?(?:[/?#][^\s"<
 _CURRENCY = re.compile(r"[A-Z]{3}")
 # Names of the zone database that are no place: the machine's own zone, and clocks that count leap seconds.
 _NO_PLACE = re.compile(r"localtime$|posixrules$|Factory$|posix/|right/")
-_OF_THE_MACHINE = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EIO)
+_SYSTEM_ERRORS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EIO)
 _INSTANT_MAX_MS = 253_402_300_799_999
 """The end of the year 9999: what ISO 8601 and RFC 3339 can write."""
 
@@ -163,7 +163,7 @@ def is_time_zone(name: str) -> bool:
             return False
         ZoneInfo(name)
     except (ValueError, OSError, KeyError) as error:
-        if isinstance(error, OSError) and error.errno in _OF_THE_MACHINE:
+        if isinstance(error, OSError) and error.errno in _SYSTEM_ERRORS:
             raise  # the zone may exist
         return False
     return True
@@ -192,7 +192,7 @@ def _check_days(spec: EventSpec) -> Iterator[Fault]:
         yield Fault("days", "many_entries", {"count": len(days), "most": limits.EVENT_DAYS_MAX})
     if len({day.key for day in days}) != len(days):
         yield Fault("days", "day_twice")
-    if spec.series is not None or spec.sells_cards:
+    if spec.series is not None or spec.sells_passes:
         yield Fault("days", "days_in_series")
     faults = []
     for index, day in enumerate(days):
@@ -263,10 +263,10 @@ def _check_capacity(spec: EventSpec, pools_most: int) -> Iterator[Fault]:
     if len({ticket_type.key for ticket_type in spec.categories}) != len(spec.categories):
         yield Fault("categories", "category_twice")
     for ticket_type in spec.categories:
-        yield from _check_category(ticket_type, keys, pools_most)
+        yield from _check_ticket_type(ticket_type, keys, pools_most)
 
 
-def _check_category(ticket_type: TicketType, pools: set[str], pools_most: int) -> Iterator[Fault]:
+def _check_ticket_type(ticket_type: TicketType, pools: set[str], pools_most: int) -> Iterator[Fault]:
     name = f"categories.{ticket_type.key}"
     if not _KEY.fullmatch(ticket_type.key):
         yield Fault("categories", "invalid_key", {"given": ticket_type.key})
@@ -289,10 +289,10 @@ def _check_category(ticket_type: TicketType, pools: set[str], pools_most: int) -
     if ticket_type.window is not None:
         yield from _check_window(f"{name}.window", ticket_type.window)
     if ticket_type.card is not None:
-        yield from _check_card(f"{name}.card", ticket_type)
+        yield from _check_pass(f"{name}.card", ticket_type)
 
 
-def _check_card(name: str, ticket_type: TicketType) -> Iterator[Fault]:
+def _check_pass(name: str, ticket_type: TicketType) -> Iterator[Fault]:
     terms = ticket_type.card
     assert terms is not None, "only passes are checked"
     if ticket_type.addon_to is not None:
@@ -482,7 +482,7 @@ def _check_draw(spec: EventSpec) -> Iterator[Fault]:
         yield Fault("draw", "draw_with_slots")
     if spec.invited_only:
         yield Fault("draw", "draw_invited_only")
-    if spec.series is not None or spec.sells_cards:
+    if spec.series is not None or spec.sells_passes:
         yield Fault("draw", "draw_in_series")
     steps = ((spec.category(later.after), later) for later in spec.categories if later.after is not None)
     if any(earlier and not set(earlier.pools) <= set(later.pools) for earlier, later in steps):

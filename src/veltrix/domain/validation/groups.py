@@ -10,7 +10,7 @@ from veltrix.domain.events.faults import Fault
 
 def check_admits(spec: EventSpec) -> Iterator[Fault]:
     max_people = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
-    for_attendees = spec.timed_categories.union(
+    for_attendees = spec.timed_ticket_types.union(
         *(question.asked_with for question in spec.form.questions),
         *(ticket_type.addon_to or () for ticket_type in spec.categories),
     )

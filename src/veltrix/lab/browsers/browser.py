@@ -22,13 +22,13 @@ PATIENCE_S: Final = 900.0
 """How long people stay on pages that tell them to wait."""
 _REDIRECTS_MAX: Final = 10
 _REDIRECTS: Final = frozenset({301, 302, 303, 307, 308})
-_FORM_AGAIN: Final = frozenset({409, 422})
+_FORM_ERROR_STATUSES: Final = frozenset({409, 422})
 _NAVIGATION: Final = (
     "Accept: text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,image/webp,*/*;q=0.8\r\n"
     "Sec-Fetch-Mode: navigate\r\nSec-Fetch-Dest: document\r\n"
 )
 _FORM: Final = "Content-Type: application/x-www-form-urlencoded\r\n"
-_ANYTHING: Final = "Accept: */*\r\n"
+_ACCEPT_ANY: Final = "Accept: */*\r\n"
 _STREAM: Final = "Accept: text/event-stream\r\nCache-Control: no-cache\r\n"
 
 
@@ -90,10 +90,10 @@ class Browser:
         if site.network.is_forwarded:
             self._headers += f"X-Forwarded-For: {site.network.address(person)}\r\n"
         self._connection: Connection | None = None
-        self._connected = 0
+        self._connection_count = 0
         self._cookies: dict[str, tuple[str, str]] = {}
         self._files: set[str] = set()
-        self._validated: tuple[bytes, Page] | None = None
+        self._cached_page: tuple[bytes, Page] | None = None
 
     async def open(self, step: Step, address: str, form: str | None = None, headers: str = "") -> Page | None:
         """Go to an address, or post a form to it. Returns None if that leads to another site."""
@@ -116,14 +116,14 @@ class Browser:
 
     async def reload(self) -> Page | None:
         """Reload the current page."""
-        condition = f"If-None-Match: {self._validated[0].decode()}\r\n" if self._validated else ""
+        condition = f"If-None-Match: {self._cached_page[0].decode()}\r\n" if self._cached_page else ""
         return await self.open(Step.RELOAD, self.address, headers="Cache-Control: max-age=0\r\n" + condition)
 
     async def fetch(
         self, step: Step, address: str, headers: str = "", form: str | None = None, language: str = ""
     ) -> Response:
         """Make a script's request, which may name another `language` than the browser's."""
-        return await self.request(step, address, _ANYTHING + headers, form, language)
+        return await self.request(step, address, _ACCEPT_ANY + headers, form, language)
 
     async def listen(self, step: Step, address: str) -> Response:
         """Open an `EventSource`. It ends with the next request."""
@@ -139,7 +139,7 @@ class Browser:
         missing = [address for address in addresses if address not in self._files]
         if missing:
             for address, response in zip(
-                missing, await self._exchange(step, missing, _ANYTHING), strict=True
+                missing, await self._exchange(step, missing, _ACCEPT_ANY), strict=True
             ):
                 if response.status != 200:
                     raise ErrorPage(f"{address.partition('?')[0]}: {response.status}")
@@ -171,12 +171,12 @@ class Browser:
 
     async def _show(self, step: Step, response: Response) -> Page:
         headers, self.shown_ns = response.headers, time.monotonic_ns()
-        if response.status == 304 and self._validated is not None:
-            return self._validated[1]
-        if response.status != 200 and response.status not in _FORM_AGAIN:
+        if response.status == 304 and self._cached_page is not None:
+            return self._cached_page[1]
+        if response.status != 200 and response.status not in _FORM_ERROR_STATUSES:
             raise ErrorPage(f"{step}: {response.status}")
         page = _page_of(response)
-        self._validated = (headers[b"etag"], page) if b"etag" in headers else None
+        self._cached_page = (headers[b"etag"], page) if b"etag" in headers else None
         await self.load_files(Step.OWN_FILES if step in _AFTER_ORDER else Step.FILES, page.files)
         return page
 
@@ -197,8 +197,10 @@ class Browser:
             is_new = connection is None or not connection.is_free
             if connection is None or is_new:
                 self.close()
-                self._connected += 1
-                connection = self._connection = await site.network.connect(self._person, self._connected)
+                self._connection_count += 1
+                connection = self._connection = await site.network.connect(
+                    self._person, self._connection_count
+                )
             requests = [
                 f"{method} {address} HTTP/1.1\r\n{common}{self._cookie_header(address)}{end}"
                 for address in addresses[answered:]
@@ -208,7 +210,7 @@ class Browser:
             try:
                 for address in addresses[answered:]:
                     responses.append(response := await connection.response())
-                    self._note(step, method, address, response)
+                    self._record_response(step, method, address, response)
             except ConnectionLost:
                 if connection.has_timed_out or (is_new and len(responses) == answered):
                     raise
@@ -220,7 +222,7 @@ class Browser:
         pairs = [pair for path, pair in self._cookies.values() if address.startswith(path)]
         return f"Cookie: {'; '.join(pairs)}\r\n" if pairs else ""
 
-    def _note(self, step: Step, method: str, address: str, response: Response) -> None:
+    def _record_response(self, step: Step, method: str, address: str, response: Response) -> None:
         if response.headers.get(b"content-type", b"").startswith(b"text/css"):
             self.shown_ns = time.monotonic_ns()
         if self._log is not None:

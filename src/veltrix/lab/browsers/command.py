@@ -33,7 +33,7 @@ from veltrix.lab.load.options import LoadOptions, Payment
 from veltrix.lab.load.platform import LocalPlatform, PlatformError
 from veltrix.lab.load.progress import NoProgress, ProgressBars, ProgressListener
 from veltrix.lab.load.report import LoadReport, figures_of, print_verdict
-from veltrix.lab.load.run import quiet_collector
+from veltrix.lab.load.run import gc_disabled
 
 _TAG_BYTES: Final = 3
 
@@ -44,7 +44,7 @@ def run_browsers(options: BrowserOptions, console: Console) -> int:
         with ExitStack() as stack:
             platform = None
             if not options.load.url:
-                platform = stack.enter_context(_own_platform())
+                platform = stack.enter_context(_temporary_platform())
                 options = replace(options, load=on_platform(options.load, platform, options.payment))
             progress = NoProgress() if options.load.json else stack.enter_context(ProgressBars(console))
             report = run_on_fast_loop(execute(options, progress, platform))
@@ -59,7 +59,7 @@ def run_browsers(options: BrowserOptions, console: Console) -> int:
 
 
 @contextmanager
-def _own_platform() -> Iterator[LocalPlatform]:
+def _temporary_platform() -> Iterator[LocalPlatform]:
     raise_file_limit()
     with ExitStack() as stack:
         # SIGTERM must stop the platform too.
@@ -105,7 +105,7 @@ async def execute(
             meter = Meter(ProcessTree(platform.process.pid), platform.spool, load.telling_s)
         lockstep = Lockstep(meter) if meter is not None and in_lockstep else None
         crowd = Crowd(options, events, resolved_targets, tag, lockstep)
-        with quiet_collector():
+        with gc_disabled():
             began_unix_s, generator_cpu_s = time.time(), time.process_time()
             server_cpu_s = meter.processes.cpu_s() if meter else 0.0
             await crowd.run(progress)
@@ -123,7 +123,7 @@ async def execute(
         ]
     finally:
         await http.close()
-    orders = _orders(load, crowd, checked, events[0].title, tag, generator_cpu_s, began_unix_s)
+    orders = _order_report(load, crowd, checked, events[0].title, tag, generator_cpu_s, began_unix_s)
     return BrowserReport(orders, crowd.visits, crowd.traffic, generator_cpu_s, server)
 
 
@@ -164,7 +164,7 @@ async def _check(
     return history, findings
 
 
-def _orders(
+def _order_report(
     load: LoadOptions,
     crowd: Crowd,
     checked: Sequence[tuple[History, list[Finding]]],
@@ -191,11 +191,11 @@ def _orders(
         scripts=(),
         history=checked[0][0],
         figures=figures_of(attempts, load.late_ms, min(visit.arrived_ns for visit in crowd.visits)),
-        findings=_merged(finding for _, findings in checked for finding in findings),
+        findings=_merge_findings(finding for _, findings in checked for finding in findings),
     )
 
 
-def _merged(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+def _merge_findings(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """Add up the findings of all events."""
     merged: dict[str, Finding] = {}
     for finding in findings:

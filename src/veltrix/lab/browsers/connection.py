@@ -54,7 +54,7 @@ class Connection(asyncio.Protocol):
     def __init__(self) -> None:
         self.is_open = False
         self.has_timed_out = False
-        self.heard_s = 0.0
+        self.last_activity_s = 0.0
         self._transport: asyncio.Transport | None = None
         self._parser: httptools.HttpResponseParser | None = httptools.HttpResponseParser(self)
         self._tally = Tally()
@@ -78,13 +78,13 @@ class Connection(asyncio.Protocol):
     def send(self, requests: bytes, tally: Tally) -> None:
         """Write one or more requests. `tally` counts what is received from now on."""
         assert self._transport is not None
-        self._tally, self._events, self.heard_s = tally, b"", time.monotonic()
+        self._tally, self._events, self.last_activity_s = tally, b"", time.monotonic()
         self._transport.write(requests)
 
     async def response(self) -> Response:
         """Return the next response; a stream as soon as it begins. Raises `ConnectionLost`."""
         while not self._responses:
-            await self._more()
+            await self._wait_for_data()
         return self._responses.popleft()
 
     async def event(self) -> tuple[bytes, bytes]:
@@ -97,7 +97,7 @@ class Connection(asyncio.Protocol):
                 if b"event" in fields:
                     return fields[b"event"], fields.get(b"data", b"")
             elif self._is_streaming:
-                await self._more()
+                await self._wait_for_data()
             else:
                 raise ConnectionLost("the stream ended")
 
@@ -111,7 +111,7 @@ class Connection(asyncio.Protocol):
                 raw.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
             self._transport.abort()
 
-    def _more(self) -> asyncio.Future[None]:
+    def _wait_for_data(self) -> asyncio.Future[None]:
         if not self.is_open:
             raise ConnectionLost(self._reason)
         self._waiter = asyncio.get_running_loop().create_future()
@@ -131,7 +131,7 @@ class Connection(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         assert self._parser is not None
         self._tally.bytes += len(data)
-        self.heard_s = time.monotonic()
+        self.last_activity_s = time.monotonic()
         try:
             self._parser.feed_data(data)
         except httptools.HttpParserError:
@@ -228,7 +228,7 @@ class Network:
             await asyncio.sleep(_SWEEP_S)
             limit_s = time.monotonic() - self._timeout_s
             for connection in self._connections:
-                if connection.heard_s < limit_s and connection.is_waiting:
+                if connection.last_activity_s < limit_s and connection.is_waiting:
                     connection.has_timed_out = True
                     connection.close(f"no answer in {self._timeout_s:g} s")
 

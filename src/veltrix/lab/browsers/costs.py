@@ -74,16 +74,16 @@ class Meter:
         self.processes = processes
         self._spool = spool
         self._timeout_s = timeout_s
-        self._mails_before = self._mails()
+        self._mails_before = self._count_mails()
 
     async def cpu_s(self, mails: int) -> float:
         """Wait for this many new mails or the timeout, then return the server's CPU time."""
         deadline_s = time.monotonic() + self._timeout_s
-        while mails and self._mails() < self._mails_before + mails and time.monotonic() < deadline_s:  # noqa: ASYNC110 - files have no event
+        while mails and self._count_mails() < self._mails_before + mails and time.monotonic() < deadline_s:  # noqa: ASYNC110 - files have no event
             await asyncio.sleep(_POLL_S)
         return self.processes.cpu_s()
 
-    def _mails(self) -> int:
+    def _count_mails(self) -> int:
         return sum(name.endswith(".eml") for name in os.listdir(self._spool)) if self._spool.is_dir() else 0  # noqa: PTH208 - much faster
 
 
@@ -159,10 +159,10 @@ class Lockstep:
     async def measure(self, step: Step, visits: Sequence[Visit]) -> None:
         """Run a step and record its CPU time."""
         before_s = self._meter.processes.cpu_s()
-        await self.take(step)
+        await self.run_step(step)
         self.cpu_s[step] += await self._meter.cpu_s(mails_due(visits)) - before_s
 
-    async def take(self, step: Step) -> None:
+    async def run_step(self, step: Step) -> None:
         """Admit the visitors waiting for a step, and return when all of them have finished it."""
         self._admitted = self._waiting.pop(step)
         self._busy = min(self._at_once, len(self._admitted))

@@ -17,13 +17,13 @@ from veltrix.lab.browsers.browser import Browser, Site, Step
 from veltrix.lab.browsers.connection import ConnectionLost, Network, Tally
 from veltrix.lab.browsers.costs import Lockstep
 from veltrix.lab.browsers.options import BrowserOptions
-from veltrix.lab.browsers.visit import Habits, Visit, Visitor
+from veltrix.lab.browsers.visit import Visit, Visitor, VisitorSettings
 from veltrix.lab.load.client import OPEN_FILE_LIMIT, ClientError, Target, connections_allowed
 from veltrix.lab.load.event import LoadEvent
 from veltrix.lab.load.plan import draw_schedule
 from veltrix.lab.load.progress import REFRESH_S, ProgressListener
 
-LOGGED: Final = 20
+LOGGED_VISITS: Final = 20
 """The number of visits, from the first, that keep a log of their requests."""
 _BACKGROUND_CONNECTIONS: Final = 64
 _SLICE: Final = 200  # people who start before responses are read again
@@ -37,7 +37,7 @@ _LANGUAGES: Final = (
     "es-ES,es;q=0.9,en;q=0.8",
     "ja,en-US;q=0.9,en;q=0.8",
 )
-_OTHER_CATEGORY: Final = 0.25
+_OTHER_TICKET_TYPE_SHARE: Final = 0.25
 
 
 class Crowd:
@@ -60,38 +60,42 @@ class Crowd:
         self.visits = _visits(options, events, len(self._arrivals_ns))
         self.traffic: defaultdict[Step, Tally] = defaultdict(Tally)
         self.network = Network(targets, load.timeout_s)
-        self._wanted = min(load.concurrency or len(self.visits), load.connections or len(self.visits))
-        allowed = connections_allowed(self._wanted + _BACKGROUND_CONNECTIONS, raise_file_limit())
-        self._most = max(1, allowed - _BACKGROUND_CONNECTIONS)
-        if lockstep is not None and self._most < len(self.visits):
+        self._wanted_concurrent = min(
+            load.concurrency or len(self.visits), load.connections or len(self.visits)
+        )
+        allowed = connections_allowed(self._wanted_concurrent + _BACKGROUND_CONNECTIONS, raise_file_limit())
+        self._max_concurrent = max(1, allowed - _BACKGROUND_CONNECTIONS)
+        if lockstep is not None and self._max_concurrent < len(self.visits):
             raise ClientError(f"{len(self.visits):,} people in lockstep need as many connections")
         self._has_waited = False
-        self._is_closed_loop = not (options.over_s or load.open_loop) and self._wanted < len(self.visits)
+        self._is_closed_loop = not (options.over_s or load.open_loop) and self._wanted_concurrent < len(
+            self.visits
+        )
         self._lockstep = lockstep
         host = Target.of(options.proxy or load.url)
         origins = {host.authority, host.host, *(urlsplit(event.url).netloc for event in events)}
         before_request = lockstep.enter if lockstep is not None else None
         self._site = Site(self.network, host.authority, frozenset(origins), before_request, self.traffic)
-        self._background: asyncio.Queue[tuple[Step, str]] = asyncio.Queue(max(1, self._most))
-        self._habits = Habits(
+        self._background: asyncio.Queue[tuple[Step, str]] = asyncio.Queue(max(1, self._max_concurrent))
+        self._habits = VisitorSettings(
             tag,
             Random(f"{load.seed}/{tag}/browsers"),  # noqa: S311 - made-up people and their keys
             options.typing_s,
             load.access_code,
-            self._ask_in_background if lockstep is None else None,
+            self._queue_background_request if lockstep is None else None,
             options.wishes,
             options.pay,
             self._wait_for_all_forms if options.order_together else None,
         )
-        self._without_form = min(self._most, len(self.visits))
+        self._without_form = min(self._max_concurrent, len(self.visits))
         self._all_have_form = asyncio.Event()
         self._done = 0
 
     @property
     def reduced(self) -> str:
         """A note for the report if the open-file limit reduced the concurrency, otherwise ""."""
-        is_limited = self._has_waited and self._most < self._wanted
-        return f"{self._most:,} at a time, {OPEN_FILE_LIMIT}" if is_limited else ""
+        is_limited = self._has_waited and self._max_concurrent < self._wanted_concurrent
+        return f"{self._max_concurrent:,} at a time, {OPEN_FILE_LIMIT}" if is_limited else ""
 
     async def run(self, progress: ProgressListener) -> None:
         """Run all visits to completion."""
@@ -111,7 +115,7 @@ class Crowd:
         progress.reached(self._done)
 
     async def _admit(self, people: asyncio.TaskGroup) -> None:
-        slots, start_ns = asyncio.Semaphore(self._most), time.monotonic_ns()
+        slots, start_ns = asyncio.Semaphore(self._max_concurrent), time.monotonic_ns()
         for visit, offset_ns in zip(self.visits, self._arrivals_ns, strict=True):
             early_s = (start_ns + offset_ns - time.monotonic_ns()) / 1e9
             if early_s > 0 or visit.number % _SLICE == 0:
@@ -140,7 +144,7 @@ class Crowd:
         if self._without_form <= 0:
             self._all_have_form.set()
 
-    def _ask_in_background(self, step: Step, address: str) -> None:
+    def _queue_background_request(self, step: Step, address: str) -> None:
         with suppress(asyncio.QueueFull):
             self._background.put_nowait((step, address))
 
@@ -175,7 +179,7 @@ def _visits(options: BrowserOptions, events: Sequence[LoadEvent], count: int) ->
     visits = []
     for number, party_size in enumerate(random.choices(range(1, len(weights) + 1), weights, k=count)):
         event, offered = events[number % len(events)], ticket_types[number % len(events)]
-        ticket_type = offered[-1] if random.random() < _OTHER_CATEGORY else offered[0]
+        ticket_type = offered[-1] if random.random() < _OTHER_TICKET_TYPE_SHARE else offered[0]
         visit = Visit(
             number,
             event,
@@ -184,6 +188,6 @@ def _visits(options: BrowserOptions, events: Sequence[LoadEvent], count: int) ->
             ticket_type,
             random.random() < options.reloads,
         )
-        visit.log = [] if number < LOGGED else None
+        visit.log = [] if number < LOGGED_VISITS else None
         visits.append(visit)
     return visits

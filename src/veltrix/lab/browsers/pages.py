@@ -101,14 +101,14 @@ class Page:
         return _element(self.html, marker)
 
 
-def decoded(body: bytes, encoding: bytes) -> bytes:
+def decompress(body: bytes, encoding: bytes) -> bytes:
     """Decode a body according to its `Content-Encoding`."""
     return _DECODERS[encoding](body)
 
 
 def read_page(body: bytes, encoding: bytes) -> Page:
     """Decompress and parse a response body."""
-    html = decoded(body, encoding).decode(errors="replace")
+    html = decompress(body, encoding).decode(errors="replace")
     head, _, content = html.partition("</head>")
     language = match[1] if (match := _LANGUAGE.search(head)) else ""
     refresh = None if "<noscript>" in head else _REFRESH.search(head)

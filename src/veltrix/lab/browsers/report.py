@@ -79,7 +79,7 @@ def print_tables(report: BrowserReport, console: Console) -> None:
             result, f"{results[result]:,}", *(f"{time_ms / 1e3:.2f} s" for time_ms in times_ms)
         )
     results_table.add_section()
-    for name, value in _facts(report):
+    for name, value in _summary_rows(report):
         results_table.add_row(name, value)
     requests = _table("browser requests", "count", "received")
     for step in (step for step in Step if step in report.traffic):
@@ -97,7 +97,7 @@ def _table(first: str, *numbers: str) -> Table:
     return table
 
 
-def _facts(report: BrowserReport) -> Iterator[tuple[str, str]]:
+def _summary_rows(report: BrowserReport) -> Iterator[tuple[str, str]]:
     tallies = report.traffic.values()
     answered = sum(bool(visit.seen_ns) for visit in report.visits)
     for label, share in (("half", 0.5), ("all", 1.0)):

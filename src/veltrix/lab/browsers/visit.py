@@ -20,20 +20,20 @@ from urllib.parse import quote_plus
 
 from veltrix.lab.browsers.browser import PATIENCE_S, Browser, ErrorPage, Step
 from veltrix.lab.browsers.connection import ConnectionLost, Response
-from veltrix.lab.browsers.pages import ORDERS, Form, Page, Result, decoded
+from veltrix.lab.browsers.pages import ORDERS, Form, Page, Result, decompress
 from veltrix.lab.load.event import LoadEvent
 from veltrix.lab.load.plan import Person, draw_person
 
 _FORMS_MAX: Final = 12
 _RETRIES: Final = 8
-_SEATS_RARELY_S: Final = 20.0
-_SEATS_OFTEN_S: Final = 3.0
+_SLOW_POLL_S: Final = 20.0
+_FAST_POLL_S: Final = 3.0
 _SOLD_OUT: Final = frozenset({"full", "waitlist_full"})
 _OUTAGES: Final = (":unavailable", ":outcome_unknown")
 _STREAM_RETRY_S: Final = 1.5
 _PAYMENT_CHECKS_MAX: Final = 30
 _PAYMENT_CHECK_S: Final = 2.0
-_SEAT_CATEGORY: Final = re.compile(r"s\d+\.category")
+_TICKET_TYPE_FIELD: Final = re.compile(r"s\d+\.category")
 _ANSWERS: Final = {"number": "1", "date": "2000-01-01", "tel": "+44 20 7946 0000"}
 
 
@@ -67,7 +67,7 @@ class Visit:
 
 
 @dataclass(frozen=True, slots=True)
-class Habits:
+class VisitorSettings:
     """The settings shared by all visitors of a run.
 
     `in_background` queues a request on a separate connection; if it is None, pages do not poll for free
@@ -87,10 +87,10 @@ class Habits:
 class Visitor:
     """A person with a browser, who opens an event's page and tries to get tickets."""
 
-    def __init__(self, visit: Visit, browser: Browser, settings: Habits) -> None:
+    def __init__(self, visit: Visit, browser: Browser, settings: VisitorSettings) -> None:
         self._visit = visit
         self._browser = browser
-        self._habits = settings
+        self._settings = settings
         self._may_reload = visit.is_impatient
         self._seats_address = ""
         self._seats_timer: asyncio.TimerHandle | None = None
@@ -116,9 +116,9 @@ class Visitor:
 
         Impatient visitors reload the first page, their place in line, and a "sold out" page.
         """
-        visit, browser, code = self._visit, self._browser, self._habits.access_code
+        visit, browser, code = self._visit, self._browser, self._settings.access_code
         page = await browser.open(
-            Step.EVENT_PAGE, visit.event.path + (f"?{_encoded({'code': code})}" if code else "")
+            Step.EVENT_PAGE, visit.event.path + (f"?{_urlencode({'code': code})}" if code else "")
         )
         if visit.is_impatient:
             page = await browser.reload()
@@ -132,9 +132,9 @@ class Visitor:
             elif page.result in ORDERS:
                 await self._stay_on_own_page(page)
             elif page.result is not None:
-                self._see(Result.TOO_LATE if visit.ordered_ns else page.result, browser.shown_ns)
+                self._record_result(Result.TOO_LATE if visit.ordered_ns else page.result, browser.shown_ns)
             elif time.monotonic() < until_s:
-                page = await self._go_on(page)
+                page = await self._continue_from(page)
             else:
                 raise ErrorPage(f"still waiting: {page.heading}")
         if visit.is_impatient and visit.result not in ORDERS:
@@ -142,18 +142,18 @@ class Visitor:
 
     async def _at_provider(self) -> Page | None:
         """Pay and return, if the run has a stand-in for the provider. Otherwise the visit ends here."""
-        if self._habits.pay is None:
-            self._see(Result.UNPAID)
+        if self._settings.pay is None:
+            self._record_result(Result.UNPAID)
             return None
         reached_ns = time.monotonic_ns()
-        return_url = await self._habits.pay(self._browser.address)
+        return_url = await self._settings.pay(self._browser.address)
         self._visit.provider_ns += (reached_ns, time.monotonic_ns())
         return await self._browser.open(Step.PAYMENT, return_url)
 
-    def _see(self, result: Result | None, at_ns: int = 0) -> None:
+    def _record_result(self, result: Result | None, at_ns: int = 0) -> None:
         self._visit.result, self._visit.seen_ns = result, at_ns or time.monotonic_ns()
 
-    async def _go_on(self, page: Page) -> Page | None:
+    async def _continue_from(self, page: Page) -> Page | None:
         """Get past a page that waits for a decision or a payment."""
         browser = self._browser
         step = Step.LINE if "/d/" in browser.address else Step.PAYMENT
@@ -179,7 +179,7 @@ class Visitor:
         return dict.fromkeys(form.quantities, "0") | {chosen: str(count)}
 
     def _fill_in(self, form: Form) -> dict[str, str]:
-        visit, settings = self._visit, self._habits
+        visit, settings = self._visit, self._settings
         if visit.person is None:
             visit.person = draw_person(settings.random, visit.number, settings.tag, 1)
         person = visit.person
@@ -190,7 +190,7 @@ class Visitor:
         values = {**form.values, **typed, **self._quantities(form)}
         counted = [name[2:] for name in form.quantities for _ in range(int(values[name]))]
         visit.categories = tuple(
-            counted or (values[name] for name in values if _SEAT_CATEGORY.fullmatch(name))
+            counted or (values[name] for name in values if _TICKET_TYPE_FIELD.fullmatch(name))
         )
         return values
 
@@ -198,56 +198,56 @@ class Visitor:
 
     def _watch_seats(self, every_s: float) -> None:
         """Poll for free seats at this interval. An interval of 0 stops polling."""
-        if every_s == self._seats_every_s or self._habits.in_background is None:
+        if every_s == self._seats_every_s or self._settings.in_background is None:
             return
         if self._seats_timer is not None:
             self._seats_timer.cancel()
         self._seats_timer, self._seats_every_s = None, every_s
         if every_s:
-            self._plan_look_at_seats()
+            self._schedule_seat_poll()
 
-    def _plan_look_at_seats(self) -> None:
+    def _schedule_seat_poll(self) -> None:
         pause_s = self._pause_s(self._seats_every_s, 0)
-        self._seats_timer = asyncio.get_running_loop().call_later(pause_s, self._look_at_seats)
+        self._seats_timer = asyncio.get_running_loop().call_later(pause_s, self._poll_seats)
 
-    def _look_at_seats(self) -> None:
-        assert self._habits.in_background is not None
-        self._habits.in_background(Step.SEATS, self._seats_address)
-        self._plan_look_at_seats()
+    def _poll_seats(self) -> None:
+        assert self._settings.in_background is not None
+        self._settings.in_background(Step.SEATS, self._seats_address)
+        self._schedule_seat_poll()
 
     def _pause_s(self, seconds: float, errors: int) -> float:
-        return max(seconds, min(1 << errors, 20)) * (1 + self._habits.random.random() / 2)
+        return max(seconds, min(1 << errors, 20)) * (1 + self._settings.random.random() / 2)
 
     # ticket_card.js
 
     async def _choose(self, form: Form) -> Page | None:
         values = {**form.values, **self._quantities(form), **form.submitter}
         if form.method == "POST":
-            return await self._browser.open(Step.DETAILS, form.action, _encoded(values))
-        return await self._browser.open(Step.DETAILS, f"{form.action}?{_encoded(values | {'js': '1'})}")
+            return await self._browser.open(Step.DETAILS, form.action, _urlencode(values))
+        return await self._browser.open(Step.DETAILS, f"{form.action}?{_urlencode(values | {'js': '1'})}")
 
     # typed_details.js and order_form.js
 
     async def _order(self, page: Page, form: Form) -> Page | None:
         visit, values = self._visit, self._fill_in(form)
-        visit.key = values["key"] = values["key"] or f"{self._habits.random.getrandbits(128):032x}"
+        visit.key = values["key"] = values["key"] or f"{self._settings.random.getrandbits(128):032x}"
         self._seats_address = f"{form.data['data-root']}seats/{form.settings['event']}"
-        self._watch_seats(_SEATS_RARELY_S)
+        self._watch_seats(_SLOW_POLL_S)
         if opens_ms := int(form.data["data-opens"]):
             await self._browser.load_files(Step.FILES, [form.data["data-countdown"]])  # countdown.js
             await self._browser.fetch(Step.SEATS, f"{form.data['data-root']}time", "")
             await asyncio.sleep(opens_ms / 1000 - time.time())
-        if wishes := self._habits.wishes[: len(visit.categories)]:
-            await self._browser.open(Step.FORM, form.action, _encoded(values | {"redraw": "spots"}))
+        if wishes := self._settings.wishes[: len(visit.categories)]:
+            await self._browser.open(Step.FORM, form.action, _urlencode(values | {"redraw": "spots"}))
             values |= {f"s{index}.spot": wish for index, wish in enumerate(wishes)}
-        if self._habits.typing_s and not visit.ordered_ns:
-            await asyncio.sleep(self._habits.typing_s)
-        if self._habits.before_order and not visit.ordered_ns:
-            await self._habits.before_order()
+        if self._settings.typing_s and not visit.ordered_ns:
+            await asyncio.sleep(self._settings.typing_s)
+        if self._settings.before_order and not visit.ordered_ns:
+            await self._settings.before_order()
         visit.ordered_ns = visit.ordered_ns or time.monotonic_ns()
-        reply = await self._send_patiently(page, form, values)
+        reply = await self._send_with_retries(page, form, values)
         if "pools" in reply and reply["waiting"] < form.settings["waitlist"]:  # the page asks first
-            reply = await self._send_patiently(page, form, values | {"gets": "waitlist"})
+            reply = await self._send_with_retries(page, form, values | {"gets": "waitlist"})
         self._watch_seats(0.0)
         return await self._follow(page, form, values, reply)
 
@@ -264,14 +264,14 @@ class Visitor:
             receipt = reply["location"].rpartition("/")[2]
             return await self._browser.open(Step.LINE, f"{root}d/{receipt}?lang={language}")
         if reply.get("refusal") in _SOLD_OUT:
-            self._see(Result.TOO_LATE)
+            self._record_result(Result.TOO_LATE)
             return page
         if "pools" in reply or reply.get("refusal") in ("price_refused", "category_not_on_sale"):
             self._visit.decision = b""
-            return await self._browser.open(Step.FORM, form.action, _encoded(values))
+            return await self._browser.open(Step.FORM, form.action, _urlencode(values))
         raise ErrorPage(f"{Step.ORDER}: {reply.get('status')} {reply.get('type')}")
 
-    async def _send_patiently(self, page: Page, form: Form, values: dict[str, str]) -> Mapping[str, Any]:
+    async def _send_with_retries(self, page: Page, form: Form, values: dict[str, str]) -> Mapping[str, Any]:
         """Send the order, retrying with the same key while the server is unavailable or overloaded."""
         errors, until_s = 0, time.monotonic() + PATIENCE_S
         while True:
@@ -286,24 +286,24 @@ class Visitor:
             except ConnectionLost:
                 if errors > _RETRIES:
                     raise
-            self._watch_seats(_SEATS_RARELY_S)
+            self._watch_seats(_SLOW_POLL_S)
             await asyncio.sleep(self._pause_s(retry_after_s, errors))
 
     async def _send(self, page: Page, form: Form, values: dict[str, str]) -> tuple[Mapping[str, Any], float]:
         settings = form.settings
-        query = _encoded({"gets": values["gets"], "total": values["total"]})
+        query = _urlencode({"gets": values["gets"], "total": values["total"]})
         response = await self._browser.fetch(
             Step.ORDER,
             f"{form.data['data-root']}line/{settings['event']}?{query}",
             f'Idempotency-Key: {values["key"]}\r\nIf-Match: "{settings["version"]}"\r\nPrefer: wait=60\r\n',
-            _encoded(values | {"language": page.language, "locale": settings["locale"]}),
+            _urlencode(values | {"language": page.language, "locale": settings["locale"]}),
             page.language,
         )
         if response.is_stream:
             return await self._wait_in_line({}), 0.0
         reply = self._read(response)
         if response.status == 202:
-            return await self._stand_in_line(reply), 0.0
+            return await self._open_line_stream(reply), 0.0
         return reply, float(response.headers.get(b"retry-after", 0))
 
     async def _wait_in_line(self, place: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -318,17 +318,17 @@ class Visitor:
             if name == b"decision":
                 return self._note_decision(data)
             place = {**place, **json.loads(data)}
-            self._watch_seats(_SEATS_OFTEN_S)
+            self._watch_seats(_FAST_POLL_S)
             if self._may_reload and "location" in place:
                 self._may_reload = False
                 page = await self._browser.reload()
                 has_form = page is not None and page.form is not None and page.form.orders
-                return await self._stand_in_line(place) if has_form else place
+                return await self._open_line_stream(place) if has_form else place
             if name == b"undecided":
-                return await self._stand_in_line(place)
+                return await self._open_line_stream(place)
 
-    async def _stand_in_line(self, place: Mapping[str, Any]) -> Mapping[str, Any]:
-        self._watch_seats(_SEATS_OFTEN_S)
+    async def _open_line_stream(self, place: Mapping[str, Any]) -> Mapping[str, Any]:
+        self._watch_seats(_FAST_POLL_S)
         response = await self._browser.listen(Step.LINE, f"{place['location']}/stream")
         return await (self._wait_in_line if response.is_stream else self._poll_decision)(place)
 
@@ -351,7 +351,7 @@ class Visitor:
     def _read(self, response: Response) -> Mapping[str, Any]:
         if b"json" not in response.headers.get(b"content-type", b""):
             raise ConnectionLost(f"{response.status} from a proxy")
-        return self._note_decision(decoded(response.body, response.headers.get(b"content-encoding", b"")))
+        return self._note_decision(decompress(response.body, response.headers.get(b"content-encoding", b"")))
 
     def _note_decision(self, body: bytes) -> Mapping[str, Any]:
         reply: dict[str, Any] = json.loads(body)
@@ -382,10 +382,10 @@ class Visitor:
         raise ErrorPage(f"{Step.PAYMENT}: no result")
 
     async def _check_payment(self, path: str) -> None:
-        if path and self._habits.in_background is not None:
+        if path and self._settings.in_background is not None:
             for _ in range(_PAYMENT_CHECKS_MAX):
                 await asyncio.sleep(_PAYMENT_CHECK_S)
-                self._habits.in_background(Step.PAYMENT, path)
+                self._settings.in_background(Step.PAYMENT, path)
 
     async def _wait_for_version(self, order: Mapping[str, str]) -> None:
         browser, version = self._browser, order["data-version"]
@@ -401,7 +401,7 @@ class Visitor:
         person, browser = self._visit.person, self._browser
         if person is None or person.email not in page.html:
             raise ErrorPage("the page of somebody else's order")
-        self._see(page.result, browser.shown_ns)
+        self._record_result(page.result, browser.shown_ns)
         order = page.element("data-page=") or {}
         if "data-keep" in order:
             await browser.load_files(Step.OWN_FILES, [order["data-worker"]])
@@ -416,6 +416,6 @@ class Visitor:
 _quoted: Final = lru_cache(1_024)(quote_plus)
 
 
-def _encoded(values: Mapping[str, str]) -> str:
+def _urlencode(values: Mapping[str, str]) -> str:
     """Encode form values like `urlencode`, with a cache, because most are the same for all visitors."""
     return "&".join([f"{_quoted(name)}={_quoted(value)}" for name, value in values.items()])

@@ -77,7 +77,7 @@ async def unless_rush(
             await asyncio.gather(task, return_exceptions=True)
 
 
-async def measure_aside(people: int = PEOPLE) -> Costs:
+async def measure_on_temporary_platform(people: int = PEOPLE) -> Costs:
     """Measure the costs on a temporary platform. Permanently lowers this process's priority.
 
     Raises `PlatformError` and `ClientError`.

@@ -27,7 +27,7 @@ from veltrix.lab.load.event import publish_event, start_test_mode
 from veltrix.lab.load.options import LoadOptions, Payment
 from veltrix.lab.load.platform import LocalPlatform
 from veltrix.lab.load.progress import NoProgress
-from veltrix.lab.load.run import quiet_collector
+from veltrix.lab.load.run import gc_disabled
 from veltrix.planning.inputs import Cost, Costs, Tls
 
 PEOPLE: Final = 2_000
@@ -62,7 +62,7 @@ class Usage:
         return self.read() + before * -1
 
 
-class _Steps(Lockstep):
+class _StepRecorder(Lockstep):
     """Records the cost of each step, and separately that of the mails sent after the step."""
 
     def __init__(self, usage: Usage, meter: Meter, people: int) -> None:
@@ -73,7 +73,7 @@ class _Steps(Lockstep):
 
     async def measure(self, step: Step, visits: Sequence[Visit]) -> None:
         before = self._usage.read()
-        await self.take(step)
+        await self.run_step(step)
         self.costs[step] += self._usage.since(before)
         before = self._usage.read()
         await self._meter.cpu_s(mails_due(visits))
@@ -105,7 +105,9 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
         count: int, payment: Payment, seats: int = _ENOUGH_SEATS, questions: int = 0
     ) -> _Journey:
         sale = replace(load, registrants=max(1, count), capacity=seats, questions=questions)
-        return await _journey(platform, usage, BrowserOptions(load=sale, payment=payment, reloads=_RELOADS))
+        return await _measure_journey(
+            platform, usage, BrowserOptions(load=sale, payment=payment, reloads=_RELOADS)
+        )
 
     await start_test_mode(HttpClient(Target.of(platform.url), key))
     for payment in (Payment.FREE, Payment.DOOR, Payment.ONLINE):  # the first requests load code and templates
@@ -146,10 +148,10 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
         connection_bytes=crowd_bytes // people + _SOCKET_BYTES,
         restart_s=platform.started_s,
     )
-    return await _scaled(costs, platform, usage, replace(load, registrants=people))
+    return await _scale_costs(costs, platform, usage, replace(load, registrants=people))
 
 
-async def _scaled(costs: Costs, platform: LocalPlatform, usage: Usage, load: LoadOptions) -> Costs:
+async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load: LoadOptions) -> Costs:
     """Scale the step costs so that they add up to the measured cost of rushes for a free event.
 
     The decider's costs are not scaled: when it is the bottleneck, its batches are as large as in lockstep.
@@ -160,7 +162,7 @@ async def _scaled(costs: Costs, platform: LocalPlatform, usage: Usage, load: Loa
         sale = replace(load, capacity=math.ceil(seats_per_person * load.registrants / events))
         meter = Meter(usage.processes, platform.spool, _TIMEOUT_S)
         options = BrowserOptions(load=sale, payment=payment, events=events, reloads=_RELOADS)
-        crowd = await _crowd(platform, options, None)
+        crowd = await _create_crowd(platform, options, None)
         before = usage.read()
         await _run(crowd)
         measured = usage.since(before) * (1 / _BUSY_SHARE)
@@ -192,7 +194,9 @@ def _sum_of_steps(costs: Costs, crowd: Crowd, payment: Payment) -> Cost:
     )
 
 
-async def _crowd(platform: LocalPlatform, options: BrowserOptions, steps: _Steps | None) -> Crowd:
+async def _create_crowd(
+    platform: LocalPlatform, options: BrowserOptions, steps: _StepRecorder | None
+) -> Crowd:
     """Publish the events, and return the crowd that will visit them."""
     target, tag = Target.of(platform.url), secrets.token_hex(3)
     http = HttpClient(target, options.load.api_key, _TIMEOUT_S)
@@ -207,17 +211,17 @@ async def _crowd(platform: LocalPlatform, options: BrowserOptions, steps: _Steps
 
 
 async def _run(crowd: Crowd) -> None:
-    with quiet_collector():
+    with gc_disabled():
         await crowd.run(NoProgress())
     for visit in crowd.visits:
         if visit.result in (Result.ERROR, Result.UNANSWERED):
             raise ClientError(f"a simulated visit failed: {visit.detail}")
 
 
-async def _journey(platform: LocalPlatform, usage: Usage, options: BrowserOptions) -> _Journey:
+async def _measure_journey(platform: LocalPlatform, usage: Usage, options: BrowserOptions) -> _Journey:
     people = options.load.registrants
-    steps = _Steps(usage, Meter(usage.processes, platform.spool, _TIMEOUT_S), people)
-    crowd = await _crowd(platform, options, steps)
+    steps = _StepRecorder(usage, Meter(usage.processes, platform.spool, _TIMEOUT_S), people)
+    crowd = await _create_crowd(platform, options, steps)
     await _run(crowd)
     totals = {step: replace(cost, sent_bytes=crowd.traffic[step].bytes) for step, cost in steps.costs.items()}
     return _Journey(

@@ -13,7 +13,7 @@ from statistics import median
 from tempfile import TemporaryFile
 from typing import Final
 
-from veltrix.app.connections import connections_of
+from veltrix.app.connections import max_connections
 from veltrix.app.process import http_processes_of, raise_file_limit
 from veltrix.app.service_settings import provider_rates
 from veltrix.config import Config
@@ -47,7 +47,7 @@ def setup_of(config: Config) -> Setup:
         memory_bytes=_memory_bytes(),
         http_processes=max(1, processes) if config.clustered else processes,
         is_cluster=config.clustered,
-        connections=connections_of(raise_file_limit()),
+        connections=max_connections(raise_file_limit()),
         mails_per_s=config.notification.mails_per_s,
         mail_budget=MailBudget(
             config.smtp.mails_per_minute, config.smtp.mails_per_hour, config.smtp.mails_per_day

@@ -23,7 +23,7 @@ from veltrix.ops.cluster_files.postgres import SUPERUSER
 from veltrix.ops.cluster_files.topology import SERVICES, Kind, Node
 
 _PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-_OUTSIDE: Final = Path("/var/tmp")  # noqa: S108 - each cluster owns a uniquely named subdirectory
+_FALLBACK_ROOT: Final = Path("/var/tmp")  # noqa: S108 - each cluster owns a uniquely named subdirectory
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Launch:
 
     command: Sequence[str]
     directory: Path
-    first: Sequence[Sequence[str]] = ()  # run in order before the first start
+    setup_commands: Sequence[Sequence[str]] = ()  # run in order before the first start
     environment: Mapping[str, str] = field(default_factory=dict)
     stop: signal.Signals = signal.SIGTERM
     patience_s: float = 20.0
@@ -105,7 +105,7 @@ class Launcher:
 
     def _directory_of(self, node: Node) -> Path:
         if node.kind is Kind.POSTGRES:
-            return self._for_account(node.name, unprivileged())
+            return self._directory_for_account(node.name, unprivileged())
         return self.directory / node.name
 
     def _kafka(self, node: Node) -> Launch:
@@ -128,23 +128,27 @@ class Launcher:
     def _postgres(self, node: Node) -> Launch:
         server, account = self.generator.postgres_node(node), unprivileged()
         hba = server.directory / "pg_hba.conf"
-        hba.write_text("\n".join([*postgres.trusted(self._networks()), ""]), encoding="utf-8")
-        account.own(hba)
+        hba.write_text("\n".join([*postgres.trust_rules(self._networks()), ""]), encoding="utf-8")
+        account.chown(hba)
         is_initialized = (server.data / "PG_VERSION").exists()
-        setup_commands = [] if is_initialized else [account.run(postgres.init_command(self.tools, server))]
-        command = account.run(postgres.start_command(self.tools, server, {"hba_file": str(hba)}))
+        setup_commands = (
+            [] if is_initialized else [account.wrap_command(postgres.init_command(self.tools, server))]
+        )
+        command = account.wrap_command(postgres.start_command(self.tools, server, {"hba_file": str(hba)}))
         return Launch(
             command, server.directory, setup_commands, self._environment(server.directory), signal.SIGINT
         )
 
     def _patroni(self, node: Node) -> Launch:
         directory, account = self._directory_of(node), unprivileged()
-        trust = {} if self.plan.is_secured else {"postgresql": {"pg_hba": postgres.trusted(self._networks())}}
+        trust = (
+            {} if self.plan.is_secured else {"postgresql": {"pg_hba": postgres.trust_rules(self._networks())}}
+        )
         files = self.generator.patroni_files(node, self.tools.postgres_programs(), trust)
         write_private(directory, files)
         for name in files:
-            account.own(directory / name)
-        command = account.run(postgres.patroni_command(self.tools, directory / "patroni.yml"))
+            account.chown(directory / name)
+        command = account.wrap_command(postgres.patroni_command(self.tools, directory / "patroni.yml"))
         return Launch(command, directory, (), self._environment(directory))
 
     def _service(self, node: Node) -> Launch:
@@ -198,32 +202,32 @@ class Launcher:
             return [f"{LOOPBACK}/32"]
         return [f"{self.plan.gateway}/24", f"{LOOPBACK}/32"]
 
-    def _for_account(self, name: str, account: Account) -> Path:
+    def _directory_for_account(self, name: str, account: Account) -> Path:
         """Return a directory that the account can write, in /var/tmp if it cannot enter the cluster's."""
         directory = self.directory / name
         if not directory.exists():
             if account.can_enter(self.directory):
                 directory.mkdir(mode=0o700)
             else:
-                fallback = _OUTSIDE / f"veltrix-cluster-{self.plan.identity}"
+                fallback = _FALLBACK_ROOT / f"veltrix-cluster-{self.plan.identity}"
                 fallback.mkdir(exist_ok=True, mode=0o755)
                 fallback.joinpath(name).mkdir(mode=0o700)
                 directory.symlink_to(fallback / name)
-            account.own(directory.resolve())
+            account.chown(directory.resolve())
         return directory.resolve()
 
-    def outside(self) -> Path:
+    def fallback_directory(self) -> Path:
         """Return where data is stored that could not be in the cluster's directory."""
-        return _OUTSIDE / f"veltrix-cluster-{self.plan.identity}"
+        return _FALLBACK_ROOT / f"veltrix-cluster-{self.plan.identity}"
 
     def _environment(self, home: Path) -> dict[str, str]:
         return {"PATH": os.environ.get("PATH", _PATH), "HOME": str(home), "LANG": "C.UTF-8", "TZ": "GMT"}
 
 
-def run_first(launch: Launch, log: Path) -> None:
+def run_setup_commands(launch: Launch, log: Path) -> None:
     """Run a process's setup commands, appending their output to `log`. Raises `CalledProcessError`."""
     log.parent.mkdir(parents=True, exist_ok=True)
-    for command in launch.first:
+    for command in launch.setup_commands:
         with log.open("ab") as output:
             subprocess.run(
                 command,

@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from veltrix.lab.cluster import probes
-from veltrix.lab.cluster.launch import Launcher, run_first
+from veltrix.lab.cluster.launch import Launcher, run_setup_commands
 from veltrix.lab.cluster.network import Direction, Network, NetworkError, free_subnet, unavailable_reason
 from veltrix.lab.cluster.plan import Plan, Profile, free_ports, make_plan, with_ports
 from veltrix.lab.cluster.postgres import forget_postmaster, postmaster_pid
@@ -34,7 +34,7 @@ STOP_S: Final = 20.0
 _POLL_S: Final = 0.2
 
 T = TypeVar("T")
-Tell = Callable[[str, int, int], None]
+ProgressCallback = Callable[[str, int, int], None]
 
 
 class ClusterError(Exception):
@@ -61,18 +61,18 @@ class Status:
     network: str
 
 
-def _relay(host: str) -> str:
+def _relay_name(host: str) -> str:
     return f"delay-{host}"
 
 
-def _end(processes: Sequence[Process]) -> None:
+def _kill_and_wait(processes: Sequence[Process]) -> None:
     for process in processes:
         process.send(signal.SIGKILL)
     for process in processes:
         process.wait_gone(STOP_S)
 
 
-def _silent(_: str, __: int, ___: int) -> None:
+def _ignore_progress(_: str, __: int, ___: int) -> None:
     """Discard a progress report."""
 
 
@@ -112,7 +112,7 @@ class LocalCluster:
         """Open the cluster in this directory. Raises `ClusterError` if it does not match the request."""
         try:
             plan = Plan.read(directory / PLAN_FILE)
-            plan.check_is(profile, hosts)
+            plan.check_matches(profile, hosts)
             return cls(plan, directory, tools)
         except FileNotFoundError:
             raise ClusterError(
@@ -137,7 +137,7 @@ class LocalCluster:
     # Starting
 
     @contextmanager
-    def alone(self) -> Iterator[None]:
+    def lock(self) -> Iterator[None]:
         """Hold a file lock that prevents concurrent commands from starting or stopping the cluster."""
         with (self.directory / "lock").open("w") as lock:
             try:
@@ -149,10 +149,10 @@ class LocalCluster:
                 ) from None
             yield
 
-    def up(self, on_progress: Tell = _silent, *, engines_only: bool = False) -> None:
+    def up(self, on_progress: ProgressCallback = _ignore_progress, *, engines_only: bool = False) -> None:
         """Start everything that does not run, and wait until it is ready."""
         self.launcher.check()
-        with self.alone():
+        with self.lock():
             self._network_up()
             self.launcher.write_configuration()
             engines = self.plan.of(*ENGINES)
@@ -201,8 +201,8 @@ class LocalCluster:
         if node.kind is Kind.POSTGRES and self.postmaster(node) is None:
             forget_postmaster(self.launcher.generator.postgres_node(node))
         try:
-            run_first(launch, self.registry.log(node.name))
-            inside = self.network.inside(node.host, launch.command)
+            run_setup_commands(launch, self.registry.log(node.name))
+            inside = self.network.command_on_host(node.host, launch.command)
             self.registry.start(
                 node.name, inside, launch.directory, launch.environment, niceness=self.plan.niceness(node)
             )
@@ -211,7 +211,10 @@ class LocalCluster:
             raise ClusterError(message, f"see {self.registry.log(node.name)}") from error
 
     def wait_ready(
-        self, nodes: Sequence[Node], on_progress: Tell = _silent, timeout_s: float = READY_S
+        self,
+        nodes: Sequence[Node],
+        on_progress: ProgressCallback = _ignore_progress,
+        timeout_s: float = READY_S,
     ) -> None:
         """Wait until the nodes are ready. Raises `ClusterError` if one exits or times out."""
         deadline_s = time.monotonic() + timeout_s
@@ -261,7 +264,7 @@ class LocalCluster:
         statuses = []
         for node in nodes:
             process = running[node.name]
-            result = results.get(node.name, probes.SILENT)
+            result = results.get(node.name, probes.NO_RESPONSE)
             network = networks.get(node.host, "")
             state = self._state(node, process, result)
             if state == "starting" and network not in ("", "delayed"):
@@ -313,14 +316,14 @@ class LocalCluster:
 
     def kill(self, nodes: Sequence[Node]) -> None:
         """Kill all processes of the nodes at once (SIGKILL), like a power cut."""
-        _end([process for node in nodes for process in self.processes(node)])
+        _kill_and_wait([process for node in nodes for process in self.processes(node)])
 
     def kill_server(self, node: Node) -> None:
         """Kill only the server of a PostgreSQL node, leaving its Patroni agent to notice."""
         server = self.postmaster(node)
         if server is None:
             raise ClusterError(f"the server of {node.name} does not run")
-        _end([server])
+        _kill_and_wait([server])
 
     def pause(self, nodes: Sequence[Node]) -> None:
         """Pause the nodes (SIGSTOP)."""
@@ -334,9 +337,9 @@ class LocalCluster:
             for process in self.processes(node):
                 process.send(signal.SIGCONT)
 
-    def restart(self, nodes: Sequence[Node], on_progress: Tell = _silent) -> None:
+    def restart(self, nodes: Sequence[Node], on_progress: ProgressCallback = _ignore_progress) -> None:
         """Stop the nodes gracefully if they are running, and start them again."""
-        with self.alone():
+        with self.lock():
             self.stop(nodes)
             self.start(nodes)
             self.wait_ready(nodes, on_progress)
@@ -351,7 +354,7 @@ class LocalCluster:
         self.heal([host])
         relay = self._on_network(lambda: self.network.delay(host, delay_ms))
         if relay:
-            self.registry.start(_relay(host), relay, self.directory)
+            self.registry.start(_relay_name(host), relay, self.directory)
 
     def heal(self, hosts: Sequence[str] = ()) -> None:
         """End cuts and delays, on all test hosts unless some are named."""
@@ -360,8 +363,8 @@ class LocalCluster:
             self._on_network(partial(self.network.heal, host))
 
     def _end_relay(self, host: str) -> None:
-        stop_all([*filter(None, [self.registry.find(_relay(host))])], signal.SIGTERM, 5.0)
-        self.registry.forget(_relay(host))
+        stop_all([*filter(None, [self.registry.find(_relay_name(host))])], signal.SIGTERM, 5.0)
+        self.registry.forget(_relay_name(host))
 
     def _on_network(self, change: Callable[[], T]) -> T:
         if not self.plan.hosts:
@@ -395,7 +398,7 @@ class LocalCluster:
 
     def down(self) -> None:
         """Stop everything and remove the test hosts. The data stays."""
-        with self.alone():
+        with self.lock():
             self.stop(self.plan.nodes)
             for host in self.plan.hosts:
                 self._end_relay(host.name)
@@ -405,7 +408,7 @@ class LocalCluster:
         """Delete the files of a stopped cluster."""
         if any(self.registry.find(node.name) for node in self.plan.nodes):
             raise ClusterError("the cluster runs", "veltrix cluster down")
-        shutil.rmtree(self.launcher.outside(), ignore_errors=True)
+        shutil.rmtree(self.launcher.fallback_directory(), ignore_errors=True)
         files = (PLAN_FILE, "veltrix.toml", "master.key", "lock", "secrets", *OPERATOR_SECRETS)
         for name in [*(node.name for node in self.plan.nodes), "logs", "run", "spool", "veltrix", *files]:
             path = self.directory / name

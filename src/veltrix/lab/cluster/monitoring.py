@@ -30,7 +30,7 @@ from veltrix.ops.cluster_files.topology import SERVICES, Kind
 PROMETHEUS: Final = "prometheus"
 ALERTMANAGER: Final = "alertmanager"
 GRAFANA: Final = "grafana"
-WATCHERS: Final = (PROMETHEUS, ALERTMANAGER, GRAFANA)
+MONITORS: Final = (PROMETHEUS, ALERTMANAGER, GRAFANA)
 
 # Often enough to see a fault of seconds; cheap enough for a machine that runs everything else, too.
 SCRAPE_S: Final = 5
@@ -42,7 +42,7 @@ _DIRECTORY: Final = "watching"
 _READY_PATHS: Final = {PROMETHEUS: "/-/ready", ALERTMANAGER: "/-/ready", GRAFANA: "/api/health"}
 _POLL_S: Final = 0.2
 
-Tell = Callable[[str, int, int], None]
+ProgressCallback = Callable[[str, int, int], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +70,7 @@ def targets(plan: Plan) -> list[Target]:
     ]
 
 
-def deployed() -> Path:
+def deploy_directory() -> Path:
     """Return the folder deploy/ of this checkout or of the installed package."""
     installed = Path(__file__).parents[2] / "deploy"
     return installed if installed.is_dir() else CHECKOUT / "deploy"
@@ -87,12 +87,12 @@ class Monitoring:
         """Return the directory for configuration and data."""
         return self.cluster.directory / _DIRECTORY
 
-    def up(self, on_progress: Tell) -> list[str]:
+    def up(self, on_progress: ProgressCallback) -> list[str]:
         """Start the installed programs, wait until they are ready, and return any error messages."""
-        with self.cluster.alone():
+        with self.cluster.lock():
             programs = self._programs()
             ports = self._ports()
-            self._write(ports, programs)
+            self._write_configuration(ports, programs)
             problems = [] if programs[PROMETHEUS] else [f"Prometheus is not installed; {INSTALL}"]
             started = [(name, program) for name, program in programs.items() if program]
             for name, program in started:
@@ -106,9 +106,9 @@ class Monitoring:
     def down(self) -> None:
         """Stop all monitoring programs, keeping their data."""
         registry = self.cluster.registry
-        running = [registry.find(name) for name in WATCHERS]
+        running = [registry.find(name) for name in MONITORS]
         stop_all([process for process in running if process], signal.SIGTERM, STOP_S)
-        for name in WATCHERS:
+        for name in MONITORS:
             registry.forget(name)
 
     def remove(self) -> None:
@@ -118,16 +118,16 @@ class Monitoring:
 
     def status(self) -> list[MonitorStatus]:
         """Return the state of each program, or an empty list if none was ever started."""
-        ports = self._kept_ports()
+        ports = self._saved_ports()
         if not ports:
             return []
         programs = self._programs()
-        return [self._look(name, ports[name], bool(programs.get(name))) for name in WATCHERS]
+        return [self._status_of(name, ports[name], bool(programs.get(name))) for name in MONITORS]
 
-    def _look(self, name: str, port: int, installed: bool) -> MonitorStatus:
+    def _status_of(self, name: str, port: int, installed: bool) -> MonitorStatus:
         process = self.cluster.registry.find(name)
         if process is not None:
-            state = "ready" if _answers(name, port) else "starting"
+            state = "ready" if _is_ready(name, port) else "starting"
             return MonitorStatus(name, process.pid, state, _url(port))
         if installed and self.cluster.registry.expected(name):
             return MonitorStatus(name, None, "dead", _url(port))
@@ -141,22 +141,22 @@ class Monitoring:
             GRAFANA: tools.grafana(),
         }
 
-    def _kept_ports(self) -> dict[str, int]:
+    def _saved_ports(self) -> dict[str, int]:
         try:
             ports = json.loads((self.cluster.directory / _PORTS_FILE).read_text(encoding="utf-8"))
-            return {name: int(ports[name]) for name in WATCHERS}
+            return {name: int(ports[name]) for name in MONITORS}
         except (OSError, ValueError, KeyError, TypeError):
             return {}
 
     def _ports(self) -> dict[str, int]:
         """Return each program's port. Ports are saved for the life of the cluster, so that bookmarks work."""
-        ports = self._kept_ports()
+        ports = self._saved_ports()
         if not ports:
-            ports = dict(zip(WATCHERS, free_ports(len(WATCHERS)), strict=True))
+            ports = dict(zip(MONITORS, free_ports(len(MONITORS)), strict=True))
             (self.cluster.directory / _PORTS_FILE).write_text(json.dumps(ports) + "\n", encoding="utf-8")
         return ports
 
-    def _write(self, ports: Mapping[str, int], programs: Mapping[str, Path | None]) -> None:
+    def _write_configuration(self, ports: Mapping[str, int], programs: Mapping[str, Path | None]) -> None:
         site = self.cluster.plan.endpoints(Kind.REGISTRATION, "http")[0]
         runbooks = f"http://{site}/docs/runbooks.md"
         directory = self.directory
@@ -172,7 +172,7 @@ class Monitoring:
             directory / "grafana/datasources/veltrix.yml": grafana_source(_url(ports[PROMETHEUS])),
             directory / "grafana/dashboards/veltrix.yml": grafana_dashboards(str(directory / "boards")),
         }
-        for board in (deployed() / DASHBOARDS).glob("*.json"):
+        for board in (deploy_directory() / DASHBOARDS).glob("*.json"):
             contents[directory / "boards" / board.name] = board.read_text("utf-8").replace(RUNBOOKS, runbooks)
         for path, content in contents.items():
             path.parent.mkdir(parents=True, exist_ok=True)
@@ -210,7 +210,7 @@ class Monitoring:
         """Wait until the program is ready. Return an error message if it exits or times out."""
         registry = self.cluster.registry
         deadline_s = time.monotonic() + READY_S
-        while not _answers(name, port):
+        while not _is_ready(name, port):
             ended = registry.find(name) is None
             if ended or time.monotonic() > deadline_s:
                 failure = "ended" if ended else f"does not answer after {READY_S:.0f} s"
@@ -245,7 +245,7 @@ def _url(port: int) -> str:
     return f"http://{LOOPBACK}:{port}"
 
 
-def _answers(name: str, port: int) -> bool:
+def _is_ready(name: str, port: int) -> bool:
     request = urllib.request.Request(_url(port) + _READY_PATHS[name])  # noqa: S310 - this machine's loopback
     try:
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(

@@ -71,8 +71,8 @@ class _Devices:
     namespace: str
     switch: str
     port: str  # the switch's port towards the host
-    up: str  # the switch's port towards the central switch
-    down: str  # the uplink's other end, at the central switch
+    uplink: str  # the switch's port towards the central switch
+    uplink_peer: str  # the uplink's other end, at the central switch
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +82,7 @@ class Network:
     plan: Plan
 
     @property
-    def middle(self) -> str:
+    def central_switch(self) -> str:
         """Return the central switch, to which this machine is connected too."""
         return f"vx{self.plan.identity}m"
 
@@ -96,7 +96,7 @@ class Network:
             f"{prefix}d{number}",
         )
 
-    def inside(self, host: str, command: Sequence[str]) -> list[str]:
+    def command_on_host(self, host: str, command: Sequence[str]) -> list[str]:
         """Return the command as it runs on a test host; unchanged without test hosts."""
         if not host:
             return list(command)
@@ -106,27 +106,27 @@ class Network:
         """Create the switches and namespaces that do not exist yet."""
         if not self.plan.hosts:
             return
-        if not _exists(self.middle):
-            _run("ip", "link", "add", self.middle, "type", "bridge")
-            _run("ip", "address", "add", f"{self.plan.gateway}/24", "dev", self.middle)
-        _run("ip", "link", "set", self.middle, "up")
+        if not _exists(self.central_switch):
+            _run("ip", "link", "add", self.central_switch, "type", "bridge")
+            _run("ip", "address", "add", f"{self.plan.gateway}/24", "dev", self.central_switch)
+        _run("ip", "link", "set", self.central_switch, "up")
         for host in self.plan.hosts:
             devices = self._devices(host)
-            if (NAMESPACES / devices.namespace).exists() and _exists(devices.down):
+            if (NAMESPACES / devices.namespace).exists() and _exists(devices.uplink_peer):
                 continue
             self._remove(host)
-            self._make(host, devices)
+            self._create_host(host, devices)
 
-    def _make(self, host: Host, devices: _Devices) -> None:
+    def _create_host(self, host: Host, devices: _Devices) -> None:
         link, inside = ("ip", "link"), ("ip", "-n", devices.namespace)
         _run("ip", "netns", "add", devices.namespace)
         _run(*link, "add", devices.switch, "type", "bridge")
         _run(*link, "add", devices.port, "type", "veth", "peer", "name", "eth0", "netns", devices.namespace)
-        _run(*link, "add", devices.up, "type", "veth", "peer", "name", devices.down)
+        _run(*link, "add", devices.uplink, "type", "veth", "peer", "name", devices.uplink_peer)
         for port, switch in (
             (devices.port, devices.switch),
-            (devices.up, devices.switch),
-            (devices.down, self.middle),
+            (devices.uplink, devices.switch),
+            (devices.uplink_peer, self.central_switch),
         ):
             _run(*link, "set", port, "master", switch, "up")
         _run(*link, "set", devices.switch, "up")
@@ -139,11 +139,11 @@ class Network:
         for host in self.plan.hosts:
             self._remove(host)
         if self.plan.hosts:
-            _run("ip", "link", "del", self.middle, check=False)
+            _run("ip", "link", "del", self.central_switch, check=False)
 
     def _remove(self, host: Host) -> None:
         devices = self._devices(host)
-        for device in (devices.down, devices.port, devices.switch):
+        for device in (devices.uplink_peer, devices.port, devices.switch):
             _run("ip", "link", "del", device, check=False)
         _run("ip", "netns", "del", devices.namespace, check=False)
 
@@ -152,14 +152,14 @@ class Network:
         devices = self._devices(self._host(name))
         self.heal(name)
         if direction is Direction.BOTH:
-            _run("ip", "link", "set", devices.up, "down")
+            _run("ip", "link", "set", devices.uplink, "down")
         else:
             _run(
                 "tc",
                 "qdisc",
                 "replace",
                 "dev",
-                devices.port if direction is Direction.TO else devices.up,
+                devices.port if direction is Direction.TO else devices.uplink,
                 "root",
                 *_DROP,
             )
@@ -172,36 +172,43 @@ class Network:
         devices = self._devices(self._host(name))
         self.heal(name)
         netem = ("netem", "delay", f"{delay_ms}ms", "limit", "100000")
-        for device in (devices.port, devices.up):
+        for device in (devices.port, devices.uplink):
             if _run("tc", "qdisc", "replace", "dev", device, "root", *netem, check=False).returncode != 0:
-                return self._opened(devices, delay_ms)
+                return self._prepare_relay(devices, delay_ms)
         return []
 
-    def _opened(self, devices: _Devices, delay_ms: int) -> list[str]:
-        for device in (devices.port, devices.up):
+    def _prepare_relay(self, devices: _Devices, delay_ms: int) -> list[str]:
+        for device in (devices.port, devices.uplink):
             _run("tc", "qdisc", "del", "dev", device, "root", check=False)
             # A device detached from its switch belongs to this machine, which must not answer ARP on it.
             _run("ip", "link", "set", device, "nomaster", "arp", "off")
-        return [sys.executable, "-m", "veltrix.lab.cluster.relay", devices.port, devices.up, str(delay_ms)]
+        return [
+            sys.executable,
+            "-m",
+            "veltrix.lab.cluster.relay",
+            devices.port,
+            devices.uplink,
+            str(delay_ms),
+        ]
 
     def heal(self, name: str) -> None:
         """End a cut or delay of one host."""
         devices = self._devices(self._host(name))
-        for device in (devices.port, devices.up):
+        for device in (devices.port, devices.uplink):
             _run("tc", "qdisc", "del", "dev", device, "root", check=False)
             _run("ip", "link", "set", device, "master", devices.switch, "arp", "on", "up")
 
     def state(self, name: str) -> str:
         """Return a host's fault: "cut", "hears nothing", "is not heard", "delayed", or empty."""
         devices = self._devices(self._host(name))
-        links = _run("ip", "-o", "link", "show", "dev", devices.up, check=False).stdout
+        links = _run("ip", "-o", "link", "show", "dev", devices.uplink, check=False).stdout
         if not links:
             return "missing"
         if ",UP" not in links.partition(">")[0]:
             return "cut"
         if f"master {devices.switch}" not in links:
             return "delayed"
-        for device, meaning in ((devices.port, "hears nothing"), (devices.up, "is not heard")):
+        for device, meaning in ((devices.port, "hears nothing"), (devices.uplink, "is not heard")):
             qdiscs = _run("tc", "qdisc", "show", "dev", device, check=False).stdout
             if "netem" in qdiscs:
                 return "delayed"

@@ -73,7 +73,7 @@ class Plan(Topology):
             raise KeyError(name)
         return nodes
 
-    def check_is(self, profile: str | None, hosts: int) -> None:
+    def check_matches(self, profile: str | None, hosts: int) -> None:
         """Raise `ValueError` if the profile or number of hosts differs. None and 0 match anything."""
         if profile not in (None, self.profile.value) or hosts not in (0, len(self.hosts)):
             raise ValueError(f"the cluster is {self.profile} with {len(self.hosts)} test hosts")
@@ -141,7 +141,7 @@ def free_ports(count: int) -> list[int]:
     """Return free loopback ports, consecutive if possible."""
     start = PORTS.start + secrets.randbelow(len(PORTS) // 100 - 1) * 100
     ports: list[int] = []
-    for port in _round(start):
+    for port in _ports_from(start):
         if _is_free(port):
             ports.append(port)
         if len(ports) == count:
@@ -149,7 +149,7 @@ def free_ports(count: int) -> list[int]:
     raise OSError(f"this machine has no {count} free ports between {PORTS.start} and {PORTS.stop}")
 
 
-def _round(start: int) -> Iterator[int]:
+def _ports_from(start: int) -> Iterator[int]:
     yield from range(start, PORTS.stop)
     yield from range(PORTS.start, start)
 

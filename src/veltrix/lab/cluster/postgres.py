@@ -9,7 +9,7 @@ from veltrix.lab.cluster.tools import Tools
 from veltrix.ops.cluster_files.postgres import SUPERUSER, PostgresNode, parameters
 
 
-def trusted(networks: Sequence[str]) -> list[str]:
+def trust_rules(networks: Sequence[str]) -> list[str]:
     """Return `pg_hba.conf` lines that admit these local networks without a password. Not for production."""
     lines = [
         f"host {database} all {network} trust" for network in networks for database in ("all", "replication")
@@ -31,10 +31,10 @@ def init_command(tools: Tools, node: PostgresNode) -> list[str]:
     ]
 
 
-def start_command(tools: Tools, node: PostgresNode, more: Mapping[str, str] | None = None) -> list[str]:
+def start_command(tools: Tools, node: PostgresNode, overrides: Mapping[str, str] | None = None) -> list[str]:
     """Return the command that runs a server in the foreground. Its log goes to standard error."""
     listening = {"listen_addresses": node.host, "port": str(node.port)}
-    settings = parameters() | listening | dict(more or {})
+    settings = parameters() | listening | dict(overrides or {})
     options = [part for name, value in settings.items() for part in ("-c", f"{name}={value}")]
     return [str(tools.postgres()), "-D", str(node.data), *options]
 

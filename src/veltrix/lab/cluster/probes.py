@@ -29,7 +29,7 @@ class ProbeResult(NamedTuple):
     why: str = ""
 
 
-SILENT: Final = ProbeResult(False)
+NO_RESPONSE: Final = ProbeResult(False)
 
 
 def probe(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
@@ -40,13 +40,13 @@ def probe(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
         return {}
     with ThreadPoolExecutor(len(others) + 1) as pool:
         kafka = pool.submit(_kafka, launcher, brokers) if brokers else None
-        results = dict(pool.map(lambda node: (node.name, _ask(launcher, node)), others))
+        results = dict(pool.map(lambda node: (node.name, _probe_node(launcher, node)), others))
         if kafka is not None:
             results |= kafka.result()
         return results
 
 
-def _ask(launcher: Launcher, node: Node) -> ProbeResult:
+def _probe_node(launcher: Launcher, node: Node) -> ProbeResult:
     if node.kind is Kind.ETCD:
         return _etcd(node, launcher.tls_context())
     if node.kind is Kind.POSTGRES:
@@ -56,13 +56,13 @@ def _ask(launcher: Launcher, node: Node) -> ProbeResult:
             else _postgres(launcher, node)
         )
     port = "http" if node.kind is Kind.REGISTRATION else "operations"
-    return _service(_json(_get(node.endpoint(port), "/readyz", accepted=(200, 503))))
+    return _parse_readiness(_json(_get(node.endpoint(port), "/readyz", accepted=(200, 503))))
 
 
-def _service(body: Any) -> ProbeResult:
+def _parse_readiness(body: Any) -> ProbeResult:
     """Convert a service's /readyz response into a `ProbeResult`."""
     if not isinstance(body, dict):
-        return SILENT
+        return NO_RESPONSE
     failed_checks = [name for name, passed in body.get("checks", {}).items() if not passed]
     problems = [
         f"{problem['problem']}; {problem['remedy']}"
@@ -106,7 +106,7 @@ def _etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
     endpoint = node.endpoint("client")
     metrics = _get(endpoint, "/health", tls) and _get(endpoint, "/metrics", tls)
     if not metrics:
-        return SILENT
+        return NO_RESPONSE
     leads = b"etcd_server_is_leader 1" in metrics.splitlines()
     return ProbeResult(True, "leader" if leads else "follower", leads)
 
@@ -114,7 +114,7 @@ def _etcd(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
 def _patroni(node: Node, tls: ssl.SSLContext | None) -> ProbeResult:
     body = _json(_get(node.endpoint("rest"), "/patroni", tls))
     if not isinstance(body, dict) or body.get("state") != "running":
-        return SILENT
+        return NO_RESPONSE
     if body.get("role") in ("primary", "master"):
         return ProbeResult(True, "primary", True)
     synchronous = bool(body.get("quorum_standby") or body.get("sync_standby"))
@@ -137,7 +137,7 @@ def _kafka(launcher: Launcher, nodes: Sequence[Node]) -> dict[str, ProbeResult]:
     results = {}
     for node in nodes:
         if node.number not in partitions:
-            results[node.name] = SILENT
+            results[node.name] = NO_RESPONSE
             continue
         led = partitions[node.number]
         role = ", ".join(

@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 
 PROC: Final = Path("/proc")
 _POLL_S: Final = 0.02
-_BURIAL_S: Final = 1.0
+_REAP_TIMEOUT_S: Final = 1.0
 
 
 class Process(NamedTuple):
@@ -31,7 +31,7 @@ class Process(NamedTuple):
     @property
     def state(self) -> str:
         """Return `running`, `paused`, or an empty string when it has ended."""
-        info = _look(self.pid)
+        info = _inspect(self.pid)
         if info is None or info.started != self.started:
             return ""
         return "paused" if info.state in "Tt" else "running"
@@ -58,7 +58,7 @@ class Process(NamedTuple):
         if not _wait(lambda: not self.state, timeout_s):
             return False
         # Until its parent, usually init, has reaped it, a signal to its id still succeeds.
-        _wait(lambda: not _id_in_use(self.pid) or find(self.pid) is not None, _BURIAL_S)
+        _wait(lambda: not _id_in_use(self.pid) or find(self.pid) is not None, _REAP_TIMEOUT_S)
         return True
 
 
@@ -81,18 +81,18 @@ def _id_in_use(pid: int) -> bool:
     return True
 
 
-class _Seen(NamedTuple):
+class _ProcessInfo(NamedTuple):
     parent: int
     state: str
     started: str
 
 
-def _look(pid: int) -> _Seen | None:
+def _inspect(pid: int) -> _ProcessInfo | None:
     """Return a process as the system shows it; None if it does not exist or is a zombie."""
     with suppress(ChildProcessError, OSError):
         os.waitpid(pid, os.WNOHANG)  # reap the process if it is our child and has exited
     if not PROC.joinpath("self").exists():
-        return _look_with_ps(pid)
+        return _inspect_with_ps(pid)
     try:
         text = PROC.joinpath(str(pid), "stat").read_text(encoding="utf-8", errors="replace")
     except OSError:
@@ -100,22 +100,22 @@ def _look(pid: int) -> _Seen | None:
     fields = text.rpartition(")")[2].split()  # skip the command name, which may contain any character
     if fields[0] in "ZX":
         return None
-    return _Seen(int(fields[1]), fields[0], fields[19])
+    return _ProcessInfo(int(fields[1]), fields[0], fields[19])
 
 
-def _look_with_ps(pid: int) -> _Seen | None:
+def _inspect_with_ps(pid: int) -> _ProcessInfo | None:
     result = subprocess.run(
         ["ps", "-o", "ppid=,stat=,lstart=", "-p", str(pid)], capture_output=True, text=True, check=False
     )
     fields = result.stdout.split(maxsplit=2)
     if len(fields) < 3 or fields[1].startswith("Z"):
         return None
-    return _Seen(int(fields[0]), fields[1][0], fields[2].strip())
+    return _ProcessInfo(int(fields[0]), fields[1][0], fields[2].strip())
 
 
 def find(pid: int) -> Process | None:
     """Return the process that has this id now."""
-    info = _look(pid)
+    info = _inspect(pid)
     return Process(pid, info.started) if info else None
 
 
@@ -123,7 +123,7 @@ def process_tree(root: Process) -> list[Process]:
     """Return a process and all its descendants, parents first."""
     parents: dict[int, list[Process]] = {}
     for pid in _all_pids():
-        info = _look(pid)
+        info = _inspect(pid)
         if info is not None:
             parents.setdefault(info.parent, []).append(Process(pid, info.started))
     tree = [root]

@@ -21,7 +21,7 @@ _FRAME_MAX_BYTES: Final = 70_000
 _BUFFER_BYTES: Final = 16 * 1024 * 1024
 
 
-def opened(device: str) -> socket.socket:
+def open_device(device: str) -> socket.socket:
     """Return a socket that receives and sends whole frames on a device."""
     raw_socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(_ALL_PROTOCOLS))
     raw_socket.setsockopt(_SOL_PACKET, _PACKET_VNET_HDR, 1)
@@ -56,4 +56,4 @@ def relay(left: socket.socket, right: socket.socket, delay_s: float) -> None:
 
 
 if __name__ == "__main__":
-    relay(opened(sys.argv[1]), opened(sys.argv[2]), int(sys.argv[3]) / 1000)
+    relay(open_device(sys.argv[1]), open_device(sys.argv[2]), int(sys.argv[3]) / 1000)

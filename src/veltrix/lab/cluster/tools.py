@@ -54,27 +54,27 @@ class Tools:
             raise EngineMissing("Kafka", f"jar in {jars}")
         # The class-data archive only speeds up the start; a missing or mismatched one is harmless.
         archives = [f"-XX:SharedArchiveFile={path}" for path in self.own.glob("kafka.*.jsa")]
-        return [str(self._program("java", "Kafka")), *archives[:1], "-Xlog:cds*=off", "-cp", f"{jars}/*"]
+        return [str(self._require("java", "Kafka")), *archives[:1], "-Xlog:cds*=off", "-cp", f"{jars}/*"]
 
     def etcd(self) -> Path:
         """Return the etcd server."""
-        return self._program("etcd", "etcd")
+        return self._require("etcd", "etcd")
 
     def etcdctl(self) -> Path:
         """Return etcd's command-line client."""
-        return self._program("etcdctl", "etcd")
+        return self._require("etcdctl", "etcd")
 
     def patroni(self) -> Path:
         """Return Patroni's agent."""
-        return self._program("patroni", "Patroni")
+        return self._require("patroni", "Patroni")
 
     def haproxy(self) -> Path:
         """Return the load balancer."""
-        return self._program("haproxy", "HAProxy")
+        return self._require("haproxy", "HAProxy")
 
     def pgbouncer(self) -> Path:
         """Return the connection pooler that tests put in front of PostgreSQL."""
-        return self._program("pgbouncer", "PgBouncer")
+        return self._require("pgbouncer", "PgBouncer")
 
     def postgres(self, program: str = "postgres") -> Path:
         """Return one of PostgreSQL's programs. All come from the same version."""
@@ -82,7 +82,7 @@ class Tools:
 
     def postgres_programs(self) -> Path:
         """Return the directory of PostgreSQL's programs."""
-        program = self._found("postgres")
+        program = self._find("postgres")
         candidates: list[Path] = [program.resolve().parent] if program else []
         if self.system:
             versions = [path for path in self.debian.glob("*") if path.name.isdigit()]
@@ -95,31 +95,31 @@ class Tools:
 
     def prometheus(self) -> Path | None:
         """Return Prometheus, if it is installed. A cluster works without it."""
-        return self._found("prometheus")
+        return self._find("prometheus")
 
     def promtool(self) -> Path:
         """Return the tool that checks and tests Prometheus rules."""
-        return self._program("promtool", "Prometheus")
+        return self._require("promtool", "Prometheus")
 
     def alertmanager(self) -> Path | None:
         """Return Alertmanager, if it is installed. Debian uses another name."""
-        return self._found("prometheus-alertmanager") or self._found("alertmanager")
+        return self._find("prometheus-alertmanager") or self._find("alertmanager")
 
     def amtool(self) -> Path:
         """Return the tool that checks Alertmanager's configuration."""
-        return self._program("amtool", "Alertmanager")
+        return self._require("amtool", "Alertmanager")
 
     def grafana(self) -> Path | None:
         """Return Grafana's server, if it is installed."""
-        return self._found("grafana") or self._found("grafana-server")
+        return self._find("grafana") or self._find("grafana-server")
 
-    def _program(self, name: str, engine: str) -> Path:
-        path = self._found(name)
+    def _require(self, name: str, engine: str) -> Path:
+        path = self._find(name)
         if path is None:
             raise EngineMissing(engine, f"{name} in PATH or {self.own}/bin")
         return path
 
-    def _found(self, name: str) -> Path | None:
+    def _find(self, name: str) -> Path | None:
         bundled = self.own / "bin" / name
         if os.access(bundled, os.X_OK):
             return bundled
@@ -135,7 +135,7 @@ class Account:
     uid: int
     gid: int
 
-    def run(self, command: Sequence[str | Path]) -> list[str]:
+    def wrap_command(self, command: Sequence[str | Path]) -> list[str]:
         """Return the command as it runs under this user."""
         parts = [str(part) for part in command]
         if os.geteuid() != 0:
@@ -146,10 +146,10 @@ class Account:
         """Return whether this user may enter a directory and its parents."""
         if os.geteuid() != 0:
             return os.access(directory, os.X_OK)
-        probe = self.run(["test", "-x", directory])
+        probe = self.wrap_command(["test", "-x", directory])
         return subprocess.run(probe, check=False, capture_output=True).returncode == 0
 
-    def own(self, path: Path) -> None:
+    def chown(self, path: Path) -> None:
         """Make this user the owner of a file or directory."""
         if os.geteuid() == 0:
             os.chown(path, self.uid, self.gid)

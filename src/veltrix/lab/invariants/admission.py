@@ -34,7 +34,7 @@ class Invitee:
 
 
 @dataclass(slots=True)
-class _Guests:
+class _EventState:
     """The state of an event, rebuilt from its facts.
 
     `accepted` maps each invitation to the registrations that use it. `unpaid` counts unpaid tickets per
@@ -56,11 +56,11 @@ def check_admission(
 
     `capacity.py` checks that an approval neither oversells nor overtakes the waitlist.
     """
-    events: dict[str, _Guests] = {}
+    events: dict[str, _EventState] = {}
     for numbered in facts:
         fact, after = numbered.fact, numbered.fact.registration
         if fact.event_after is not None:
-            events.setdefault(fact.event, _Guests(fact.event_after.spec)).spec = fact.event_after.spec
+            events.setdefault(fact.event, _EventState(fact.event_after.spec)).spec = fact.event_after.spec
         if after is None or fact.kind is FactKind.REGISTRATION_REFUSED:
             continue
         state, actor = events[fact.event], commands[numbered.offset].actor
@@ -68,19 +68,19 @@ def check_admission(
         is_new = before is None and fact.kind is not FactKind.REGISTRATION_RECEIVED
         invitee = invitees.get((after.event, after.invitation or 0))
         violations = [
-            *_early_applicant(fact, after),
-            *_wrong_invitation(state, after, invitee, is_new=is_new),
-            *_held_guest(after),
-            *_too_many_unpaid(state, before, after, is_new=is_new),
+            *_check_pending_applicant(fact, after),
+            *_check_invitation(state, after, invitee, is_new=is_new),
+            *_check_guest_not_held(after),
+            *_check_unpaid_limit(state, before, after, is_new=is_new),
         ]
         if actor is not Actor.ORGANIZER and not (is_new and invitee is not None):
-            violations += _let_in(state.spec, before, after, is_new=is_new)
+            violations += _check_unauthorized_admission(state.spec, before, after, is_new=is_new)
         for violation in violations:
             yield f"fact {numbered.partition}-{numbered.seq} ({fact.kind}) of {after.id}: {violation}"
         state.registrations[after.id] = after
 
 
-def _early_applicant(fact: Fact, after: Registration) -> Iterator[str]:
+def _check_pending_applicant(fact: Fact, after: Registration) -> Iterator[str]:
     if after.status not in _NOT_ADMITTED:
         return
     if fact.charges or (after.account is not UNSET and after.account.charges):
@@ -89,7 +89,7 @@ def _early_applicant(fact: Fact, after: Registration) -> Iterator[str]:
         yield "an applicant has a hold"
 
 
-def _let_in(
+def _check_unauthorized_admission(
     spec: EventSpec, before: Registration | None, after: Registration, *, is_new: bool
 ) -> Iterator[str]:
     """Report admissions that would have required an invitation or the organizer's approval."""
@@ -111,8 +111,8 @@ def _approvals(spec: EventSpec, registration: Registration | None) -> set[tuple[
     }
 
 
-def _wrong_invitation(
-    state: _Guests, after: Registration, invitee: Invitee | None, *, is_new: bool
+def _check_invitation(
+    state: _EventState, after: Registration, invitee: Invitee | None, *, is_new: bool
 ) -> Iterator[str]:
     """Check that an invitation is used once, by its invitee, and within its limit of companions.
 
@@ -134,14 +134,14 @@ def _wrong_invitation(
         yield f"has {len(after.tickets())} tickets, and was invited with {invitee.companions} companions"
 
 
-def _held_guest(after: Registration) -> Iterator[str]:
+def _check_guest_not_held(after: Registration) -> Iterator[str]:
     is_guest = any(ticket.arranged is not UNSET for ticket in after.tickets())
     if is_guest and after.status in (RegistrationStatus.HELD, RegistrationStatus.EXPIRED):
         yield f"a guest of the organizer is {after.status}"
 
 
-def _too_many_unpaid(
-    state: _Guests, before: Registration | None, after: Registration, *, is_new: bool
+def _check_unpaid_limit(
+    state: _EventState, before: Registration | None, after: Registration, *, is_new: bool
 ) -> Iterator[str]:
     """Count unpaid tickets, and check the limit for new orders only: a reversed payment may exceed it."""
     for registration, sign in ((before, -1), (after, 1)):

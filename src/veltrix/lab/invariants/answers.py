@@ -44,7 +44,7 @@ _SEATED: Final = frozenset({"confirmed", "held"})
 _ACTIVE: Final = _SEATED | {"waitlisted"}
 _NO_ROOM: Final = frozenset({"full", "waitlist_full"})
 _REGISTERS: Final = frozenset({Kind.REGISTER, Kind.DUPLICATE, Kind.RETRY, Kind.AGAIN})
-_BECOMES: Final = {
+_POSSIBLE_LATER_STATUSES: Final = {
     "confirmed": {"confirmed"},
     "held": {"held", "confirmed", "expired"},
     "waitlisted": {"waitlisted", "held", "confirmed", "expired"},
@@ -99,7 +99,7 @@ def oversold_in_answers(history: History) -> Iterator[str]:
             yield f"pool {pool}: {confirmed[pool]:,} seats were confirmed in answers, {capacity:,} exist"
 
 
-def pools_untrue(history: History) -> Iterator[str]:
+def wrong_pool_counts(history: History) -> Iterator[str]:
     """Check that each pool's counters match its registrations."""
     if history.ledger is None or history.pools is None:
         return
@@ -125,20 +125,23 @@ def answers_differ(history: History) -> Iterator[str]:
         decided = [attempt for attempt in command.attempts if attempt.answer is not None]
         for other in decided[1:]:
             if other.answer != decided[0].answer:
-                answers = f"{_said(decided[0])} and {_said(other)}"
-                yield f"{_who(other)}: the same request twice was answered {answers}"
+                answers = f"{_describe_answer(decided[0])} and {_describe_answer(other)}"
+                yield f"{_describe_sender(other)}: the same request twice was answered {answers}"
 
 
 def keys_reused(history: History) -> Iterator[str]:
     """Check that an idempotency key accepts a repetition of its request, and rejects any other."""
     for attempt in history.attempts:
         if attempt.kind is Kind.OTHER_BODY and attempt.outcome in (Outcome.ACCEPTED, Outcome.REFUSED):
-            yield f"{_who(attempt)}: a used key with another body was {attempt.outcome}, not refused"
+            yield (
+                f"{_describe_sender(attempt)}: a used key with another body was "
+                f"{attempt.outcome}, not refused"
+            )
         elif attempt.kind is not Kind.OTHER_BODY and attempt.outcome is Outcome.KEY_REUSED:
-            yield f"{_who(attempt)}: the same key and body was refused as another body"
+            yield f"{_describe_sender(attempt)}: the same key and body was refused as another body"
 
 
-def people_doubled(history: History) -> Iterator[str]:
+def duplicate_registrations(history: History) -> Iterator[str]:
     """Check that nobody has more registrations than requested, or more active ones than allowed."""
     if history.ledger is None:
         return
@@ -167,7 +170,7 @@ def _person(email: str) -> str:
     return canonical_email(email) or email
 
 
-def seats_doubled(history: History) -> Iterator[str]:
+def duplicate_ticket_numbers(history: History) -> Iterator[str]:
     """Check that each ticket number belongs to one registration."""
     owner: dict[int, str] = {}
     claims = [(row.id, row.seats) for row in history.ledger or ()]
@@ -182,7 +185,7 @@ def seats_doubled(history: History) -> Iterator[str]:
                 yield f"seat {ticket.number} belongs to {other} and to {registration}"
 
 
-def lost(history: History) -> Iterator[str]:
+def lost_registrations(history: History) -> Iterator[str]:
     """Check that every accepted registration is in the ledger, and matches its answer."""
     if history.ledger is None:
         return
@@ -198,23 +201,30 @@ def lost(history: History) -> Iterator[str]:
         answer = attempt.answer
         row = rows.get(answer.registration)
         if row is None:
-            yield f"{_who(attempt)}: answered {_said(attempt)}, but the export has no {answer.registration}"
+            yield (
+                f"{_describe_sender(attempt)}: answered {_describe_answer(attempt)}, but the "
+                f"export has no {answer.registration}"
+            )
         elif attempt.kind is not Kind.CANCEL:
-            yield from _differs(attempt, row, cancels.get(row.id, []), is_rebooked=row.id in history.rebooked)
+            yield from _compare_with_export(
+                attempt, row, cancels.get(row.id, []), is_rebooked=row.id in history.rebooked
+            )
 
 
-def _differs(attempt: Attempt, row: Row, cancels: Sequence[Attempt], *, is_rebooked: bool) -> Iterator[str]:
+def _compare_with_export(
+    attempt: Attempt, row: Row, cancels: Sequence[Attempt], *, is_rebooked: bool
+) -> Iterator[str]:
     answer = attempt.answer
     assert answer is not None
     if _person(row.email) != _person(attempt.email) or row.name != attempt.name:
-        yield f"{row.id}: registered by {_who(attempt)}, exported as {row.name} <{row.email}>"
+        yield f"{row.id}: registered by {_describe_sender(attempt)}, exported as {row.name} <{row.email}>"
     if row.arrival != answer.arrival:
         yield f"{row.id}: answered with arrival {answer.arrival}, exported with {row.arrival}"
     if sorted(ticket.category for ticket in row.seats) != sorted(attempt.categories):
         yield f"{row.id}: asked for {', '.join(attempt.categories)}, exported with other categories"
     if answer.seats and {ticket.number for ticket in row.seats} != {ticket.number for ticket in answer.seats}:
         yield f"{row.id}: answered with other seats than it was exported with"
-    possible = set(_BECOMES.get(answer.status, {answer.status}))
+    possible = set(_POSSIBLE_LATER_STATUSES.get(answer.status, {answer.status}))
     if any(cancel.answer is not None and not cancel.answer.refusal for cancel in cancels):
         possible = {"cancelled"}
     elif is_rebooked or any(cancel.answer is None for cancel in cancels):
@@ -225,7 +235,7 @@ def _differs(attempt: Attempt, row: Row, cancels: Sequence[Attempt], *, is_reboo
         yield f"{row.id}: answered {description}; exported as {row.status}"
 
 
-def arrivals_apart(history: History) -> Iterator[str]:
+def conflicting_arrivals(history: History) -> Iterator[str]:
     """Check that an arrival number belongs to one command, and an event to one partition."""
     owner: dict[int, str] = {}
     partitions: set[int] = set()
@@ -235,7 +245,9 @@ def arrivals_apart(history: History) -> Iterator[str]:
             continue
         partitions.add(answer.partition)
         if owner.setdefault(answer.offset, key) != key:
-            yield f"offset {answer.offset} was given to two commands, one of {_who(command.first)}"
+            yield (
+                f"offset {answer.offset} was given to two commands, one of {_describe_sender(command.first)}"
+            )
         if answer.arrival and command.first.kind is not Kind.CANCEL:
             offset = answer.arrival.rpartition(".")[2]
             if offset != str(answer.offset):
@@ -244,7 +256,7 @@ def arrivals_apart(history: History) -> Iterator[str]:
         yield f"one event was decided on {len(partitions)} partitions"
 
 
-def against_the_clock(history: History) -> Iterator[str]:
+def real_time_order_violations(history: History) -> Iterator[str]:
     """Check that a command answered before another was sent has the lower arrival number."""
     arrivals: list[Arrival] = []
     for command in history.commands.values():
@@ -256,7 +268,9 @@ def against_the_clock(history: History) -> Iterator[str]:
         ]
         if answer is not None and received_ns:
             arrivals.append(
-                Arrival(answer.offset, _who(command.first), command.first.sent_ns, min(received_ns))
+                Arrival(
+                    answer.offset, _describe_sender(command.first), command.first.sent_ns, min(received_ns)
+                )
             )
     return out_of_order(arrivals)
 
@@ -282,7 +296,10 @@ def overtaken(history: History) -> Iterator[str]:
         rank = 2 if answer.refusal else 0 if answer.status in _SEATED else 1
         worst = denied.get(need)
         if worst is not None and rank < worst[0] and not freed_unseen:
-            yield f"{_said(attempt)}, although {_who(worst[1])} with the same need was {_said(worst[1])}"
+            yield (
+                f"{_describe_answer(attempt)}, although {_describe_sender(worst[1])} with the "
+                f"same need was {_describe_answer(worst[1])}"
+            )
         if rank and (worst is None or rank > worst[0]):
             denied[need] = (rank, attempt)
         status = final_status.get(answer.registration, "")
@@ -294,7 +311,7 @@ def overtaken(history: History) -> Iterator[str]:
             first_waiting.setdefault(need, attempt)
 
 
-def decided_otherwise(history: History) -> Iterator[str]:
+def model_mismatches(history: History) -> Iterator[str]:
     """Check that every decision follows from the order of arrival, if all commands are known."""
     return differences_from_model(history) if is_complete(history) else iter(())
 
@@ -311,10 +328,10 @@ def unanswered(history: History) -> Iterator[str]:
 
 
 CHECKS: Final[dict[str, tuple[Callable[[History], Iterator[str]], ...]]] = {
-    "oversold": (oversold_in_ledger, oversold_in_answers, pools_untrue),
-    "doubled": (answers_differ, keys_reused, people_doubled, seats_doubled),
-    "lost": (lost,),
-    "out of order": (arrivals_apart, against_the_clock, overtaken, decided_otherwise),
+    "oversold": (oversold_in_ledger, oversold_in_answers, wrong_pool_counts),
+    "doubled": (answers_differ, keys_reused, duplicate_registrations, duplicate_ticket_numbers),
+    "lost": (lost_registrations,),
+    "out of order": (conflicting_arrivals, real_time_order_violations, overtaken, model_mismatches),
     "unanswered": (unanswered,),
 }
 
@@ -327,12 +344,12 @@ def check(history: History) -> tuple[Finding, ...]:
     )
 
 
-def _who(attempt: Attempt) -> str:
+def _describe_sender(attempt: Attempt) -> str:
     repeat = f", {attempt.kind}" if attempt.kind in REPEATS else ""
     return f"{attempt.email} (person {attempt.person}{repeat})"
 
 
-def _said(attempt: Attempt) -> str:
+def _describe_answer(attempt: Attempt) -> str:
     answer = attempt.answer
     assert answer is not None
     return f"{answer.label} at offset {answer.offset}"

@@ -36,24 +36,24 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.rules_versions import Fix, Since
 from veltrix.lab.invariants.slots import slot_capacities, wrong_slots
 from veltrix.lab.invariants.tickets import CodeUses, wrong_tickets
-from veltrix.lab.invariants.usable_tickets import unusable_seats
+from veltrix.lab.invariants.usable_tickets import unusable_tickets
 
-_WAITS: Final = RegistrationStatus.WAITLISTED
+_WAITLISTED: Final = RegistrationStatus.WAITLISTED
 _APPLIED: Final = RegistrationStatus.APPLIED
 _ENTERED: Final = RegistrationStatus.ENTERED
 _UNVERIFIED: Final = RegistrationStatus.UNVERIFIED
 _HELD: Final = RegistrationStatus.HELD
 _CONFIRMED: Final = RegistrationStatus.CONFIRMED
-_FIRST: Final = {
+_INITIAL_STATUS: Final = {
     FactKind.REGISTRATION_CONFIRMED: _CONFIRMED,
     FactKind.REGISTRATION_HELD: _HELD,
-    FactKind.REGISTRATION_WAITLISTED: _WAITS,
+    FactKind.REGISTRATION_WAITLISTED: _WAITLISTED,
     FactKind.REGISTRATION_RECEIVED: _CONFIRMED,
     FactKind.REGISTRATION_APPLIED: _APPLIED,
     FactKind.REGISTRATION_UNVERIFIED: _UNVERIFIED,
     FactKind.REGISTRATION_ENTERED: _ENTERED,
 }
-_ENDS: Final = {
+_ENDING_TRANSITIONS: Final = {
     FactKind.REGISTRATION_CANCELLED: (ACTIVE, RegistrationStatus.CANCELLED),
     FactKind.REGISTRATION_RELEASED: (frozenset({_HELD}), RegistrationStatus.CANCELLED),
     FactKind.REGISTRATION_EXPIRED: (frozenset({_HELD}), RegistrationStatus.EXPIRED),
@@ -63,7 +63,7 @@ _ENDS: Final = {
 _AT_DOOR: Final = frozenset({FactKind.SEAT_CHECKED_IN, FactKind.SEAT_CHECK_IN_UNDONE})
 _FREES: Final = frozenset(
     {
-        *_ENDS,
+        *_ENDING_TRANSITIONS,
         FactKind.REGISTRATION_SEAT_CANCELLED,
         FactKind.REGISTRATION_MOVED,
         FactKind.ADDON_EXPIRED,
@@ -99,11 +99,11 @@ class _EventModel:
     taken: dict[str, int] = field(default_factory=dict)
     ceiling: dict[str, int] = field(default_factory=dict)
     pools: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    people: dict[str, Registration] = field(default_factory=dict)
-    numbers: dict[int, str] = field(default_factory=dict)
+    registrations: dict[str, Registration] = field(default_factory=dict)
+    ticket_owners: dict[int, str] = field(default_factory=dict)
     waiting: dict[str | int, _Waiter] = field(default_factory=dict)
     codes: CodeUses = field(default_factory=CodeUses)
-    passed_on: _Need = field(default_factory=dict)
+    transferred: _Need = field(default_factory=dict)
     rules: int = 1
 
     def change_event(self, event: Event) -> None:
@@ -116,7 +116,7 @@ class _EventModel:
 
     def need(self, registration: Registration) -> _Need:
         """Return what a registration takes from each pool, without add-ons that wait."""
-        return self.need_of([ticket for ticket in registration.seats if _takes_place(ticket)])
+        return self.need_of([ticket for ticket in registration.seats if _uses_capacity(ticket)])
 
     def need_of(self, tickets: Iterable[Ticket]) -> _Need:
         """Return how many seats these tickets take from each pool."""
@@ -126,7 +126,7 @@ class _EventModel:
                 need[pool] = need.get(pool, 0) + 1
         return need
 
-    def more(self, before: Registration | None, after: Registration) -> _Need:
+    def additional_need(self, before: Registration | None, after: Registration) -> _Need:
         """Return how many more seats a registration takes from each pool than before."""
         old_need = self.need(before) if before is not None and before.status in SEATED else {}
         new_need = self.need(after) if after.status in SEATED else {}
@@ -172,7 +172,7 @@ class CapacityModel:
             yield f"{where}: event {fact.event} has no earlier fact"
             return
         model.rules = self.rules
-        before = model.people.get(registration.id)
+        before = model.registrations.get(registration.id)
         spec = model.event.spec
         is_admitted = (
             self.rules >= Fix.ONE_ADMISSION.since and fact.kind is not FactKind.REGISTRATION_RECEIVED
@@ -183,7 +183,7 @@ class CapacityModel:
             _check_turn(model, fact, before, registration),
             wrong_tickets(spec, fact, before, registration),
             wrong_slots(spec, fact, before, registration) if spec.programme else (),
-            unusable_seats(spec, before, registration, self.now_ms) if is_admitted else (),
+            unusable_tickets(spec, before, registration, self.now_ms) if is_admitted else (),
             model.codes.count(spec, before, registration),
         ):
             yield f"{where} ({fact.kind}) of {registration.id}: {violation}"
@@ -305,12 +305,12 @@ def _check_change(
 ) -> Iterator[str]:
     if (after.event, after.arrival) != (before.event, before.arrival):
         yield f"its event or arrival changed from {before.event} {before.arrival}"
-    if fact.kind in _ENDS:
-        allowed_before, expected_after = _ENDS[fact.kind]
+    if fact.kind in _ENDING_TRANSITIONS:
+        allowed_before, expected_after = _ENDING_TRANSITIONS[fact.kind]
         if before.status not in allowed_before or after.status is not expected_after:
             yield f"from {before.status} to {after.status}"
     elif fact.kind is FactKind.REGISTRATION_PROMOTED:
-        if before.status is not _WAITS or after.status not in SEATED:
+        if before.status is not _WAITLISTED or after.status not in SEATED:
             yield f"from {before.status} to {after.status}: only waitlisted registrations are promoted"
     elif fact.kind is FactKind.REGISTRATION_CONFIRMED:
         held = before.status is _HELD or before.hold_deadline_ms is not None
@@ -335,25 +335,28 @@ def _check_change(
 
 def _check_beginning(fact: Fact, after: Registration) -> Iterator[str]:
     unpaid = fact.kind is FactKind.REGISTRATION_RECEIVED and after.status is _HELD
-    first = after.status if unpaid else _FIRST.get(fact.kind)
+    first = after.status if unpaid else _INITIAL_STATUS.get(fact.kind)
     if after.status is not first or after.version != 1:
         yield f"it begins as {after.status}, version {after.version}"
 
 
 def _check_approval(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
     """Check that an approved application gets an initial status, and a new arrival only if waitlisted."""
-    if before.status not in (_APPLIED, RegistrationStatus.DECLINED) or after.status is not _FIRST.get(
-        fact.kind
-    ):
+    if before.status not in (
+        _APPLIED,
+        RegistrationStatus.DECLINED,
+    ) or after.status is not _INITIAL_STATUS.get(fact.kind):
         yield f"from {before.status} to {after.status}: only applications are approved"
-    if after.arrival <= before.arrival if after.status is _WAITS else after.arrival != before.arrival:
+    if after.arrival <= before.arrival if after.status is _WAITLISTED else after.arrival != before.arrival:
         yield f"it is {after.status} with arrival {after.arrival}, after {before.arrival}"
 
 
 def _check_entry(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
     """Check the status of a draw entry after it is verified or drawn. `draws.py` checks the order."""
     expected = _ENTERED if fact.reason == DRAWN else _UNVERIFIED
-    expected_after = RegistrationStatus.CANCELLED if fact.reason == ENTRY_REFUSED else _FIRST.get(fact.kind)
+    expected_after = (
+        RegistrationStatus.CANCELLED if fact.reason == ENTRY_REFUSED else _INITIAL_STATUS.get(fact.kind)
+    )
     if before.status is not expected or after.status is not expected_after:
         yield f"from {before.status} to {after.status}"
 
@@ -392,9 +395,9 @@ def _check_turn(
     model: _EventModel, fact: Fact, before: Registration | None, after: Registration
 ) -> Iterator[str]:
     """Check that no earlier party had a claim to these places."""
-    need = model.more(before, after)
+    need = model.additional_need(before, after)
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED and before is not None:
-        model.passed_on = {
+        model.transferred = {
             pool: seats - model.need(after).get(pool, 0) for pool, seats in model.need(before).items()
         }
         return
@@ -410,8 +413,8 @@ def _check_turn(
     if not need:
         return
     if fact.kind is FactKind.REGISTRATION_RECEIVED:  # perhaps of an event that is overbooked
-        if any(seats > model.passed_on.get(pool, 0) for pool, seats in need.items()):
-            yield f"receives {need}, and the giver gave {model.passed_on}"
+        if any(seats > model.transferred.get(pool, 0) for pool, seats in need.items()):
+            yield f"receives {need}, and the giver gave {model.transferred}"
         return
     if not model.fits(need):
         yield f"gets {need}; taken {model.taken} of {model.capacity}"
@@ -466,9 +469,9 @@ def _apply(
     if after.status in SEATED:
         for pool, seats in need.items():
             model.taken[pool] += seats
-    model.people[after.id] = after
+    model.registrations[after.id] = after
     model.waiting.pop(after.id, None)
-    if after.status is _WAITS:
+    if after.status is _WAITLISTED:
         model.waiting[after.id] = _Waiter(after.id, after.arrival, need)
     for ticket in after.seats:
         if ticket.addon is not UNSET:
@@ -476,7 +479,7 @@ def _apply(
             if after.status in SEATED and ticket.active and ticket.addon.status is AddOnStatus.WAITING:
                 addon_need = model.need_of([ticket])
                 model.waiting[ticket.number] = _Waiter(after.id, ticket.addon.arrival, addon_need, False)
-        owner = model.numbers.setdefault(ticket.number, after.id)
+        owner = model.ticket_owners.setdefault(ticket.number, after.id)
         if owner != after.id:
             yield f"{where}: seat {ticket.number} of {after.event} belongs to {owner} and to {after.id}"
     for pool in model.capacity:
@@ -489,7 +492,7 @@ def _apply(
             model.ceiling[pool] = taken  # report only once
 
 
-def _takes_place(ticket: Ticket) -> bool:
+def _uses_capacity(ticket: Ticket) -> bool:
     """Return whether a ticket uses capacity while its registration is held or confirmed."""
     return ticket.active and (ticket.addon is UNSET or ticket.addon.status in _WITH_PLACE)
 

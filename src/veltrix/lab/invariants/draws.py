@@ -41,10 +41,10 @@ def expected_order(registrations: Iterable[str], file: str, secret: str, signatu
     """Return the registration ids in the order in which the protocol draws them."""
     randomness = bytes(32) if signature is None else _hash(bytes.fromhex(signature))
     seed = _hash(b"veltrix-draw-1:seed:", bytes.fromhex(secret), _hash(file.encode()), randomness)
-    return sorted(registrations, key=lambda registration_id: _hash(seed, _entry(registration_id)))
+    return sorted(registrations, key=lambda registration_id: _hash(seed, _entry_hash(registration_id)))
 
 
-def _entry(registration: str) -> bytes:
+def _entry_hash(registration: str) -> bytes:
     return _hash(b"veltrix-draw-1:entry:", registration.encode())
 
 
@@ -86,9 +86,9 @@ def _list_file(spec: EventSpec, orders: Iterable[Registration], entries: Mapping
     ]
     taken = Counter(pool for ticket in seated_tickets for pool in pools_of[ticket.category])
     rows = {"seats": capacities - taken, "outside": taken}
-    for registration_id in sorted(entries, key=_entry):
+    for registration_id in sorted(entries, key=_entry_hash):
         tickets = entries[registration_id].tickets()
-        rows[_entry(registration_id).hex()] = Counter(
+        rows[_entry_hash(registration_id).hex()] = Counter(
             pool for ticket in tickets for pool in pools_of[ticket.category]
         )
     return "".join(
@@ -137,12 +137,15 @@ def check_winners(
     rows = {name: list(map(int, row.split(","))) for name, row in map(str.split, fixed.file.splitlines())}
     published, seats = dict(map(str.split, results.splitlines())), rows["seats"]
     for registration_id in expected_order(fixed.entries, fixed.file, draw.secret or "", draw.signature):
-        outcome, after = published.get(_entry(registration_id).hex(), "missing"), decided.get(registration_id)
+        outcome, after = (
+            published.get(_entry_hash(registration_id).hex(), "missing"),
+            decided.get(registration_id),
+        )
         if "_by_organizer" in outcome and after is None:
             continue
         left = [
             free - requested
-            for free, requested in zip(seats, rows[_entry(registration_id).hex()], strict=True)
+            for free, requested in zip(seats, rows[_entry_hash(registration_id).hex()], strict=True)
         ]
         expected, seats = ("won", left) if min(left) >= 0 else ("waitlisted", seats)
         if outcome == "withdrawn_by_entrant" and after is None:  # the entry still uses its turn

@@ -13,9 +13,9 @@ from msgspec import UNSET
 from veltrix.domain.accounts.account import Account, Pot
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.money.invoicing import other_lines, passed_seats, reaches_beyond
+from veltrix.domain.money.invoicing import other_lines, spans_other_registrations, transferred_ticket_numbers
 from veltrix.domain.orders.registration import SEATED, Invoice, Registration, RegistrationStatus
-from veltrix.domain.rules.billing import invoiced_orders, invoices_of, wished_order
+from veltrix.domain.rules.billing import invoiced_orders, invoices_of, order_awaiting_invoice
 from veltrix.domain.rules.bridge.accounts import account_of
 
 
@@ -40,12 +40,14 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
             last_number[fact.event] = invoice.number
         issued[after.id] = after.invoices
         if len(after.invoices) > len(before):
-            yield from (f"{where}: {violation}" for violation in _unsold(after, before))
+            yield from (f"{where}: {violation}" for violation in _unsold_tickets(after, before))
         if after.account is not UNSET:
             yield from (f"{where}: {violation}" for violation in _wrong_order_sums(after, after.account))
             continue
         # `check_shared_invoices` checks these.
-        awaits_correction = reaches_beyond(after.invoices[-1], after) and len(after.invoices) == len(before)
+        awaits_correction = spans_other_registrations(after.invoices[-1], after) and len(
+            after.invoices
+        ) == len(before)
         if events[fact.event].status is not EventStatus.CANCELLED and not awaits_correction:
             yield from (f"{where}: {violation}" for violation in _wrong_sum(after))
 
@@ -78,7 +80,7 @@ def missing_invoices(registrations: Collection[Registration]) -> Iterator[str]:
         if (account := registration.account) is not UNSET and registration.status in SEATED:
             is_paid = registration.status is RegistrationStatus.CONFIRMED and not account.due_minor()
             (paid if is_paid else unpaid).update(charge.order for charge in account.charges)
-    for order in sorted((paid - unpaid).intersection(map(wished_order, registrations))):
+    for order in sorted((paid - unpaid).intersection(map(order_awaiting_invoice, registrations))):
         yield f"{order} is paid, and its requested invoice was never issued"
 
 
@@ -88,7 +90,7 @@ def _wrong_order_sums(registration: Registration, account: Account) -> Iterator[
         documents = invoices_of(registration, order)
         invoiced_minor = _balance_minor(documents)
         charged_minor = sum(charge.amount_minor for charge in account.charges if charge.order == order)
-        if invoiced_minor != charged_minor and not reaches_beyond(documents[-1], registration):
+        if invoiced_minor != charged_minor and not spans_other_registrations(documents[-1], registration):
             yield f"the invoices of {order} add up to {invoiced_minor}, and it is charged {charged_minor}"
 
 
@@ -99,7 +101,7 @@ def _balance_minor(documents: Iterable[Invoice]) -> int:
 def _was_split(registration: Registration) -> bool:
     """Whether old rules may have divided an invoice between this registration and another one."""
     old = [invoice for invoice in registration.invoices or () if invoice.order is UNSET]
-    return any(invoice.received or passed_seats(registration) for invoice in old)
+    return any(invoice.received or transferred_ticket_numbers(registration) for invoice in old)
 
 
 def check_shared_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
@@ -121,18 +123,19 @@ def check_shared_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
         issued = [invoice for date in dates.values() for invoice in date.invoices or ()]
         sum_minor = _balance_minor(issued)
         costs = [
-            (0 if date.event in cancelled else date.total_minor(), _paid(date)) for date in dates.values()
+            (0 if date.event in cancelled else date.total_minor(), _paid_minor(date))
+            for date in dates.values()
         ]
         least_minor, most_minor = sum(cost for cost, _ in costs), sum(max(pair) for pair in costs)
         if not least_minor <= sum_minor <= most_minor:
             yield f"{booking}: its invoices add up to {sum_minor}, and not to {least_minor} to {most_minor}"
 
 
-def _paid(registration: Registration) -> int:
+def _paid_minor(registration: Registration) -> int:
     return 0 if registration.payment is UNSET else registration.payment.paid_minor
 
 
-def _unsold(after: Registration, before: tuple[Invoice, ...]) -> Iterator[str]:
+def _unsold_tickets(after: Registration, before: tuple[Invoice, ...]) -> Iterator[str]:
     """Report tickets newly added to an invoice although nobody holds them and no money is retained for
     them.
     """
@@ -170,6 +173,6 @@ def _wrong_sum(after: Registration) -> Iterator[str]:
         for line in invoice.lines
         if line.seats[0] in ticket_numbers
     )
-    total_minor, paid_minor = after.total_minor(), _paid(after)
+    total_minor, paid_minor = after.total_minor(), _paid_minor(after)
     if not total_minor <= sum_minor <= max(total_minor, paid_minor):
         yield f"its invoices add up to {sum_minor}; it costs {total_minor}, and {paid_minor} is paid"

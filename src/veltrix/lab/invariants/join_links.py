@@ -33,16 +33,16 @@ def leaked_join_links(
         history = versions[notice.registration]
         first = max((index for index, (seq, _) in enumerate(history) if seq <= notice.seq), default=0)
         is_entitled = any(_has_ticket(notice.recipient, version) for _, version in history[first:])
-        if not is_entitled and urls[notice.event].encode() in _decoded(mails[notice.id]):
+        if not is_entitled and urls[notice.event].encode() in _decode_mail(mails[notice.id]):
             yield f"notice {notice.id} ({notice.kind}) of {notice.registration} has the link to join"
 
 
 def _has_ticket(person: str, registration: Registration) -> bool:
-    people = {registration.person, *(ticket.person for ticket in registration.active_seats())}
+    people = {registration.person, *(ticket.person for ticket in registration.active_tickets())}
     return registration.status is RegistrationStatus.CONFIRMED and person in people
 
 
-def _decoded(mail: Mail) -> bytes:
+def _decode_mail(mail: Mail) -> bytes:
     """Return all decoded parts of a mail, with the folded lines of calendar entries joined."""
     parts = [part for part in message_from_bytes(mail.content).walk() if not part.is_multipart()]
     return b"".join(cast(bytes, part.get_payload(decode=True)) for part in parts).replace(b"\r\n ", b"")

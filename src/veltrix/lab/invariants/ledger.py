@@ -33,15 +33,15 @@ class PartitionRecords:
 
 def check_partition(records: PartitionRecords) -> Iterator[str]:
     """Run all checks on a partition."""
-    yield from one_decision_an_offset(records)
-    yield from one_first_decision_a_command(records)
-    yield from time_goes_forward(records)
-    yield from rules_by_the_log(records)
-    yield from facts_follow_decisions(records)
-    yield from none_quarantined(records)
+    yield from check_offsets(records)
+    yield from check_decided_once(records)
+    yield from check_log_time(records)
+    yield from check_rules_versions(records)
+    yield from check_fact_sequence(records)
+    yield from check_none_quarantined(records)
 
 
-def one_decision_an_offset(records: PartitionRecords) -> Iterator[str]:
+def check_offsets(records: PartitionRecords) -> Iterator[str]:
     """Check that each offset has exactly one decision, in log order."""
     for index, decision in enumerate(records.decisions, records.first):
         if decision.offset != index:
@@ -50,7 +50,7 @@ def one_decision_an_offset(records: PartitionRecords) -> Iterator[str]:
             return
 
 
-def one_first_decision_a_command(records: PartitionRecords) -> Iterator[str]:
+def check_decided_once(records: PartitionRecords) -> Iterator[str]:
     """Check that a command is decided once, and that repeats refer to that decision.
 
     A repeat must be a duplicate if its fingerprint matches, and a reused key otherwise.
@@ -71,7 +71,7 @@ def one_first_decision_a_command(records: PartitionRecords) -> Iterator[str]:
             yield f"{where}: {decision.outcome}, which its body is not"
 
 
-def time_goes_forward(records: PartitionRecords) -> Iterator[str]:
+def check_log_time(records: PartitionRecords) -> Iterator[str]:
     """Check that log time goes backward only in a time correction."""
     last_ms = 0
     for decision in records.decisions:
@@ -83,7 +83,7 @@ def time_goes_forward(records: PartitionRecords) -> Iterator[str]:
         last_ms = decision.log_time_ms
 
 
-def rules_by_the_log(records: PartitionRecords) -> Iterator[str]:
+def check_rules_versions(records: PartitionRecords) -> Iterator[str]:
     """Check that the rules version changes only directly after an accepted `AdoptRules` command."""
     version, adopting = None, False
     for decision in records.decisions:
@@ -96,7 +96,7 @@ def rules_by_the_log(records: PartitionRecords) -> Iterator[str]:
         adopting = decision.kind == _ADOPT and decision.outcome is Outcome.ACCEPTED
 
 
-def facts_follow_decisions(records: PartitionRecords) -> Iterator[str]:
+def check_fact_sequence(records: PartitionRecords) -> Iterator[str]:
     """Check that facts are numbered without gaps and match the ranges that their decisions state."""
     for index, fact in enumerate(records.facts, 1):
         if fact.seq != index:
@@ -125,7 +125,7 @@ def last_continuations(records: PartitionRecords) -> dict[str, int]:
     return {decision.event: decision.offset for decision in records.decisions if decision.kind == _CONTINUE}
 
 
-def none_quarantined(records: PartitionRecords) -> Iterator[str]:
+def check_none_quarantined(records: PartitionRecords) -> Iterator[str]:
     """Check that no log record was quarantined. This holds only if nobody writes invalid records."""
     for decision in records.decisions:
         if decision.outcome is Outcome.QUARANTINED:

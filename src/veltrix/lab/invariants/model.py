@@ -14,7 +14,7 @@ from veltrix.domain import limits
 from veltrix.lab.invariants.history import Attempt, EventRules, History, Kind
 
 _SEATED: Final = "seated"
-_WAITS: Final = "waitlisted"
+_WAITLISTED: Final = "waitlisted"
 
 
 @dataclass(slots=True)
@@ -24,7 +24,7 @@ class _Party:
     registration: str
     email: str
     need: Counter[str]
-    where: str
+    status: str
 
 
 @dataclass(slots=True)
@@ -50,7 +50,7 @@ class _Model:
         fits_capacity = all(self.rules.capacities[pool] >= seats for pool, seats in need.items())
         if self.rules.waitlist is None or not fits_capacity:
             return "full"
-        return _WAITS if len(self.waiting) < self.rules.waitlist else "waitlist_full"
+        return _WAITLISTED if len(self.waiting) < self.rules.waitlist else "waitlist_full"
 
     def must_wait_behind(self, need: Counter[str]) -> bool:
         """Return whether earlier parties have priority.
@@ -74,7 +74,7 @@ class _Model:
     def admit(self, party: _Party) -> None:
         self.parties[party.registration] = party
         self.people[party.email] += 1
-        if party.where == _WAITS:
+        if party.status == _WAITLISTED:
             self.waiting[party.registration] = party
             self.lines[frozenset(party.need.items())] += 1
         else:
@@ -100,7 +100,7 @@ class _Model:
                 del self.waiting[party.registration]
                 self.lines[frozenset(party.need.items())] -= 1
                 self.free.subtract(party.need)
-                party.where = _SEATED
+                party.status = _SEATED
         return before - len(self.waiting)
 
 
@@ -141,7 +141,7 @@ def differences_from_model(history: History) -> Iterator[str]:
         for ticket_type in attempt.categories:
             need.update(history.rules.categories[ticket_type])
         expected = model.decide(attempt.email, need)
-        actual = answer.refusal or (_WAITS if answer.status == _WAITS else _SEATED)
+        actual = answer.refusal or (_WAITLISTED if answer.status == _WAITLISTED else _SEATED)
         if actual != expected:
             differed = True
             yield f"offset {offset}, {attempt.email}: told {actual}; in order of arrival it is {expected}"
@@ -151,8 +151,8 @@ def differences_from_model(history: History) -> Iterator[str]:
         return  # what follows from a wrong decision is not counted again
     for row in history.ledger or ():
         party = model.parties.get(row.id)
-        modelled = None if party is None else party.where
-        exported = {"confirmed": _SEATED, "held": _SEATED, "waitlisted": _WAITS}.get(row.status)
+        modelled = None if party is None else party.status
+        exported = {"confirmed": _SEATED, "held": _SEATED, "waitlisted": _WAITLISTED}.get(row.status)
         if modelled != exported:
             yield f"{row.id}: exported as {row.status}; in order of arrival it is {modelled or 'gone'}"
 

@@ -25,7 +25,7 @@ KEEPS_SEATS: Final = 6
 """The first rules version in which an unclear payment keeps its seat and unpaid tickets can be
 transferred.
 """
-_NEARLY: Final = 0.9
+_NEARLY_PAID_SHARE: Final = 0.9
 
 
 @dataclass(slots=True)
@@ -34,7 +34,7 @@ class _Books:
 
     rules: int = 1
     events: dict[str, EventSpec] = field(default_factory=dict)
-    known: dict[str, Registration] = field(default_factory=dict)
+    registrations: dict[str, Registration] = field(default_factory=dict)
 
 
 def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> Iterator[str]:
@@ -51,23 +51,23 @@ def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> I
                 books.events[fact.event] = fact.event_after.spec
             if after is None or fact.kind is FactKind.REGISTRATION_REFUSED:
                 continue
-            before = books.known.get(after.id)
-            change_minor += _paid(after) - _paid(before)
+            before = books.registrations.get(after.id)
+            change_minor += _paid_minor(after) - _paid_minor(before)
             for violation in (
-                _unbalanced(books, fact, before),
-                _lost_seat(books, numbered, before),
-                _broken(books, numbered, before),
+                _check_balance(books, fact, before),
+                _check_expiry(books, numbered, before),
+                _check_refund_terms(books, numbered, before),
             ):
                 if violation:
                     yield f"fact {numbered.partition}-{numbered.seq} ({fact.kind}) of {after.id}: {violation}"
-            books.known[after.id] = after
+            books.registrations[after.id] = after
         if change_minor != recorded.get(offset, 0):
             yield (
                 f"the decision at {decision_facts[0].partition}/{offset} recorded {recorded.get(offset, 0)}, "
                 f"and people have {change_minor} more"
             )
         if books.rules >= KEEPS_SEATS:
-            yield from _two_owners([numbered.fact for numbered in decision_facts])
+            yield from _check_transfer_owners([numbered.fact for numbered in decision_facts])
 
 
 def check_cancelled_events(facts: Iterable[NumberedFact]) -> Iterator[str]:
@@ -88,17 +88,17 @@ def check_cancelled_events(facts: Iterable[NumberedFact]) -> Iterator[str]:
             yield f"{registration.id} is still charged {due_minor} for a cancelled event"
 
 
-def _paid(registration: Registration | None) -> int:
+def _paid_minor(registration: Registration | None) -> int:
     return 0 if registration is None or registration.payment is UNSET else registration.payment.paid_minor
 
 
-def _unbalanced(books: _Books, fact: Fact, before: Registration | None) -> str:
+def _check_balance(books: _Books, fact: Fact, before: Registration | None) -> str:
     """Return a violation if the account differs from the amount paid, or the entries from its change."""
     after = fact.registration
     assert after is not None, "the fact must concern a registration"
     held_minor = account_of(books.events[fact.event], after).funds_minor(*Pot)
-    if held_minor != _paid(after):
-        return f"{_paid(after)} is paid, and its account holds {held_minor}"
+    if held_minor != _paid_minor(after):
+        return f"{_paid_minor(after)} is paid, and its account holds {held_minor}"
     if after.account is not UNSET:
         charged, funds = (
             sum(row.amount_minor for row in rows if row.pot is Pot.UNDECIDED)
@@ -109,11 +109,11 @@ def _unbalanced(books: _Books, fact: Fact, before: Registration | None) -> str:
     if (
         after.account is UNSET
         or after.account.test_payments
-        or after.is_practice
-        or (before is not None and before.is_practice)
+        or after.is_test_mode
+        or (before is not None and before.is_test_mode)
     ):
         return ""
-    beyond, change_minor = BEYOND_ACCOUNT, _paid(after) - _paid(before)
+    beyond, change_minor = BEYOND_ACCOUNT, _paid_minor(after) - _paid_minor(before)
     entered_minor = sum(
         entry.amount_minor * ((entry.from_pot in beyond) - (entry.to_pot in beyond)) for entry in fact.entries
     )
@@ -124,7 +124,7 @@ def _unbalanced(books: _Books, fact: Fact, before: Registration | None) -> str:
     )
 
 
-def _lost_seat(books: _Books, numbered: NumberedFact, before: Registration | None) -> str:
+def _check_expiry(books: _Books, numbered: NumberedFact, before: Registration | None) -> str:
     """Return a violation if an almost fully paid registration expired before the event began."""
     if books.rules < KEEPS_SEATS or numbered.fact.kind is not FactKind.REGISTRATION_EXPIRED:
         return ""
@@ -134,13 +134,13 @@ def _lost_seat(books: _Books, numbered: NumberedFact, before: Registration | Non
         ticket.price_minor for ticket in before.seats if ticket.has_place and ticket.held_until_ms is None
     )
     refunds_minor = before.account.funds_minor(Pot.OWED, Pot.SENDING) if before.account else 0
-    paid_minor = _paid(before) - refunds_minor
-    if not 0 < paid_minor >= price_minor * _NEARLY:
+    paid_minor = _paid_minor(before) - refunds_minor
+    if not 0 < paid_minor >= price_minor * _NEARLY_PAID_SHARE:
         return ""
     return f"the seat is lost, although {paid_minor} of {price_minor} is paid"
 
 
-def _broken(books: _Books, numbered: NumberedFact, before: Registration | None) -> str:
+def _check_refund_terms(books: _Books, numbered: NumberedFact, before: Registration | None) -> str:
     """Return a violation if the promised refund terms differ from the event's, or a fee exceeds them."""
     after = numbered.fact.registration
     if after is None or after.payment is UNSET:
@@ -177,7 +177,7 @@ def _broken(books: _Books, numbered: NumberedFact, before: Registration | None) 
     return ""
 
 
-def _two_owners(decision: list[Fact]) -> Iterator[str]:
+def _check_transfer_owners(decision: list[Fact]) -> Iterator[str]:
     """Report transferred tickets that still belong to the previous holder, or to nobody."""
     received = {
         fact.registration.id

@@ -14,12 +14,12 @@ from veltrix.domain.notices import addressees, buyer_notices, delays_payment_req
 from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
 from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus, Result
 
-OVER: Final = frozenset(
+FINAL_NOTICE_STATUSES: Final = frozenset(
     {NoticeStatus.ACCEPTED, NoticeStatus.REFUSED, NoticeStatus.SUPPRESSED, NoticeStatus.DEAD}
 )
-Place = tuple[int, int]
+FactPosition = tuple[int, int]
 """(partition, sequence number) of a fact."""
-CLOCKS_APART_S: Final = 3 * limits.NOTICE_CLOCK_ANSWER_S
+CLOCK_TOLERANCE_S: Final = 3 * limits.NOTICE_CLOCK_ANSWER_S
 """How much earlier a lease may seem to end, because processes read the store's clock with some latency."""
 
 
@@ -39,8 +39,8 @@ def wrong_notice_counts(
     facts: Iterable[NumberedFact], states: Iterable[NoticeState], channels: int = 1
 ) -> Iterator[str]:
     """Find facts without exactly one notice for each recipient and channel."""
-    counts_by_fact: dict[Place, Counter[str]] = defaultdict(Counter)
-    delayed: set[Place] = set()
+    counts_by_fact: dict[FactPosition, Counter[str]] = defaultdict(Counter)
+    delayed: set[FactPosition] = set()
     for state in states:
         notice, partition = state.notice, state.notice.partition
         if notice.is_delayed_request:
@@ -51,7 +51,7 @@ def wrong_notice_counts(
         elif partition < 0:  # a reminder to pay, or from an admin action
             continue
         counts_by_fact[partition, notice.seq][notice.recipient, notice.channel] += 1  # type: ignore[index]  # a pair
-    known: set[Place] = set()
+    known: set[FactPosition] = set()
     facts = list(facts)
     holders = {
         (registration.id, order_of(registration)): registration.person
@@ -93,7 +93,7 @@ def unfinished_notices(states: Iterable[NoticeState]) -> Iterator[str]:
         is_reminder = state.notice.partition <= FOLLOW_UPS and not is_delayed
         if is_reminder and state.status is NoticeStatus.PENDING:
             continue  # it is due later
-        if state.status not in OVER:
+        if state.status not in FINAL_NOTICE_STATUSES:
             attempts = f"after {state.attempts} attempts"
             yield f"notice {state.notice.id} is still {state.status} {attempts}: {state.detail}"
         elif state.status is NoticeStatus.DEAD:
@@ -128,7 +128,7 @@ def early_claims(
     for claim in claimed:
         fence, ends_s = leases.get(claim.notice.id, (0, 0.0))
         early_s = ends_s - now_s
-        if claim.fence == fence + 1 and early_s > CLOCKS_APART_S:
+        if claim.fence == fence + 1 and early_s > CLOCK_TOLERANCE_S:
             yield f"notice {claim.notice.id} was taken as lost {early_s:.1f} s before its lease was over"
 
 

@@ -28,12 +28,12 @@ _ANY_EVENT: Final = EventSpec("", Text("", {}), "UTC", "", "", (), ())
 """A placeholder event. Accounts take only VAT rates from their event, and these checks ignore VAT."""
 _KEEPS_MONEY: Final = frozenset({RegistrationStatus.CONFIRMED, RegistrationStatus.CANCELLED})
 """The statuses in which a registration may hold money. After a cancellation, the organizer decides."""
-_NEARLY: Final = 0.9
+_NEARLY_PAID_SHARE: Final = 0.9
 """The share of the price that lets a buyer keep the ticket until the organizer decides."""
 
 
 @dataclass(frozen=True, slots=True)
-class AtProvider:
+class PaymentAtProvider:
     """A completed payment in the provider's records. `failed` means that a refund of it has failed."""
 
     payment: str
@@ -91,7 +91,7 @@ def _account(registration: Registration) -> Account:
 
 
 def check_online(
-    payments: Iterable[AtProvider],
+    payments: Iterable[PaymentAtProvider],
     registrations: Iterable[Registration],
     late: Container[tuple[str, str]] = (),
     returned: Container[str] = (),
@@ -135,14 +135,14 @@ def check_online(
                 yield f"{amount_minor} of {payment} was paid for {registration.id}, which is {status}"
             if amount_minor > 0 and (registration.id, payment) in late:
                 yield f"{amount_minor} of {payment} came when {registration.id} had no tickets, and is kept"
-            if amount_minor > 0 and registration.id in returned and _undecided(registration):
+            if amount_minor > 0 and registration.id in returned and _has_no_cancellation_fee(registration):
                 yield f"{amount_minor} of {payment} was to go back to {registration.id}, and is kept"
-            if amount_minor > 0 and (excess_minor := _kept_back(registration)):
+            if amount_minor > 0 and (excess_minor := _withheld_refund_minor(registration)):
                 yield f"{excess_minor} was promised to {registration.id} for tickets given back, and is kept"
     yield from _unpaid(all_registrations, cancelled_events, confirmed_by_organizer)
 
 
-def _kept_back(registration: Registration) -> int:
+def _withheld_refund_minor(registration: Registration) -> int:
     """Return the amount paid beyond the price of valid tickets and the fees for cancelled ones.
 
     The money of transferred tickets has moved with them. With several payers, only online money counts: the
@@ -172,7 +172,7 @@ def _owed_by_organizer(registration: Registration) -> int:
     return sum(funds.amount_minor for funds in owed if funds.payment in offline)
 
 
-def _undecided(registration: Registration) -> bool:
+def _has_no_cancellation_fee(registration: Registration) -> bool:
     return not any(ticket.kept_minor for ticket in registration.seats if ticket.kept_minor is not UNSET)
 
 
@@ -213,5 +213,5 @@ def _unpaid(
                 refund.amount_minor for refund in account.refunds if refund.status is RefundStatus.SENT
             )
             owner = account.origin or transfer_sources.get(owner, "")
-        if must_be_paid and paid_minor < price_minor * _NEARLY:
+        if must_be_paid and paid_minor < price_minor * _NEARLY_PAID_SHARE:
             yield f"{registration.id} has tickets for {price_minor}, and paid {payment.paid_minor}"

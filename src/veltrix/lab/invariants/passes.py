@@ -13,7 +13,7 @@ from veltrix.domain.orders.registration import ACTIVE, Registration, Registratio
 from veltrix.domain.passes import has_visit, pass_ids, state_of, visits_of
 
 
-def check_cards(facts: Iterable[NumberedFact]) -> Iterator[str]:
+def check_passes(facts: Iterable[NumberedFact]) -> Iterator[str]:
     """Compare the passes with the registrations booked with them, at the end of a run.
 
     Visits to dates that the organizer cancelled are ignored, because they are credited back later.

@@ -28,8 +28,8 @@ class ReservedSeatLaws:
 
     def _read_plan(self, spec: EventSpec) -> None:
         self._hall = hall = parse_hall(spec.hall or "")
-        self._pools = {key: seat.pool for key, seat in hall.spots.items() if seat.is_for_sale}
-        self._needs = {
+        self._pool_by_seat = {key: seat.pool for key, seat in hall.spots.items() if seat.is_for_sale}
+        self._pool_by_type = {
             ticket_type.key: pool
             for ticket_type in spec.categories
             for pool in ticket_type.pools
@@ -43,7 +43,7 @@ class ReservedSeatLaws:
         elif fact.registration is not None:
             yield from self._follow_order(fact, fact.registration, command)
         for seat, ticket in self._seated.items():
-            if self._pools.get(seat, "") != self._needs.get(ticket.category):
+            if self._pool_by_seat.get(seat, "") != self._pool_by_type.get(ticket.category):
                 yield f"ticket {ticket.number} has no spot of its pool, but {seat}"
 
     def compare(self, stored: Mapping[str, int]) -> Iterator[str]:
@@ -51,8 +51,8 @@ class ReservedSeatLaws:
             yield f"the ledger's spots differ from the tickets: {sorted(differences)[:5]}"
 
     def _tickets(self, order: Registration | None) -> list[Ticket]:
-        tickets = order.active_seats() if order and order.status in SEATED else []
-        return [ticket for ticket in tickets if ticket.spot or ticket.category in self._needs]
+        tickets = order.active_tickets() if order and order.status in SEATED else []
+        return [ticket for ticket in tickets if ticket.spot or ticket.category in self._pool_by_type]
 
     def _follow_order(self, fact: Fact, after: Registration, command: Command | None) -> Iterator[str]:
         before, self._orders[after.id] = self._orders.get(after.id), after
@@ -74,9 +74,9 @@ class ReservedSeatLaws:
             self._seated.pop(seat, None)
         for ticket in tickets:
             old = old_seats.get(ticket.number, "")
-            if self._pools.get(old) == self._needs.get(ticket.category) and ticket.spot != requested.get(
-                ticket.number, old
-            ):
+            if self._pool_by_seat.get(old) == self._pool_by_type.get(
+                ticket.category
+            ) and ticket.spot != requested.get(ticket.number, old):
                 yield f"ticket {ticket.number} went from {old} to {ticket.spot} unasked"
             if self._seated.setdefault(str(ticket.spot), ticket) is not ticket:
                 yield f"spot {ticket.spot} has two tickets"
@@ -84,8 +84,12 @@ class ReservedSeatLaws:
     def _check_choice(self, order: Registration, wishes: list[object]) -> Iterator[str]:
         wish_of = {ticket.number: wish for ticket, wish in zip(order.seats, wishes, strict=False) if wish}
         for pool in self._hall.capacities:
-            party = [ticket for ticket in self._tickets(order) if self._needs.get(ticket.category) == pool]
-            free = {seat for seat in self._pools if self._pools[seat] == pool} - self._seated.keys()
+            party = [
+                ticket for ticket in self._tickets(order) if self._pool_by_type.get(ticket.category) == pool
+            ]
+            free = {
+                seat for seat in self._pool_by_seat if self._pool_by_seat[seat] == pool
+            } - self._seated.keys()
             wished = [wish_of[ticket.number] for ticket in party if ticket.number in wish_of]
             if wished and len(free.intersection(wished)) == len(wished):
                 if any(ticket.spot != wish_of.get(ticket.number, ticket.spot) for ticket in party):

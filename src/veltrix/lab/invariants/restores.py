@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Invoice, Registration
-from veltrix.lab.invariants.online import AtProvider, provider_money
+from veltrix.lab.invariants.online import PaymentAtProvider, provider_money
 
 _SIGNS: Final = {"unknown_payment": 1, "excess_refund": -1}
 
@@ -47,7 +47,7 @@ def doubled_bank_refunds(refunds: Iterable[BankRefund], refundable_minor: int) -
 
 
 def unaccounted_money(
-    payments: Iterable[AtProvider], registrations: Iterable[Registration]
+    payments: Iterable[PaymentAtProvider], registrations: Iterable[Registration]
 ) -> dict[str, int]:
     """Return, by payment, how much more money the provider has than the accounts show."""
     differences = Counter[str]()

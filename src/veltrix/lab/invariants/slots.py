@@ -23,8 +23,8 @@ def wrong_slots(
 ) -> Iterator[str]:
     """Report new slots that overlap, tickets without their slot, and swaps that change more than a slot."""
     old_tickets, tickets = (
-        {ticket.number: ticket for ticket in before.active_seats()} if before else {},
-        after.active_seats(),
+        {ticket.number: ticket for ticket in before.active_tickets()} if before else {},
+        after.active_tickets(),
     )
     if fact.kind in (FactKind.ADDON_CHOSEN, FactKind.REGISTRATION_MOVED):
         expected = len(old_tickets) + (fact.kind is FactKind.ADDON_CHOSEN)
@@ -34,7 +34,7 @@ def wrong_slots(
         old = old_tickets.get(ticket.number)
         if old is not None and old.slot == ticket.slot:
             continue
-        if bool(ticket.slot) != (ticket.category in spec.timed_categories):
+        if bool(ticket.slot) != (ticket.category in spec.timed_ticket_types):
             yield f"seat {ticket.number} of {ticket.category} has the slot {ticket.slot}"
         if old is not None and old.category == ticket.category and old.price_minor != ticket.price_minor:
             yield f"a swap changed the price of seat {ticket.number}"

@@ -19,7 +19,7 @@ from veltrix.domain.orders.registration import (
     Source,
 )
 
-_SEATS: Final = frozenset(
+_SEATING_FACTS: Final = frozenset(
     {FactKind.REGISTRATION_CONFIRMED, FactKind.REGISTRATION_PROMOTED, FactKind.REGISTRATION_HELD}
 )
 """Facts that give a registration its seats, or confirm them."""
@@ -41,7 +41,7 @@ def wrong_tickets(
     if spec.payment is None:
         return
     payment = after.payment
-    if payment is UNSET or payment.method is not PaymentMethod.TRANSFER or fact.kind not in _SEATS:
+    if payment is UNSET or payment.method is not PaymentMethod.TRANSFER or fact.kind not in _SEATING_FACTS:
         return
     owed_minor = sum(
         ticket.price_minor

@@ -12,16 +12,16 @@ from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.slots.timetable import find_slot
 
 
-def unusable_seats(
+def unusable_tickets(
     spec: EventSpec, before: Registration | None, after: Registration, now_ms: int
 ) -> Iterator[str]:
     """Report tickets that gain a seat in a cancelled period, and existing tickets that do in a past one.
 
     New tickets are allowed in past periods, because organizers record past visits.
     """
-    existing = {(ticket.number, ticket.kind) for ticket in before.active_seats()} if before else set()
-    already_seated = {(ticket.number, ticket.kind) for ticket in _placed_seats(before)}
-    for ticket in _placed_seats(after):
+    existing = {(ticket.number, ticket.kind) for ticket in before.active_tickets()} if before else set()
+    already_seated = {(ticket.number, ticket.kind) for ticket in _seated_tickets(before)}
+    for ticket in _seated_tickets(after):
         if (ticket.number, ticket.kind) in already_seated or (ends_ms := _ends_ms(spec, ticket)) is None:
             continue
         if not ends_ms:
@@ -30,7 +30,7 @@ def unusable_seats(
             yield f"seat {ticket.number} gains a place although its time is over"
 
 
-def _placed_seats(order: Registration | None) -> list[Ticket]:
+def _seated_tickets(order: Registration | None) -> list[Ticket]:
     return [ticket for ticket in order.seats if ticket.has_place] if order and order.status in SEATED else []
 
 

@@ -23,7 +23,7 @@ import httptools
 
 _RESET_ON_CLOSE: Final = struct.pack("ii", 1, 0)
 USER_AGENT: Final = "veltrix-load"
-_ASK_AGAIN_S: Final = 0.3
+_RETRY_PAUSE_S: Final = 0.3
 
 
 class ClientError(Exception):
@@ -142,7 +142,7 @@ class Connection(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         """Called by the loop when the connection has ended."""
         del exc
-        self._leave_unanswered()
+        self._fail_pending_request()
         if self.lost is not None:
             lost, self.lost = self.lost, None
             lost(self)
@@ -150,7 +150,7 @@ class Connection(asyncio.Protocol):
     def abort(self) -> None:
         """Close the connection at once, without leaving a port in TIME_WAIT."""
         self._close()
-        self._leave_unanswered()
+        self._fail_pending_request()
 
     def _close(self) -> None:
         self.alive = False
@@ -161,7 +161,7 @@ class Connection(asyncio.Protocol):
             raw.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
         self.transport.abort()
 
-    def _leave_unanswered(self) -> None:
+    def _fail_pending_request(self) -> None:
         self.alive = False
         if self.busy:
             self.busy = False
@@ -216,29 +216,29 @@ class HttpClient:
         self.api_key = api_key
         self.timeout_s = timeout_s
         self._patience_s = patience_s
-        self._turns = deque((target, *also))
+        self._targets = deque((target, *also))
         self._connection: Connection | None = None
-        self._answer: asyncio.Future[Response] | None = None
+        self._pending_response: asyncio.Future[Response] | None = None
 
-    async def ask(
+    async def request(
         self, method: str, path: str, body: bytes | None = None, headers: dict[str, str] | None = None
     ) -> Response:
         """Send a request and return the response. Raises `ClientError` if none arrives."""
         deadline_s = time.monotonic() + self._patience_s
         while True:
             try:
-                response = await self._ask_once(method, path, body, headers)
+                response = await self._request_once(method, path, body, headers)
                 if response.status != 503 or time.monotonic() > deadline_s:
                     return response
             except ClientError:
                 if time.monotonic() > deadline_s:
                     raise
             await self.close()
-            self._turns.rotate(-1)
-            self.target = self._turns[0]
-            await asyncio.sleep(_ASK_AGAIN_S)
+            self._targets.rotate(-1)
+            self.target = self._targets[0]
+            await asyncio.sleep(_RETRY_PAUSE_S)
 
-    async def _ask_once(
+    async def _request_once(
         self, method: str, path: str, body: bytes | None, headers: dict[str, str] | None
     ) -> Response:
         fields = dict(headers or {})
@@ -247,11 +247,11 @@ class HttpClient:
         if self.api_key is not None:
             fields["Authorization"] = f"Bearer {self.api_key}"
         connection = await self._open()
-        self._answer = asyncio.get_running_loop().create_future()
+        self._pending_response = asyncio.get_running_loop().create_future()
         connection.send(request_bytes(self.target, method, path, fields, body))
         try:
             async with asyncio.timeout(self.timeout_s):
-                return await self._answer
+                return await self._pending_response
         except TimeoutError:
             connection.abort()
             raise ClientError(
@@ -276,14 +276,14 @@ class HttpClient:
 
     def _done(self, connection: Connection, status: int, body: bytes, received_ns: int) -> None:
         del received_ns
-        if self._answer is None or self._answer.done():
+        if self._pending_response is None or self._pending_response.done():
             return
         if status == 0:
-            self._answer.set_exception(
+            self._pending_response.set_exception(
                 ClientError(f"{self.target.authority} ended the connection instead of answering")
             )
         else:
-            self._answer.set_result(Response(status, connection.headers(), body))
+            self._pending_response.set_result(Response(status, connection.headers(), body))
 
 
 FILES_SPARE: Final = 100  # for standard streams, libraries, the event loop and the export connection
@@ -332,9 +332,9 @@ async def open_connections(
                 return
             target = resolved[number % len(resolved)]
             try:
-                opened.connections.append(await _open_patiently(target, connection_factory))
+                opened.connections.append(await _open_with_retries(target, connection_factory))
             except OSError as error:
-                opened.stopped_by = _limit_behind(error)
+                opened.stopped_by = _exhausted_limit(error)
                 if not opened.stopped_by:
                     failures.append(ClientError(f"{target.base} stopped accepting connections: {error}"))
                 return
@@ -379,7 +379,7 @@ async def resolve(target: Target) -> Target:
     raise ClientError(f"no server at {target.base}: it accepts no connections")
 
 
-async def _open_patiently(target: Target, connection_factory: Callable[[], Connection]) -> Connection:
+async def _open_with_retries(target: Target, connection_factory: Callable[[], Connection]) -> Connection:
     """Connect; retry after a pause while the server's backlog is full."""
     for attempt in range(_TRIES):
         try:
@@ -391,7 +391,7 @@ async def _open_patiently(target: Target, connection_factory: Callable[[], Conne
     raise AssertionError("the last try either returns or raises")
 
 
-def _limit_behind(error: OSError) -> str:
+def _exhausted_limit(error: OSError) -> str:
     """Return the limit of this machine that caused the error; empty if the server did."""
     if error.errno in _NO_FILES:
         return OPEN_FILE_LIMIT

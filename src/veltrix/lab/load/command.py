@@ -38,10 +38,10 @@ from veltrix.lab.load.options import LoadOptions, Payment
 from veltrix.lab.load.plan import Planner, Script, draw_schedule
 from veltrix.lab.load.progress import REFRESH_S, NoProgress, ProgressBars, ProgressListener
 from veltrix.lab.load.report import EXIT_UNUSABLE, LoadReport, as_json, figures_of, print_report
-from veltrix.lab.load.run import RetryPolicy, Runner, attempts_of, location_in, quiet_collector
+from veltrix.lab.load.run import RetryPolicy, Runner, attempts_of, gc_disabled, location_in
 
 _TAG_BYTES: Final = 3
-_ASKING_AGAIN: Final = 50
+_POLLING_CONNECTIONS: Final = 50
 _SETTLE_PAUSE_S: Final = 0.1
 _WAIT_S: Final = 20
 
@@ -164,7 +164,7 @@ async def _run(
         people = len(schedule)
     run = _Run(Planner(options, load_event, targets[0], tag).scripts(people))
     wanted = min(options.connections or options.registrants, options.registrants)
-    spares = _spares(run.scripts, wanted, options)
+    spares = _spare_connection_count(run.scripts, wanted, options)
     allowed = connections_allowed(wanted + spares, raise_file_limit())
     progress.phase("connecting", allowed)
     started_s = time.monotonic()
@@ -181,20 +181,20 @@ async def _run(
     run.connections = len(opened.connections)
     try:
         await together.wait()
-        await _clocked(options, run, opened, spares, schedule, progress)
+        await _run_timed_phase(options, run, opened, spares, schedule, progress)
         await together.wait()
     finally:
         close_connections(opened)
     return run
 
 
-def _spares(scripts: list[Script], connections: int, options: LoadOptions) -> int:
+def _spare_connection_count(scripts: list[Script], connections: int, options: LoadOptions) -> int:
     """Return how many extra connections are needed to send duplicate requests in parallel."""
     duplicates = sum(1 for script in scripts if script.twin is not None)
     return min(duplicates, 1 + round(2 * options.mix.duplicates * connections)) if duplicates else 0
 
 
-async def _clocked(
+async def _run_timed_phase(
     options: LoadOptions,
     run: _Run,
     opened: OpenConnections,
@@ -206,14 +206,14 @@ async def _clocked(
     retry_policy = RetryPolicy(opened.targets[0], options.patience_s, wait_s)
     runner = Runner(opened.targets, run.scripts, opened.connections, spares, options.timeout_s, retry_policy)
     progress.phase("registering", len(run.scripts))
-    progress_task = asyncio.create_task(_watch(runner, progress))
+    progress_task = asyncio.create_task(_report_progress(runner, progress))
     try:
-        with quiet_collector():
+        with gc_disabled():
             cpu_s = time.process_time()
             if schedule is None:
-                await runner.closed(options.concurrency or len(run.scripts))
+                await runner.run_closed_loop(options.concurrency or len(run.scripts))
             else:
-                await runner.scheduled(schedule)
+                await runner.run_open_loop(schedule)
             run.cpu_s = time.process_time() - cpu_s
     finally:
         progress_task.cancel()
@@ -225,7 +225,7 @@ async def _clocked(
     progress.reached(runner.counts.people_done)
 
 
-async def _watch(runner: Runner, progress: ProgressListener) -> None:
+async def _report_progress(runner: Runner, progress: ProgressListener) -> None:
     while True:
         await asyncio.sleep(REFRESH_S)
         progress.reached(runner.counts.people_done)
@@ -240,7 +240,7 @@ async def _read_back(
 ) -> tuple[tuple[Row, ...] | None, tuple[PoolRow, ...] | None]:
     """Fetch missing decisions, then read the ledger and the matching pools."""
     progress.phase("checking", 3)
-    await _ask_again(options, http.target, scripts)
+    await _fetch_pending_decisions(options, http.target, scripts)
     progress.reached(1)
     if options.api_key is None:
         return None, None
@@ -248,7 +248,7 @@ async def _read_back(
     return await read_ledger(http, event), await read_settled_pools(http, event, attempts_of(scripts))
 
 
-async def _ask_again(options: LoadOptions, target: Target, scripts: list[Script]) -> None:
+async def _fetch_pending_decisions(options: LoadOptions, target: Target, scripts: list[Script]) -> None:
     """Fetch the decisions of requests that got a 202, a limited number at a time."""
     requests = [request for script in scripts for request in script.requests()]
     undecided = iter(
@@ -263,7 +263,7 @@ async def _ask_again(options: LoadOptions, target: Target, scripts: list[Script]
                 path = location_in(request)
                 path = path.removeprefix(target.base)
                 while path.startswith("/") and time.monotonic() < deadline_s:
-                    response = await http.ask("GET", path, headers={"Prefer": "wait=5"})
+                    response = await http.request("GET", path, headers={"Prefer": "wait=5"})
                     if response.status not in (202, 429, 503):
                         request.decided_status, request.decided_body = response.status, response.body
                         break
@@ -273,4 +273,4 @@ async def _ask_again(options: LoadOptions, target: Target, scripts: list[Script]
         finally:
             await http.close()
 
-    await asyncio.gather(*(poll() for _ in range(_ASKING_AGAIN)))
+    await asyncio.gather(*(poll() for _ in range(_POLLING_CONNECTIONS)))

@@ -54,7 +54,7 @@ def event_in(path: str) -> str | None:
 async def start_test_mode(http: HttpClient) -> None:
     """Enable test mode payments for the organizer, and close the client. Needs the scope "admin"."""
     try:
-        _decoded(await http.ask("PUT", "/v1/payment-account", b'{"provider": "practice"}'))
+        _json_or_raise(await http.request("PUT", "/v1/payment-account", b'{"provider": "practice"}'))
     finally:
         await http.close()
 
@@ -67,40 +67,42 @@ async def publish_event(
     Without `payment`, tickets have a price that nobody is asked for.
     """
     if payment is Payment.ONLINE:
-        account = await http.ask("GET", "/v1/payment-account")
-        if account.status != 200 or _decoded(account).get("provider") != "practice":
+        account = await http.request("GET", "/v1/payment-account")
+        if account.status != 200 or _json_or_raise(account).get("provider") != "practice":
             raise ClientError("online payments need an organizer in test mode (Organization → Payment)")
     body = json.dumps(_event_body(options, tag, payment)).encode()
-    created = _decoded(
-        await http.ask("POST", "/v1/events", body, {"Idempotency-Key": f"load-event-{tag}-create"})
+    created = _json_or_raise(
+        await http.request("POST", "/v1/events", body, {"Idempotency-Key": f"load-event-{tag}-create"})
     )
     event = _event_of(created)["id"]
     await _unlist(http, event)
-    opened = await http.ask(
+    opened = await http.request(
         "POST", f"/v1/events/{event}/open", b"{}", {"Idempotency-Key": f"load-event-{tag}-open"}
     )
-    _decoded(opened)
+    _json_or_raise(opened)
     load_event = await find_event(http, event)
     return replace(load_event, rules=replace(load_event.rules, exclusive=True))
 
 
 async def _unlist(http: HttpClient, event: str) -> None:
     """Keep an event out of the organizer's public list."""
-    website = _decoded(await http.ask("GET", "/v1/website"))
+    website = _json_or_raise(await http.request("GET", "/v1/website"))
     website["unlisted"] = [*website.get("unlisted", ()), event]
-    _decoded(await http.ask("PUT", "/v1/website", json.dumps(website).encode()))
+    _json_or_raise(await http.request("PUT", "/v1/website", json.dumps(website).encode()))
 
 
 async def find_event(http: HttpClient, event: str) -> LoadEvent:
     """Return a published event."""
-    return _load_event(_event_of(_decoded(await http.ask("GET", f"/v1/events/{quote(event, safe='')}"))))
+    return _load_event(
+        _event_of(_json_or_raise(await http.request("GET", f"/v1/events/{quote(event, safe='')}")))
+    )
 
 
 async def read_ledger(http: HttpClient, event: str) -> tuple[Row, ...]:
     """Return every registration of the event. Needs a key with the scope "read"."""
-    response = await http.ask("GET", f"/v1/events/{event}/export?by=registration&format=ndjson")
+    response = await http.request("GET", f"/v1/events/{event}/export?by=registration&format=ndjson")
     if response.status != 200:
-        raise ClientError(f"the export was refused: {_why(response)}")
+        raise ClientError(f"the export was refused: {_describe_error(response)}")
     return tuple(_row(msgspec.json.decode(line)) for line in response.body.splitlines() if line.strip())
 
 
@@ -119,7 +121,7 @@ async def read_settled_pools(
 
 async def read_pools(http: HttpClient, event: str) -> tuple[tuple[PoolRow, ...], int]:
     """Return the pools' counters, and the log offset that they reflect."""
-    seats = _decoded(await http.ask("GET", f"/v1/events/{event}/seats"))
+    seats = _json_or_raise(await http.request("GET", f"/v1/events/{event}/seats"))
     pools = tuple(
         PoolRow(pool["key"], pool["capacity"], pool["taken"], pool["free"]) for pool in seats["pools"]
     )
@@ -130,10 +132,10 @@ def _event_body(options: LoadOptions, tag: str, payment: Payment | None) -> dict
     """Return the request body of a typical event. With two pools, student tickets count against both."""
     start = (datetime.now(UTC) + timedelta(days=_DAYS_AHEAD)).replace(hour=9, minute=0)
     pools = [{"key": "house", "capacity": options.capacity}]
-    ticket_types: list[dict[str, Any]] = [_category("standard", "Standard", ["house"], 4_900)]
+    ticket_types: list[dict[str, Any]] = [_ticket_type_body("standard", "Standard", ["house"], 4_900)]
     if options.pools == 2:
         pools.append({"key": "students", "capacity": max(1, options.capacity // 5)})
-        ticket_types.append(_category("student", "Student", ["house", "students"], 1_900))
+        ticket_types.append(_ticket_type_body("student", "Student", ["house", "students"], 1_900))
     if payment is Payment.FREE:
         for ticket_type in ticket_types:
             del ticket_type["price"]
@@ -159,7 +161,7 @@ def _event_body(options: LoadOptions, tag: str, payment: Payment | None) -> dict
     }  # fmt: skip
 
 
-def _category(key: str, title: str, pools: list[str], price_minor: int) -> dict[str, Any]:
+def _ticket_type_body(key: str, title: str, pools: list[str], price_minor: int) -> dict[str, Any]:
     return {
         "key": key,
         "title": {"default": "en", "values": {"en": title}},
@@ -188,16 +190,16 @@ def _load_event(event: dict[str, Any]) -> LoadEvent:
         seats_per_registration=int(event.get("seats_per_registration") or 1),
         form_version=int(form.get("version") or 1),
         answers=tuple(
-            (question["key"], _an_answer(question))
+            (question["key"], _sample_answer(question))
             for question in questions
             if question not in ticket_questions
         ),
-        seat_answers=tuple((question["key"], _an_answer(question)) for question in ticket_questions),
+        seat_answers=tuple((question["key"], _sample_answer(question)) for question in ticket_questions),
         url=str(event.get("url") or f"/e/{event['id']}"),
     )
 
 
-def _an_answer(question: dict[str, Any]) -> object:
+def _sample_answer(question: dict[str, Any]) -> object:
     if question.get("kind") in ("boolean", "yes_no"):
         return True
     choices = question.get("choices") or {}
@@ -231,16 +233,16 @@ def _event_of(value: dict[str, Any]) -> dict[str, Any]:
     return inner if isinstance(inner, dict) else value
 
 
-def _decoded(response: Response) -> dict[str, Any]:
+def _json_or_raise(response: Response) -> dict[str, Any]:
     if response.status not in (200, 201):
-        raise ClientError(_why(response))
+        raise ClientError(_describe_error(response))
     value = msgspec.json.decode(response.body)
     if not isinstance(value, dict):
         raise ClientError(f"expected a JSON object, got {response.body[:200]!r}")
     return value
 
 
-def _why(response: Response) -> str:
+def _describe_error(response: Response) -> str:
     """Return the problem's title and detail."""
     try:
         problem = msgspec.json.decode(response.body)

@@ -79,14 +79,14 @@ async def wait_for_notices(
 
 async def notice_counts(http: HttpClient) -> dict[str, int]:
     """Return the number of notices in each status, from the platform's metrics."""
-    response = await http.ask("GET", "/metrics")
+    response = await http.request("GET", "/metrics")
     if response.status != 200:
         raise ClientError(f"/metrics answered {response.status}")
     return {status.decode(): round(float(value)) for status, value in _SAMPLE.findall(response.body)}
 
 
 @dataclass(frozen=True, slots=True)
-class Spooled:
+class SpooledMail:
     """The mail in spool directories: the number for each address, and when the last file was written.
 
     Files are named after their notice's id, so the same notice in two spools counts once.
@@ -96,7 +96,7 @@ class Spooled:
     last_unix_s: float
 
     @classmethod
-    def read(cls, *spools: Path, known: dict[str, str] | None = None) -> Spooled:
+    def read(cls, *spools: Path, known: dict[str, str] | None = None) -> SpooledMail:
         """Read the spools. `known` caches the addresses of files that were read before."""
         known = {} if known is None else known
         last_unix_s = 0.0
@@ -106,10 +106,10 @@ class Spooled:
             last_unix_s = max(last_unix_s, path.stat().st_mtime)
         return cls(Counter(known.values()), last_unix_s)
 
-    def of(self, people: Container[str]) -> Spooled:
+    def of(self, people: Container[str]) -> SpooledMail:
         """Return only the mail to these people."""
         counts = {address: count for address, count in self.by_address.items() if address in people}
-        return Spooled(Counter(counts), self.last_unix_s)
+        return SpooledMail(Counter(counts), self.last_unix_s)
 
 
 async def wait_for_mails(
@@ -122,14 +122,14 @@ async def wait_for_mails(
     known: dict[str, str] = {}
     deadline_s = time.monotonic() + timeout_s
     while True:
-        spooled = Spooled.read(*spools, known=known).of(people)
+        spooled = SpooledMail.read(*spools, known=known).of(people)
         notified = sum(
             spooled.by_address[email] >= expected.least for email, expected in expected_by_address.items()
         )
         progress.reached(notified)
         if notified == len(expected_by_address) or time.monotonic() > deadline_s:
             await asyncio.sleep(_POLL_S)  # give surplus mails time to arrive
-            return list(wrong_mail_counts(history, Spooled.read(*spools, known=known).of(people)))
+            return list(wrong_mail_counts(history, SpooledMail.read(*spools, known=known).of(people)))
         await asyncio.sleep(_POLL_S)
 
 
@@ -154,7 +154,7 @@ def mails_of(spool: Path, email: str) -> list[Path]:
     return sorted(paths, key=lambda path: path.stat().st_mtime_ns)
 
 
-def wrong_mail_counts(history: History, spooled: Spooled) -> Iterator[str]:
+def wrong_mail_counts(history: History, spooled: SpooledMail) -> Iterator[str]:
     """Find people with too few or too many mails, and mail to people who should get none."""
     expected_by_address = expected_mails(history)
     for email, expected in sorted(expected_by_address.items()):

@@ -100,17 +100,17 @@ def draw_person(random: Random, number: int, tag: str, seats: int) -> Person:
     locale, given_names, family_names = random.choice(_PARSED)
     given, given_latin = random.choice(given_names)
     family, family_latin = random.choice(family_names)
-    companions = tuple(_full(locale, random.choice(given_names)[0], family) for _ in range(seats - 1))
+    companions = tuple(_full_name(locale, random.choice(given_names)[0], family) for _ in range(seats - 1))
     email = f"{given_latin}.{family_latin}.{tag}{number}@{random.choice(DOMAINS)}"
-    return Person(_full(locale, given, family), email, locale, companions)
+    return Person(_full_name(locale, given, family), email, locale, companions)
 
 
-def _full(locale: str, given: str, family: str) -> str:
+def _full_name(locale: str, given: str, family: str) -> str:
     return f"{family} {given}" if locale == "ja" else f"{given} {family}"
 
 
 _encode = msgspec.json.Encoder().encode
-_STUDENTS = 0.25
+_STUDENT_SHARE = 0.25
 
 
 @dataclass(slots=True)
@@ -189,12 +189,12 @@ class Planner:
         self._tag = tag
         self._random = Random(f"{options.seed}/people")  # noqa: S311 - must be reproducible
         self._keys = Random(f"{options.seed}/{tag}/keys")  # noqa: S311 - keys of made-up people
-        self._moods = Random(f"{options.seed}/moods")  # noqa: S311 - likewise
+        self._impatience_random = Random(f"{options.seed}/moods")  # noqa: S311 - likewise
         self._path = f"/v1/events/{load_event.rules.event}/registrations"
         weights = options.mix.party_weights[: load_event.seats_per_registration]
         self._sizes = list(range(1, len(weights) + 1))
         self._weights = list(weights)
-        self._plain, *self._special = sorted(
+        self._standard_type, *self._other_types = sorted(
             load_event.rules.categories, key=lambda key: len(load_event.rules.categories[key])
         )
 
@@ -206,16 +206,16 @@ class Planner:
         random, mix = self._random, self._options.mix
         size = random.choices(self._sizes, self._weights)[0]
         person = draw_person(random, number, self._tag, size)
-        ticket_types = tuple(self._category() for _ in range(size))
+        ticket_types = tuple(self._draw_ticket_type() for _ in range(size))
         key = self._key()
         first = self._register(number, Kind.REGISTER, key, person, ticket_types)
         # Always draw all six numbers, so that changing one share does not affect the other behaviours.
         twin, retry, other, again, cancel, late = (random.random() for _ in range(6))
         script = Script([first])
         if twin < mix.duplicates:
-            script.twin = self._again_as(Kind.DUPLICATE, first)
+            script.twin = self._repeat_as(Kind.DUPLICATE, first)
         if retry < mix.retries:
-            script.steps.append(self._again_as(Kind.RETRY, first))
+            script.steps.append(self._repeat_as(Kind.RETRY, first))
         if other < mix.other_bodies:
             other_person = Person(person.name + " jr.", person.email, person.locale, person.party)
             script.steps.append(self._register(number, Kind.OTHER_BODY, key, other_person, ticket_types))
@@ -230,15 +230,15 @@ class Planner:
         script.steps += later_steps
         return script
 
-    def _category(self) -> str:
-        if self._special and self._random.random() < _STUDENTS:
-            return self._random.choice(self._special)
-        return self._plain
+    def _draw_ticket_type(self) -> str:
+        if self._other_types and self._random.random() < _STUDENT_SHARE:
+            return self._random.choice(self._other_types)
+        return self._standard_type
 
     def _key(self) -> str:
         return f"{self._keys.getrandbits(128):032x}"
 
-    def _again_as(self, kind: Kind, first: Request) -> Request:
+    def _repeat_as(self, kind: Kind, first: Request) -> Request:
         repeat = Request(
             first.person, kind, first.key, first.email, first.name, first.categories, first.payload
         )
@@ -253,7 +253,7 @@ class Planner:
             "Accept-Language": person.locale,
             "Idempotency-Key": key,
         }
-        impatient = self._moods.random() < self._options.mix.impatient
+        impatient = self._impatience_random.random() < self._options.mix.impatient
         wait_s = 0 if impatient else self._options.wait_s
         if wait_s is not None:
             headers["Prefer"] = f"wait={wait_s}"

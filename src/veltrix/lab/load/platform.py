@@ -81,10 +81,10 @@ class LocalPlatform:
     def new_key(self, organizer: str = "demo", scopes: Sequence[str] = ("write",)) -> str:
         """Create an API key."""
         scope_options = [f"--scope={scope}" for scope in scopes]
-        result = self.ask("key", "create", "--organizer", organizer, *scope_options, "--json")
+        result = self.run_command("key", "create", "--organizer", organizer, *scope_options, "--json")
         return str(json.loads(result.stdout)["key"])
 
-    def ask(self, *arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
+    def run_command(self, *arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
         """Run another `veltrix` command on the same data. Raises `PlatformError` if it fails."""
         result = subprocess.run(
             [*self.program, *arguments, "--data", str(self.data)],
@@ -119,7 +119,7 @@ class LocalPlatform:
         while time.monotonic() < deadline_s:
             written = self.log.read_bytes()[self._log_start :]
             for line in written.decode(errors="replace").splitlines():
-                entry = _parsed(line)
+                entry = _parse_log_line(line)
                 if entry.get("message") == "serving":
                     return str(entry["local_url"])
             if not self.is_running():
@@ -138,7 +138,7 @@ def shipped_environment(directory: Path) -> dict[str, str]:
     return {**inherited, "VELTRIX_CONFIG": os.devnull, "XDG_CONFIG_HOME": str(directory / "no-configuration")}
 
 
-def _parsed(line: str) -> dict[str, Any]:
+def _parse_log_line(line: str) -> dict[str, Any]:
     try:
         entry = json.loads(line)
     except ValueError:

@@ -247,12 +247,12 @@ def _table(report: LoadReport) -> Table:
     for line in report.figures.lines:
         table.add_row(*_cells(line))
     table.add_row(*_cells(report.figures.total), style="bold", end_section=True)
-    for name, value in _facts(report):
+    for name, value in _summary_rows(report):
         table.add_row(name, value)
     lateness = report.figures.lateness
     if lateness is not None:
         name = f"sent late (> {lateness.limit_ms:g} ms)"
-        table.add_row(name, f"{lateness.share:.2%}", *_spread(lateness.by))
+        table.add_row(name, f"{lateness.share:.2%}", *_latency_cells(lateness.by))
     table.add_section()
     for finding in report.findings:
         style = "red" if finding.breaches else "green"
@@ -270,7 +270,7 @@ def _title(report: LoadReport) -> str:
     return f"{report.title} at {report.base_url}{suffix}, {loop}, seed {report.options.seed}"
 
 
-def _facts(report: LoadReport) -> Iterator[tuple[str, str]]:
+def _summary_rows(report: LoadReport) -> Iterator[tuple[str, str]]:
     figures = report.figures
     yield "people", f"{report.people:,}"
     yield "connections", f"{report.connections:,}"
@@ -293,10 +293,10 @@ def _facts(report: LoadReport) -> Iterator[tuple[str, str]]:
 
 def _cells(line: Line) -> list[str]:
     name = f"{line.kind}: {line.outcome}" if line.outcome else line.kind
-    return [name, f"{line.count:,}", *_spread(line.latency)]
+    return [name, f"{line.count:,}", *_latency_cells(line.latency)]
 
 
-def _spread(latency: Latency | None) -> list[str]:
+def _latency_cells(latency: Latency | None) -> list[str]:
     if latency is None:
         return ["-"] * 7
     return [

@@ -28,7 +28,7 @@ _TICK_MIN_S: Final = 0.001  # a loop's timer has 1 ms; a shorter one would spin 
 _REOPEN_PAUSE_S: Final = 0.05
 _REOPEN_PAUSE_MAX_S: Final = 1.0
 _OPENING_MAX_S: Final = 3.0  # an unreachable host never responds
-_LOOKED_THROUGH: Final = 64
+_CONNECTIONS_SCANNED_MAX: Final = 64
 
 
 @dataclass(slots=True)
@@ -45,7 +45,7 @@ class Counts:
 
 
 @contextmanager
-def quiet_collector() -> Iterator[None]:
+def gc_disabled() -> Iterator[None]:
     """Turn garbage collection off while the clock runs: it would delay requests. Existing objects, mostly
     modules, are excluded from later collections."""
     gc.collect()
@@ -86,22 +86,22 @@ class Runner:
         self._reopen_ns = round(max(timeout_s, retry_policy.patience_s) * 1e9)
         self._reopening: set[asyncio.Task[None]] = set()
         self._loop = asyncio.get_running_loop()
-        self._over = self._loop.create_future()
+        self._finished = self._loop.create_future()
         self._sweep_timer: asyncio.TimerHandle | None = None
         for connection in connections:
-            connection.done = self._answered
-            connection.lost = self._lost
+            connection.done = self._on_response
+            connection.lost = self._on_connection_lost
 
     def connections(self) -> list[Connection]:
         """Return the connections that are open now."""
         return list(self._live)
 
-    async def closed(self, concurrency: int) -> None:
+    async def run_closed_loop(self, concurrency: int) -> None:
         """Run `concurrency` people at a time, the next as soon as one is done."""
         self._launch(min(concurrency, self.counts.people))
         await self._finish()
 
-    async def scheduled(self, offsets_ns: list[int]) -> None:
+    async def run_open_loop(self, offsets_ns: list[int]) -> None:
         """Start each person at the scheduled time, regardless of the others."""
         start_ns = time.monotonic_ns() + 20_000_000
         self._schedule = deque(start_ns + offset for offset in offsets_ns)
@@ -112,7 +112,7 @@ class Runner:
         self._sweep()
         try:
             if self.counts.people:
-                await self._over
+                await self._finished
         finally:
             if self._sweep_timer is not None:
                 self._sweep_timer.cancel()
@@ -157,12 +157,12 @@ class Runner:
                 self._step(script, connection)
                 return
         self._ready.append((script, None))
-        self._strand_if_cut_off()
+        self._abandon_if_disconnected()
 
-    def _ask_again(self, script: Script, request: Request, avoided: Target | None) -> None:
+    def _resend(self, script: Script, request: Request, avoided: Target | None) -> None:
         """Send the request again, if possible at another URL, as soon as a connection is free."""
         free = self._free
-        for _ in range(min(len(free), _LOOKED_THROUGH)):
+        for _ in range(min(len(free), _CONNECTIONS_SCANNED_MAX)):
             if free[0].alive and (free[0].peer != avoided or len(self._targets) == 1):
                 break
             free.rotate(-1)
@@ -172,7 +172,7 @@ class Runner:
                 self._send(connection, script, request)
                 return
         self._ready.append((script, request))
-        self._strand_if_cut_off()
+        self._abandon_if_disconnected()
 
     def _step(self, script: Script, connection: Connection) -> None:
         request = script.steps[script.next]
@@ -191,7 +191,7 @@ class Runner:
                 self._send(spare, script, script.twin)
                 return
         self._twins.append(script)
-        self._strand_if_cut_off()
+        self._abandon_if_disconnected()
 
     def _send(self, connection: Connection, script: Script, request: Request) -> None:
         connection.call = (script, request)
@@ -200,7 +200,7 @@ class Runner:
         self.counts.sent += 1
         connection.send(request.payload)
 
-    def _answered(self, connection: Connection, status: int, body: bytes, received_ns: int) -> None:
+    def _on_response(self, connection: Connection, status: int, body: bytes, received_ns: int) -> None:
         script, request = connection.call
         connection.call = None
         followed = request.follows
@@ -212,19 +212,21 @@ class Runner:
         if self._retry_policy.patience_s:
             retry = self._retry_policy.next(request, status, received_ns)
             if retry is not None:
-                self._go_on_asking(script, *retry, connection)
+                self._schedule_retry(script, *retry, connection)
                 return
             if followed is not None and status not in (0, 202):
                 followed.decided_status, followed.decided_body = status, body
                 followed.decided_ns = received_ns
         self._advance(script, connection)
 
-    def _go_on_asking(self, script: Script, pause_s: float, request: Request, connection: Connection) -> None:
+    def _schedule_retry(
+        self, script: Script, pause_s: float, request: Request, connection: Connection
+    ) -> None:
         """Schedule a retry or a follow-up. The person's script waits for it."""
         self.counts.repeated += request.follows is None
         self.counts.followed += request.follows is not None
         avoided = connection.peer if request.follows is None else None
-        self._loop.call_later(pause_s, self._ask_again, script, request, avoided)
+        self._loop.call_later(pause_s, self._resend, script, request, avoided)
         if connection.alive:
             self._release(connection, spare=connection in self._spare_set)
 
@@ -239,7 +241,7 @@ class Runner:
                 return
             self._proceed(script)
         elif script.open == 0:
-            self._script_over()
+            self._finish_script()
         if connection.alive:
             self._release(connection, spare=spare)
 
@@ -277,10 +279,10 @@ class Runner:
             script.next += 1
         return False
 
-    def _script_over(self) -> None:
+    def _finish_script(self) -> None:
         self.counts.people_done += 1
-        if self.counts.people_done == self.counts.people and not self._over.done():
-            self._over.set_result(None)
+        if self.counts.people_done == self.counts.people and not self._finished.done():
+            self._finished.set_result(None)
         elif self._schedule is None:
             self._start_next()
 
@@ -299,10 +301,10 @@ class Runner:
                 request.timed_out = True
                 connection.abort()
 
-    def _lost(self, connection: Connection) -> None:
+    def _on_connection_lost(self, connection: Connection) -> None:
         """Replace a lost connection, so that the number of people stays the same."""
         self._live.discard(connection)
-        if self._over.done():
+        if self._finished.done():
             return
         spare = connection in self._spare_set
         self._spare_set.discard(connection)
@@ -315,7 +317,7 @@ class Runner:
         pause_s, deadline_ns = _REOPEN_PAUSE_S, time.monotonic_ns() + self._reopen_ns
         turn = self._targets.index(target) if target in self._targets else 0
         while True:
-            connection = Connection(self._answered, self._lost)
+            connection = Connection(self._on_response, self._on_connection_lost)
             try:
                 async with asyncio.timeout(_OPENING_MAX_S):
                     await open_connection(self._targets[turn % len(self._targets)], connection)
@@ -334,13 +336,13 @@ class Runner:
 
     def _reopened(self, task: asyncio.Task[None]) -> None:
         self._reopening.discard(task)
-        self._strand_if_cut_off()
+        self._abandon_if_disconnected()
 
-    def _strand_if_cut_off(self) -> None:
-        if not self._live and not self._reopening and not self._over.done():
-            self._loop.call_soon(self._strand)
+    def _abandon_if_disconnected(self) -> None:
+        if not self._live and not self._reopening and not self._finished.done():
+            self._loop.call_soon(self._abandon_remaining)
 
-    def _strand(self) -> None:
+    def _abandon_remaining(self) -> None:
         """End the run when no connection is left and none can be opened. Remaining requests stay
         unanswered."""
         now_ns = time.monotonic_ns()
@@ -359,7 +361,7 @@ class Runner:
                     script.open -= 1
                 script.next = len(script.steps)
             if script.open == 0:
-                self._script_over()
+                self._finish_script()
 
 
 _decoder = msgspec.json.Decoder(Body)
@@ -431,7 +433,7 @@ def _attempt(number: int, request: Request) -> Attempt:
     )
 
 
-_AGAIN: Final = frozenset({0, 429, 500, 502, 503, 504})  # 0: the connection ended without an answer
+_RETRY_STATUSES: Final = frozenset({0, 429, 500, 502, 503, 504})  # 0: the connection ended without an answer
 _PAUSE_MIN_S: Final = 0.05
 _PAUSE_MAX_S: Final = 1.0
 _FOLLOW_PAUSE_S: Final = 0.25
@@ -451,34 +453,34 @@ class RetryPolicy:
         if now_ns - (request.first_ns or request.sent_ns) > self.patience_s * 1e9:
             return None
         original = request.follows or request
-        if status == 202 or (request.follows is not None and status in _AGAIN):
-            follow = self._follow(original)
+        if status == 202 or (request.follows is not None and status in _RETRY_STATUSES):
+            follow = self._poll_request(original)
             if follow is not None:
                 return (0.0 if request.follows is None else _FOLLOW_PAUSE_S), follow
-        if request.follows is None and status in _AGAIN:
-            return self._again(original)
+        if request.follows is None and status in _RETRY_STATUSES:
+            return self._retry_request(original)
         return None
 
-    def _follow(self, original: Request) -> Request | None:
+    def _poll_request(self, original: Request) -> Request | None:
         location = urlsplit(location_in(original))
         if not location.path.startswith("/"):
             return None
         path = location.path + (f"?{location.query}" if location.query else "")
         wait_s = max(1, min(self.wait_s, _FOLLOW_WAIT_MAX_S))
         payload = request_bytes(self.target, "GET", path, {"Prefer": f"wait={wait_s}"})
-        follow = _blank(original)
+        follow = _copy_without_result(original)
         follow.payload, follow.follows = payload, original
         return follow
 
-    def _again(self, original: Request) -> tuple[float, Request]:
+    def _retry_request(self, original: Request) -> tuple[float, Request]:
         """Return a backoff pause and a copy of the request with the same idempotency key."""
-        retry = _blank(original)
+        retry = _copy_without_result(original)
         retry.tried = original.tried + 1
         original.retry = retry
         return min(_PAUSE_MAX_S, _PAUSE_MIN_S * 2**original.tried), retry
 
 
-def _blank(request: Request) -> Request:
+def _copy_without_result(request: Request) -> Request:
     """Return a copy of the request without a result. Its latency counts from the first sending."""
     return Request(
         person=request.person,

@@ -57,7 +57,7 @@ class Buyers:
         self._offers = [[await shop.open_event(_CAPACITY)], course]
         await asyncio.gather(*(self._begin(self._new_buyer()) for _ in range(_BEFORE_FAULT)))
 
-    async def during(self, duration_s: float) -> None:
+    async def run_for(self, duration_s: float) -> None:
         """Let the first buyers finish, and start new buyers for `duration_s`."""
         self._tasks += [asyncio.create_task(self._finish(buyer)) for buyer in self.all]
         end_s = time.monotonic() + duration_s

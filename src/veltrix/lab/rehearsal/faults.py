@@ -22,7 +22,7 @@ from veltrix.lab.rehearsal.provider import Provider
 from veltrix.lab.rehearsal.slowdowns import slow_disk, throttled
 from veltrix.ops.cluster_files.topology import Kind, Node
 
-_MOVING_S: Final = 30.0
+_LEADER_MOVE_TIMEOUT_S: Final = 30.0
 _FSYNC_DELAY_MS: Final = 50
 _PACKET_DELAY_MS: Final = 10
 
@@ -91,7 +91,7 @@ class Fault:
     """
 
     name: str
-    says: str
+    description: str
     goal: str
     measure: Measure
     goal_s: float | None
@@ -256,7 +256,7 @@ def gather_leaders(context: FaultContext) -> None:
 
 def _move(context: FaultContext, kind: Kind, move_leader: Callable[[FaultContext, Node, Node], None]) -> None:
     target = next(node for node in context.cluster.plan.of(kind) if node.host == context.host)
-    deadline_s = time.monotonic() + _MOVING_S
+    deadline_s = time.monotonic() + _LEADER_MOVE_TIMEOUT_S
     while time.monotonic() < deadline_s:
         leader = context.cluster.leader_of(kind)
         if leader is not None and leader.name == target.name:

@@ -10,8 +10,8 @@ from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.rehearsal.faults import FaultContext
 from veltrix.ops.cluster_files.topology import Kind
 
-_STEPS_DOWN: Final = frozenset({"fenced", "partition_interrupted", "partition_lost", "lease_lost"})
-_TAKES: Final = "partition_taken"
+_STEP_DOWN_MESSAGES: Final = frozenset({"fenced", "partition_interrupted", "partition_lost", "lease_lost"})
+_TAKEOVER_MESSAGE: Final = "partition_taken"
 
 
 @dataclass(slots=True)
@@ -30,7 +30,7 @@ class Moments:
     absent: str = ""
     logs: dict[str, int] = field(default_factory=dict)
 
-    def remember(self, cluster: LocalCluster) -> None:
+    def record_log_sizes(self, cluster: LocalCluster) -> None:
         """Record the current log size of each processing node."""
         for node in cluster.plan.of(Kind.PROCESSING):
             path = cluster.registry.log(node.name)
@@ -44,9 +44,9 @@ def fencing_evidence(context: FaultContext, moments: Moments) -> tuple[list[str]
     for node in context.sidelined:
         sample = context.offsets.first_after(node.name, moments.healing_s)
         entries = entries_of(context.cluster, node.name, moments.logs.get(node.name, 0))
-        step_downs = [entry for entry in entries if entry.get("message") in _STEPS_DOWN]
+        step_downs = [entry for entry in entries if entry.get("message") in _STEP_DOWN_MESSAGES]
         fenced = sum(entry["message"] == "fenced" for entry in step_downs)
-        new_owners, taken = _taken(context, moments, node.name)
+        new_owners, taken = _takeovers(context, moments, node.name)
         if new_owners:
             evidence.append(f"{', '.join(sorted(new_owners))} took partitions under higher terms")
         else:
@@ -66,7 +66,7 @@ def fencing_evidence(context: FaultContext, moments: Moments) -> tuple[list[str]
     return evidence, violations
 
 
-def _taken(context: FaultContext, moments: Moments, name: str) -> tuple[set[str], dict[int, int]]:
+def _takeovers(context: FaultContext, moments: Moments, name: str) -> tuple[set[str], dict[int, int]]:
     """Return the other nodes that took over partitions since the fault, and each first takeover offset."""
     new_owners: set[str] = set()
     taken: dict[int, int] = {}
@@ -74,7 +74,7 @@ def _taken(context: FaultContext, moments: Moments, name: str) -> tuple[set[str]
         if other.name == name:
             continue
         for entry in entries_of(context.cluster, other.name, moments.logs.get(other.name, 0)):
-            if entry.get("message") == _TAKES:
+            if entry.get("message") == _TAKEOVER_MESSAGE:
                 new_owners.add(other.name)
                 partition, offset = int(str(entry["partition"])), int(str(entry["next_offset"]))
                 taken[partition] = min(offset, taken.get(partition, offset))
@@ -82,7 +82,9 @@ def _taken(context: FaultContext, moments: Moments, name: str) -> tuple[set[str]
 
 
 def _takes_back(entries: list[dict[str, object]], partition: int) -> bool:
-    return any(entry.get("message") == _TAKES and entry.get("partition") == partition for entry in entries)
+    return any(
+        entry.get("message") == _TAKEOVER_MESSAGE and entry.get("partition") == partition for entry in entries
+    )
 
 
 def entries_of(cluster: LocalCluster, name: str, start: int) -> list[dict[str, object]]:

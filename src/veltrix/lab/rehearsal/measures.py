@@ -17,18 +17,18 @@ from veltrix.lab.invariants.history import History
 from veltrix.lab.load.client import ClientError, HttpClient, Target
 from veltrix.ops.cluster_files.topology import Node
 
-STARVED_MIN_S: Final = 0.25
-LOOK_EVERY_S: Final = 0.25
-_LOOK_MAX_S: Final = 0.5
+STALL_MIN_S: Final = 0.25
+SCRAPE_INTERVAL_S: Final = 0.25
+_SCRAPE_TIMEOUT_S: Final = 0.5
 _SAMPLE: Final = re.compile(
     rb'^veltrix_(next_offset\{partition="(\d+)"\}|fenced_total|terms_held) ([0-9.e+]+)$', re.MULTILINE
 )
 
-Pair = tuple[float, float]
+RequestTimes = tuple[float, float]
 """When a request was sent and when it was answered, in seconds of the monotonic clock."""
 
 
-def decision_times(history: History) -> list[Pair]:
+def decision_times(history: History) -> list[RequestTimes]:
     """Return when each command was first sent and when its decision was first read."""
     pairs = []
     for command in history.commands.values():
@@ -42,7 +42,7 @@ def decision_times(history: History) -> list[Pair]:
     return pairs
 
 
-def acceptance_times(history: History) -> list[Pair]:
+def acceptance_times(history: History) -> list[RequestTimes]:
     """Return when each `Prefer: wait=0` command was first sent and first acknowledged as logged."""
     pairs = []
     for command in history.commands.values():
@@ -58,7 +58,7 @@ def acceptance_times(history: History) -> list[Pair]:
     return pairs
 
 
-def longest_stall(pairs: Iterable[Pair], from_s: float, until_s: float) -> float:
+def longest_stall(pairs: Iterable[RequestTimes], from_s: float, until_s: float) -> float:
     """Return the length of the longest stall that overlaps `from_s` to `until_s`, or 0.
 
     A stall begins at the latest of `from_s`, the previous response, and the sending of the oldest waiting
@@ -76,7 +76,7 @@ def longest_stall(pairs: Iterable[Pair], from_s: float, until_s: float) -> float
         if after_s <= from_s or before_s >= until_s:
             continue
         longest_s = max(longest_s, after_s - max(before_s, from_s, oldest_waiting_s[index]))
-    return longest_s if longest_s >= STARVED_MIN_S else 0.0
+    return longest_s if longest_s >= STALL_MIN_S else 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,17 +103,17 @@ class OffsetWatcher:
                 group.create_task(self._watch(node))
 
     async def _watch(self, node: Node) -> None:
-        http = HttpClient(Target.of(f"http://{node.endpoint('operations')}"), timeout_s=_LOOK_MAX_S)
+        http = HttpClient(Target.of(f"http://{node.endpoint('operations')}"), timeout_s=_SCRAPE_TIMEOUT_S)
         samples = self.samples.setdefault(node.name, [])
         try:
             while True:
                 try:
-                    response = await http.ask("GET", "/metrics")
+                    response = await http.request("GET", "/metrics")
                 except ClientError:
                     await http.close()
                 else:
                     samples.append(read_sample(response.body))
-                await asyncio.sleep(LOOK_EVERY_S)
+                await asyncio.sleep(SCRAPE_INTERVAL_S)
         finally:
             await http.close()
 
@@ -129,7 +129,7 @@ class OffsetWatcher:
                 latest = max(latest, (moved_s, name))
         return latest[1] or None
 
-    def moves(self, partition: int) -> list[float]:
+    def progress_times(self, partition: int) -> list[float]:
         """Return the times at which the partition's offset reached a new maximum in any process."""
         positions = sorted(
             (sample.at_s, sample.offsets[partition])
@@ -146,7 +146,7 @@ class OffsetWatcher:
 
     def pause_of(self, partition: int, from_s: float, until_s: float) -> float:
         """Return the longest time without progress that began before `until_s`, counted from `from_s`."""
-        moves = self.moves(partition)
+        moves = self.progress_times(partition)
         gaps = (
             after_s - max(before_s, from_s)
             for before_s, after_s in pairwise(moves)

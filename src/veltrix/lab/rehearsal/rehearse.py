@@ -35,18 +35,18 @@ from veltrix.lab.rehearsal.stage import PATIENCE_S, Stage
 from veltrix.ops.cluster_files.topology import Kind
 
 READY_S: Final = 240.0
-_READY_AGAIN_S: Final = 2.0
+_READY_RETRY_S: Final = 2.0
 _POLL_S: Final = 0.1
-_TRY_S: Final = 8.0
+_REQUEST_TIMEOUT_S: Final = 8.0
 _WAIT_S: Final = 4
-_TELLING_S: Final = 120.0
+_MAIL_TIMEOUT_S: Final = 120.0
 _CONNECTIONS_MIN: Final = 30
 _RATE_WITH_BUYERS: Final = 0.05
 _BROWSER_SHARE: Final = 0.125
 _EXAMPLES: Final = 10
 _MIX: Final = Mix(impatient=0.35)
 
-Say = Callable[[str], None]
+StatusCallback = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,7 +63,7 @@ class Rehearsal:
 
 
 @dataclass(slots=True)
-class _Started:
+class _StartCounter:
     """A `ProgressListener` that counts the loads whose people have begun to arrive."""
 
     count: int = 0
@@ -85,17 +85,17 @@ class _Started:
 
 
 async def rehearse(
-    stage: Stage, fault: Fault, rehearsal: Rehearsal, report_status: Say = lambda text: None
+    stage: Stage, fault: Fault, rehearsal: Rehearsal, report_status: StatusCallback = lambda text: None
 ) -> Result:
     """Rehearse one fault. Raises `ClusterError` if that is not possible."""
     cluster = stage.cluster
     report_status("waiting until all is ready")
-    await _all_ready(cluster)
+    await _wait_until_ready(cluster)
     context = FaultContext(cluster, (), OffsetWatcher(cluster.plan.of(Kind.PROCESSING)), stage.provider)
     if fault.prepare is not None:
         report_status("setting the scene")
         await asyncio.to_thread(fault.prepare, context)
-        await _all_ready(cluster)
+        await _wait_until_ready(cluster)
     fault, buyers = replace(fault, hold_s=fault.hold_s * rehearsal.hold_share), None
     try:
         if fault.buyers:
@@ -117,10 +117,10 @@ async def _under_load(
     context: FaultContext,
     fault: Fault,
     rehearsal: Rehearsal,
-    report_status: Say,
+    report_status: StatusCallback,
     buyers: Buyers | None,
 ) -> Result:
-    cluster, offsets, started = context.cluster, context.offsets, _Started()
+    cluster, offsets, started = context.cluster, context.offsets, _StartCounter()
     watcher = asyncio.create_task(offsets.watch())
     loads = [asyncio.create_task(execute(options, started)) for options in _loads(stage, fault, rehearsal)]
     browsing = replace(rehearsal, rate_per_s=rehearsal.rate_per_s * _BROWSER_SHARE, events=2)
@@ -134,15 +134,15 @@ async def _under_load(
         await started.wait_for([*loads, *crowds])
         report_status("load runs")
         await asyncio.sleep(rehearsal.warm_s)
-        context.partitions = _busy(offsets)
-        moments.remember(cluster)
+        context.partitions = _busy_partitions(offsets)
+        moments.record_log_sizes(cluster)
         moments.struck_s = time.monotonic()
         await asyncio.to_thread(fault.inject, context)
         moments.done_s = time.monotonic()
         report_status(
-            f"struck: {', '.join(node.name for node in context.victims) or context.host or fault.says}"
+            f"struck: {', '.join(node.name for node in context.victims) or context.host or fault.description}"
         )
-        await (asyncio.sleep(fault.hold_s) if buyers is None else buyers.during(fault.hold_s))
+        await (asyncio.sleep(fault.hold_s) if buyers is None else buyers.run_for(fault.hold_s))
         moments.healing_s = time.monotonic()
         await asyncio.to_thread(fault.heal, context)
         moments.healed_s = time.monotonic()
@@ -152,7 +152,7 @@ async def _under_load(
             moments.settled_s = time.monotonic()
         reports, browser_reports = await asyncio.gather(*loads), await asyncio.gather(*crowds)
         try:
-            await _all_ready(cluster, heal=context)
+            await _wait_until_ready(cluster, heal=context)
         except ClusterError as error:
             moments.absent = f"not all came back: {error}".partition("\n")[0]
         moments.ready_s = time.monotonic()
@@ -162,7 +162,7 @@ async def _under_load(
         await asyncio.gather(*loads, *crowds, watcher, return_exceptions=True)
     report_status("auditing")
     audit_report = await asyncio.to_thread(audit, cluster)
-    result = _judged(fault, context, moments, reports, browser_reports, audit_report)
+    result = _evaluate(fault, context, moments, reports, browser_reports, audit_report)
     if buyers is None:
         return result
     return replace(
@@ -198,15 +198,15 @@ def _loads(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[LoadOpt
             waitlist=round(people * 0.4),
             title=f"Rehearsal of {fault.name}",
             mix=_MIX,
-            timeout_s=_TRY_S,
+            timeout_s=_REQUEST_TIMEOUT_S,
             wait_s=_WAIT_S,
             patience_s=hold_s + PATIENCE_S,
             spools=spools,
-            telling_s=_TELLING_S,
+            telling_s=_MAIL_TIMEOUT_S,
         )
 
 
-def _busy(offsets: OffsetWatcher) -> list[int]:
+def _busy_partitions(offsets: OffsetWatcher) -> list[int]:
     """Return the partitions whose offsets advance under this load."""
     partitions = {
         partition
@@ -214,10 +214,10 @@ def _busy(offsets: OffsetWatcher) -> list[int]:
         for sample in samples
         for partition in sample.offsets
     }
-    return sorted(partition for partition in partitions if len(offsets.moves(partition)) > 2)
+    return sorted(partition for partition in partitions if len(offsets.progress_times(partition)) > 2)
 
 
-async def _all_ready(cluster: LocalCluster, heal: FaultContext | None = None) -> None:
+async def _wait_until_ready(cluster: LocalCluster, heal: FaultContext | None = None) -> None:
     """Restart any stopped nodes, and wait until all nodes are ready."""
     nodes = cluster.plan.nodes
     deadline_s = time.monotonic() + READY_S
@@ -231,12 +231,12 @@ async def _all_ready(cluster: LocalCluster, heal: FaultContext | None = None) ->
                 raise
         else:
             break
-        await asyncio.sleep(_READY_AGAIN_S)
+        await asyncio.sleep(_READY_RETRY_S)
     if heal is not None:
-        await asyncio.sleep(_READY_AGAIN_S)  # allow another metrics sample of the recovered nodes
+        await asyncio.sleep(_READY_RETRY_S)  # allow another metrics sample of the recovered nodes
 
 
-def _judged(
+def _evaluate(
     fault: Fault,
     context: FaultContext,
     moments: Moments,

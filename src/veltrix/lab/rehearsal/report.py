@@ -120,7 +120,7 @@ class Row:
         """The worst `pause_s` of the results."""
         return max(result.pause_s for result in self.results)
 
-    def noticed(self) -> list[str]:
+    def user_impact_cells(self) -> list[str]:
         """Return error pages, lost orders, the longest wait for a ticket, and the longest after recovery."""
         error_pages, lost = (str(self.count(check)) for check in _NOTICED)
         if not any(result.journeys for result in self.results):
@@ -189,7 +189,7 @@ def print_table(results: Sequence[Result], console: Console) -> None:
             str(len(row.results)),
             f"{row.pause_s:.1f}",
             "" if goal_s is None else f"{goal_s:g}",
-            *row.noticed(),
+            *row.user_impact_cells(),
             Text(row.verdict, style=_STYLES[row.verdict]),
         )
     console.print(table)
@@ -221,8 +221,8 @@ def markdown(results: Sequence[Result], remark: str) -> str:
     for row in rows_of(results):
         fault = BY_NAME[row.fault]
         lines.append(
-            f"| {fault.says} | {fault.goal} | {len(row.results)} | {row.spread('deciding_s')} "
-            f"| {row.pause_s:.1f} | {' | '.join(row.noticed())} | {row.violations or row.verdict} |"
+            f"| {fault.description} | {fault.goal} | {len(row.results)} | {row.spread('deciding_s')} "
+            f"| {row.pause_s:.1f} | {' | '.join(row.user_impact_cells())} | {row.violations or row.verdict} |"
         )
     return "\n".join([*lines, END])
 

@@ -56,7 +56,7 @@ class Shop:
         url = next(self._urls) + path
         return await self._client.request(method, url, json=body, headers=headers, timeout=_REQUEST_S)
 
-    async def decided(
+    async def send_until_decided(
         self, method: str, path: str, body: Json | None = None, *, public: bool = False, key: str = ""
     ) -> httpx2.Response:
         """Retry a request under one key until it is accepted or refused."""
@@ -74,7 +74,7 @@ class Shop:
 
     async def call(self, method: str, path: str, body: Json | None = None, *, public: bool = False) -> Json:
         """Send a request that must succeed, and return its JSON body."""
-        response = await self.decided(method, path, body, public=public)
+        response = await self.send_until_decided(method, path, body, public=public)
         if not response.is_success:
             raise ClientError(f"{method} {path}: {response.status_code} {response.text[:300]}")
         return dict(response.json()) if response.content else {}
@@ -137,7 +137,7 @@ class Shop:
             path, body["seats"] = f"/v1/events/{events[0]}/registrations", tickets
         else:
             path, body["dates"] = "/v1/bookings", [{"event": event, "seats": tickets} for event in events]
-        return await self.decided("POST", path, body, public=True)
+        return await self.send_until_decided("POST", path, body, public=True)
 
     async def order(self, events: Sequence[str], email: str, **options: object) -> list[str]:
         """Place an order that must succeed, and return the links of its registrations."""

@@ -11,8 +11,8 @@ from typing import Final, TypeVar
 
 T = TypeVar("T")
 
-_TIMES: Final = 6_364_136_223_846_793_005
-_PLUS: Final = 1_442_695_040_888_963_407
+_MULTIPLIER: Final = 6_364_136_223_846_793_005
+_INCREMENT: Final = 1_442_695_040_888_963_407
 """Knuth's 64-bit linear congruential generator (MMIX)."""
 
 
@@ -27,7 +27,7 @@ class Dice:
 
     def random(self) -> float:
         """Return a number of at least 0 and below 1."""
-        self._state = state = (self._state * _TIMES + _PLUS) & 0xFFFF_FFFF_FFFF_FFFF
+        self._state = state = (self._state * _MULTIPLIER + _INCREMENT) & 0xFFFF_FFFF_FFFF_FFFF
         return (state >> 11) * 2**-53
 
     def randrange(self, stop: int) -> int:

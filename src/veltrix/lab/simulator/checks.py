@@ -65,7 +65,7 @@ from veltrix.lab.invariants.notices import (
     wrong_notice_counts,
 )
 from veltrix.lab.invariants.online import check_online, late_payments
-from veltrix.lab.invariants.passes import check_cards
+from veltrix.lab.invariants.passes import check_passes
 from veltrix.lab.invariants.reserved_seats import ReservedSeatLaws
 from veltrix.lab.invariants.slots import check_swaps
 from veltrix.lab.simulator.beacon import signature_of
@@ -75,9 +75,9 @@ from veltrix.lab.simulator.exchanges import (
     Exchange,
     arrivals_of,
     attempts_of,
+    expand_imports,
     link_in,
     registrations_of,
-    row_by_row,
 )
 from veltrix.lab.simulator.faults import UnreliableMailbox
 from veltrix.lab.simulator.observer import EngineObserver
@@ -87,7 +87,7 @@ from veltrix.ops.vault_audit import VaultAudit
 from veltrix.ports.notification.channel import Sent
 from veltrix.ports.queries import EventView
 
-_PLAIN: Final = frozenset(
+_MODELLED_FACTS: Final = frozenset(
     {
         FactKind.EVENT_CREATED,
         FactKind.EVENT_OPENED,
@@ -101,10 +101,10 @@ _PLAIN: Final = frozenset(
     }
 )
 """The facts that `invariants/model.py` understands. Events with other facts are not compared with it."""
-_READABLE: Final = _PLAIN | {FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_EXPIRED}
+_COMPARABLE_FACTS: Final = _MODELLED_FACTS | {FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_EXPIRED}
 """With these facts alone, a registration's row can still be compared with its answer."""
 
-_GIVES_UP: Final = frozenset(
+_SEAT_FREEING_FACTS: Final = frozenset(
     {
         FactKind.REGISTRATION_CANCELLED,
         FactKind.REGISTRATION_MOVED,
@@ -153,34 +153,34 @@ async def check_run(
         violations += check_seats(records.facts, last_continuations(records), counts[records.partition])
         violations += check_swaps(records.decisions, records.facts)
         violations += check_invoices(records.facts)
-        violations += check_money(records.facts, await _recorded(run, records))
+        violations += check_money(records.facts, await _money_changes(run, records))
     transfers = _transferred_links(run)
-    violations += await _answers(run, transfers)
+    violations += await _check_answers(run, transfers)
     violations += lost_acknowledgements(run)
     violations += wrong_check_ins(run)
     violations += await readable_after_erasure(run)
     violations += await contacts_lost(run)
-    violations += await _unreadable(cluster)
+    violations += await _check_decryptable(cluster)
     violations += actions_of_former_holders(run, transfers)
-    for arrivals in arrivals_of(row_by_row(exchanges)).values():
+    for arrivals in arrivals_of(expand_imports(exchanges)).values():
         violations += out_of_order(arrivals)
     violations += wrong_reads(exchanges, partitions, observer.lost_s)
-    violations += _notices(run)
+    violations += _check_notices(run)
     if cluster.shop is not None:
         facts = list(run.facts)
         violations += check_bookings(facts)
         violations += check_shared_invoices(facts)
         violations += check_order_invoices(facts)
-        violations += missing_invoices(_last(facts))
+        violations += missing_invoices(_final_registrations(facts))
         violations += check_cancelled_events(facts)
-        violations += check_cards(facts)
+        violations += check_passes(facts)
         cancelled = {
             fact.fact.event: fact.offset for fact in facts if fact.fact.kind is FactKind.EVENT_CANCELLED
         }
-        returned = _returned(run.exchanges, cancelled)
+        returned = _refunded_after_cancellation(run.exchanges, cancelled)
         violations += check_online(
             cluster.shop.payments(),
-            _last(facts),
+            _final_registrations(facts),
             late_payments(facts),
             returned,
             cancelled,
@@ -188,10 +188,10 @@ async def check_run(
             confirmed_by_organizer=_confirmed_by_id(exchanges),
         )
     if cluster.invitees:
-        violations += await _courses(run)
+        violations += await _check_courses(run)
     if lists := fixed_lists(run.facts):
-        violations += await _draws(run, lists)
-    return [*violations, *await _spots(run), *await _audit(cluster)]
+        violations += await _check_draws(run, lists)
+    return [*violations, *await _check_reserved_seats(run), *await _audit(cluster)]
 
 
 def _confirmed_by_id(exchanges: Iterable[Exchange]) -> set[str]:
@@ -200,7 +200,7 @@ def _confirmed_by_id(exchanges: Iterable[Exchange]) -> set[str]:
     return {path.split("/")[3] for path in paths if path.endswith("/confirm")}
 
 
-async def _draws(run: FinishedRun, lists: Mapping[str, FixedList]) -> list[str]:
+async def _check_draws(run: FinishedRun, lists: Mapping[str, FixedList]) -> list[str]:
     """Check the draws whose lists were fixed."""
     facts = list(run.facts)
     notices = [entry.notice for entry in cast(Any, run.cluster.engines.notices).entries]
@@ -251,7 +251,7 @@ def wrong_lists(exchanges: Sequence[Exchange], lists: Mapping[str, FixedList]) -
                 yield f"{read.host} published another list of {event} at {read.sent_s:.3f} s"
 
 
-async def _spots(run: FinishedRun) -> list[str]:
+async def _check_reserved_seats(run: FinishedRun) -> list[str]:
     """Check the events with reserved seats."""
     engines, laws, violations = run.cluster.engines, dict[str, ReservedSeatLaws](), list[str]()
     for numbered in run.facts:
@@ -266,11 +266,11 @@ async def _spots(run: FinishedRun) -> list[str]:
         elif fact.event_after is not None and fact.event_after.spec.hall:
             laws[fact.event] = ReservedSeatLaws(fact.event_after.spec)
     for event, event_laws in laws.items():
-        violations += event_laws.compare(await engines.ledger.taken_spots(event))
+        violations += event_laws.compare(await engines.ledger.taken_seats(event))
     return list(dict.fromkeys(violations))
 
 
-async def _courses(run: FinishedRun) -> list[str]:
+async def _check_courses(run: FinishedRun) -> list[str]:
     """Check approval, invitations, guests, days and the link to join."""
     cluster, facts = run.cluster, list(run.facts)
     notices = [entry.notice for entry in cast(Any, cluster.engines.notices).entries]
@@ -302,7 +302,7 @@ def tickets_of_applicants(exchanges: Iterable[Exchange]) -> Iterator[str]:
             yield f"the application {registration['id']} was shown with a ticket or a position"
 
 
-def _returned(exchanges: Iterable[Exchange], cancelled: Mapping[str, int]) -> set[str]:
+def _refunded_after_cancellation(exchanges: Iterable[Exchange], cancelled: Mapping[str, int]) -> set[str]:
     """Return the registrations that the organizer refunded after the offset that cancelled their event."""
     refunded = set()
     for exchange in exchanges:
@@ -313,7 +313,7 @@ def _returned(exchanges: Iterable[Exchange], cancelled: Mapping[str, int]) -> se
     return refunded
 
 
-async def _recorded(run: FinishedRun, records: PartitionRecords) -> dict[int, int]:
+async def _money_changes(run: FinishedRun, records: PartitionRecords) -> dict[int, int]:
     """Return by how much each accepted command changes the money of its event, by its offset."""
     accepted = {decision.offset for decision in records.decisions if decision.own_seq is not None}
     log = await run.cluster.engines.log.read(records.partition, 0, sys.maxsize, 0)
@@ -347,7 +347,7 @@ async def _recorded(run: FinishedRun, records: PartitionRecords) -> dict[int, in
     return amounts
 
 
-async def _unreadable(cluster: Cluster) -> list[str]:
+async def _check_decryptable(cluster: Cluster) -> list[str]:
     """Check that everything that was not erased can be decrypted."""
     engines = cluster.engines
     documents = MemoryDocuments() if cluster.shop is None else cluster.shop.stored_documents
@@ -377,7 +377,7 @@ async def _audit_journal(cluster: Cluster) -> JournalReport:
     return await journal_audit.run(cluster.clock.now_ms(), lambda done, total: None)
 
 
-async def _answers(run: FinishedRun, transfers: Mapping[str, int]) -> list[str]:
+async def _check_answers(run: FinishedRun, transfers: Mapping[str, int]) -> list[str]:
     """Check the answers event by event, with the functions that also check load tests on real platforms."""
     violations: list[str] = []
     cancels = [exchange for exchange in run.exchanges if exchange.cancelled_link]
@@ -385,7 +385,7 @@ async def _answers(run: FinishedRun, transfers: Mapping[str, int]) -> list[str]:
         cancel.key for cancel in cancels if cancel.status == 410 and cancel.cancelled_link in transfers
     }
     cancels = [exchange for exchange in cancels if exchange.key not in too_late]
-    for event, requests in registrations_of(row_by_row(run.exchanges)).items():
+    for event, requests in registrations_of(expand_imports(run.exchanges)).items():
         view = await run.cluster.engines.ledger.event(event)
         if view is None:
             violations.append(f"event {event} is gone")
@@ -455,17 +455,17 @@ async def _history(
         waitlist=None if spec.waitlist is None else spec.waitlist.size,
         strict=spec.waitlist is not None and spec.waitlist.mode.value == "strict",
         holds=spec.holds is not None,
-        exclusive=kinds <= _PLAIN and is_stable and len(versions) == 1,
+        exclusive=kinds <= _MODELLED_FACTS and is_stable and len(versions) == 1,
         where_short=min(versions) >= Since.WAITLIST_BY_POOL,
     )
     rows, pools = None, None
-    if kinds <= _READABLE and is_stable:
-        rows = tuple([await _row(run, registration) for registration in _last(facts)])
+    if kinds <= _COMPARABLE_FACTS and is_stable:
+        rows = tuple([await _row(run, registration) for registration in _final_registrations(facts)])
         pools = tuple(PoolRow(pool.key, pool.capacity, pool.taken, pool.free) for pool in view.pools)
     changed = frozenset(
         fact.fact.registration.id
         for fact in facts
-        if fact.fact.kind in _GIVES_UP and fact.fact.registration is not None
+        if fact.fact.kind in _SEAT_FREEING_FACTS and fact.fact.registration is not None
     )
     rebookings = {exchange.path for exchange in run.exchanges if exchange.path.endswith("/other-dates")}
     rebooked = frozenset(
@@ -475,13 +475,13 @@ async def _history(
     )
     replacements = frozenset(
         registration.id
-        for registration in _last(facts)
+        for registration in _final_registrations(facts)
         if spec.series and registration.source is Source.ORGANIZER
     )
     return History(rules, attempts_of(requests, cancels), rows, pools, changed, rebooked, replacements)
 
 
-def _last(facts: Sequence[NumberedFact]) -> list[Registration]:
+def _final_registrations(facts: Sequence[NumberedFact]) -> list[Registration]:
     """Return each registration as its last fact left it."""
     last: dict[str, Registration] = {}
     for fact in facts:
@@ -546,7 +546,8 @@ def _appended_although_shed(
             other.sent_s <= appended_s for other in attempts[index + 1 :]
         ):  # perhaps in the same moment
             yield (
-                f"{exchange.key} was turned away at {exchange.heard_s} s, and {decision.command} was appended"
+                f"{exchange.key} was turned away at {exchange.received_s} s, and "
+                f"{decision.command} was appended"
             )
 
 
@@ -593,7 +594,7 @@ async def readable_after_erasure(run: FinishedRun) -> list[str]:
     for erasure in _erasures(run.exchanges):
         if (partition := erasure.partition) is None:
             continue
-        for offset, person in await _readable(run, erasure.event, partition):
+        for offset, person in await _decryptable_people(run, erasure.event, partition):
             emails = [person.email, *(guest.email for guest in person.attendees if guest is not None)]
             if erasure.email in emails and shown_s.get((partition, offset), inf) < erasure.sent_s:
                 violations.append(f"{erasure.email} was erased and can be read at {partition}/{offset}")
@@ -610,7 +611,10 @@ async def contacts_lost(run: FinishedRun) -> list[str]:
         for fact in run.facts
         if fact.fact.kind is FactKind.REGISTRATION_TRANSFERRED and fact.fact.registration is not None
     }
-    rows = {order.id: order for order in _last([fact for fact in run.facts if fact.fact.event in events])}
+    rows = {
+        order.id: order
+        for order in _final_registrations([fact for fact in run.facts if fact.fact.event in events])
+    }
     violations: list[str] = []
     for request in run.exchanges:
         if request.event not in events or link_in(request) is None:
@@ -624,7 +628,7 @@ async def contacts_lost(run: FinishedRun) -> list[str]:
     return violations
 
 
-async def _readable(run: FinishedRun, event: str, partition: int) -> list[tuple[int, Person]]:
+async def _decryptable_people(run: FinishedRun, event: str, partition: int) -> list[tuple[int, Person]]:
     """Return the personal data of an event in the log that can still be decrypted, with its offsets."""
     engines = run.cluster.engines
     people = []
@@ -643,7 +647,7 @@ async def _readable(run: FinishedRun, event: str, partition: int) -> list[tuple[
     return people
 
 
-def _notices(run: FinishedRun) -> list[str]:
+def _check_notices(run: FinishedRun) -> list[str]:
     """Check who was notified, and how often."""
     notices: Any = run.cluster.engines.notices
     states = [
@@ -681,46 +685,46 @@ def wrong_reads(
 def seat_counts(exchanges: Iterable[Exchange]) -> dict[int, list[Count]]:
     """Return the seat counts that clients read, by partition, for `check_seats` to compare with the facts."""
     counts: dict[int, list[Count]] = defaultdict(list)
-    for read in _looks_at_seats(exchanges):
+    for read in _seat_count_reads(exchanges):
         body, as_of = read.answer, read.answer["as_of"]
         numbers = {pool["key"]: (pool["capacity"], pool["taken"]) for pool in body["pools"]}
         counts[as_of["partition"]].append(Count(body["event"], as_of["offset"], numbers, body["waiting"]))
     return counts
 
 
-def _looks_at_seats(exchanges: Iterable[Exchange]) -> Iterator[Exchange]:
+def _seat_count_reads(exchanges: Iterable[Exchange]) -> Iterator[Exchange]:
     for exchange in exchanges:
         if exchange.method == "GET" and exchange.status == 200 and exchange.path.endswith(_SEATS):
             yield exchange
 
 
-class _Heard(NamedTuple):
+class _Observation(NamedTuple):
     """A monotonic counter's value, when a client read it, and until when it must not decrease."""
 
     number: int
-    heard_s: float
+    received_s: float
     until_s: float
 
     @classmethod
-    def at(cls, read: Exchange, number: int, lost_s: Sequence[float]) -> Self:
+    def from_read(cls, read: Exchange, number: int, lost_s: Sequence[float]) -> Self:
         """Create an observation that holds until the next failover that loses writes."""
         lost = bisect_left(lost_s, read.sent_s)
-        assert read.heard_s is not None, "the read has no response"
-        return cls(number, read.heard_s, lost_s[lost] if lost < len(lost_s) else inf)
+        assert read.received_s is not None, "the read has no response"
+        return cls(number, read.received_s, lost_s[lost] if lost < len(lost_s) else inf)
 
 
-def _newest(observed: Iterable[_Heard], read: Exchange) -> int:
+def _newest(observed: Iterable[_Observation], read: Exchange) -> int:
     """Return the greatest number that was known before this read began and still valid when it ended."""
-    ended_s = read.sent_s if read.heard_s is None else read.heard_s
-    known = (item.number for item in observed if item.heard_s <= read.sent_s and item.until_s > ended_s)
+    ended_s = read.sent_s if read.received_s is None else read.received_s
+    known = (item.number for item in observed if item.received_s <= read.sent_s and item.until_s > ended_s)
     return max(known, default=0)
 
 
 def wrong_seat_counts(exchanges: Iterable[Exchange], lost_s: Sequence[float] = ()) -> Iterator[str]:
     """Find seat counts that do not add up, or that are older than what the same process told the same client
     before."""
-    observed: dict[tuple[str, str, str], list[_Heard]] = defaultdict(list)
-    for read in _looks_at_seats(exchanges):
+    observed: dict[tuple[str, str, str], list[_Observation]] = defaultdict(list)
+    for read in _seat_count_reads(exchanges):
         body, as_of = read.answer, read.answer["as_of"]
         for pool in body["pools"]:
             if pool["free"] != max(0, pool["capacity"] - pool["taken"]):
@@ -729,7 +733,7 @@ def wrong_seat_counts(exchanges: Iterable[Exchange], lost_s: Sequence[float] = (
         newest = _newest(observed[reader], read)
         if as_of["offset"] < newest:
             yield f"{read.host} told seats as of {as_of['offset']} at {read.sent_s:.3f} s, after {newest}"
-        observed[reader].append(_Heard.at(read, as_of["offset"], lost_s))
+        observed[reader].append(_Observation.from_read(read, as_of["offset"], lost_s))
 
 
 def wrong_receipts(
@@ -758,18 +762,18 @@ def wrong_registration_reads(exchanges: Sequence[Exchange], lost_s: Sequence[flo
     """Find registrations that cannot be read after their answer, and reads that return an older version than
     an earlier read."""
     created_s: dict[str, float] = {}
-    observed: dict[str, list[_Heard]] = defaultdict(list)
+    observed: dict[str, list[_Observation]] = defaultdict(list)
     for exchange in exchanges:
         link = link_in(exchange)
-        if link is not None and exchange.heard_s is not None:
-            created_s[link] = min(exchange.heard_s, created_s.get(link, exchange.heard_s))
+        if link is not None and exchange.received_s is not None:
+            created_s[link] = min(exchange.received_s, created_s.get(link, exchange.received_s))
     reads = [
-        (*_looked_at(exchange), exchange)
-        for exchange in sorted(exchanges, key=lambda exchange: exchange.heard_s or 0.0)
-        if exchange.method == "GET" and exchange.heard_s is not None
+        (*_parse_read(exchange), exchange)
+        for exchange in sorted(exchanges, key=lambda exchange: exchange.received_s or 0.0)
+        if exchange.method == "GET" and exchange.received_s is not None
     ]
     for link, strong, read in reads:
-        if link not in created_s or read.heard_s is None:
+        if link not in created_s or read.received_s is None:
             continue
         if read.status == 404 and read.sent_s > created_s[link]:
             yield f"{link} was told at {created_s[link]:.3f} s, and not found at {read.sent_s:.3f} s"
@@ -782,10 +786,10 @@ def wrong_registration_reads(exchanges: Sequence[Exchange], lost_s: Sequence[flo
             reader = "a strong read" if strong else read.host
             yield f"{reader} gave version {version} of {link} at {read.sent_s:.3f} s, after {newest}"
         for key in (link, f"{link} by {read.client} at {read.host}"):
-            observed[key].append(_Heard.at(read, version, () if strong else lost_s))
+            observed[key].append(_Observation.from_read(read, version, () if strong else lost_s))
 
 
-def _looked_at(exchange: Exchange) -> tuple[str, bool]:
+def _parse_read(exchange: Exchange) -> tuple[str, bool]:
     """Return the link that is read, and whether the read must be linearizable."""
     path, _, query = exchange.path.partition("?")
     return path.removeprefix("/v1/registrations/"), "consistency=strong" in query

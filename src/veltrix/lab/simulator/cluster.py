@@ -33,7 +33,7 @@ from veltrix.lab.simulator.beacon import SimBeacon
 from veltrix.lab.simulator.chance import Chance
 from veltrix.lab.simulator.coordinator import Elections, SimCoordinator
 from veltrix.lab.simulator.engines import Engines, Remote, SimLedger, SimLog, SimNotices, SimVault
-from veltrix.lab.simulator.environment import NEWEST, Buggify, guarded, releases
+from veltrix.lab.simulator.environment import NEWEST, Buggify, forbid_nondeterminism, releases
 from veltrix.lab.simulator.ledger import EngineLedger
 from veltrix.lab.simulator.log import LogEngine
 from veltrix.lab.simulator.loop import SimProcess, SimulatedLoop
@@ -65,10 +65,10 @@ STOP_S: Final = 3.0
 OLD_RELEASE: Final = 1
 NEW_RELEASE: Final = 2
 SECRET: Final = b"a simulated cluster's secret key"
-LINES: Final = "application/x-ndjson"
+NDJSON: Final = "application/x-ndjson"
 CSV: Final = "text/csv"
 _DECODERS: Final[dict[bytes, Callable[[bytes], Any]]] = {
-    LINES.encode(): msgspec.json.Decoder().decode_lines,
+    NDJSON.encode(): msgspec.json.Decoder().decode_lines,
     b"text/plain; charset=utf-8": bytes.decode,
 }
 
@@ -159,7 +159,7 @@ class _NotSimulated:
         raise NotImplementedError(f"{name} needs a server that the simulator does not have")
 
 
-class Answered(NamedTuple):
+class SimResponse(NamedTuple):
     """An HTTP response: status, decoded body, and the seconds in Retry-After (0 without)."""
 
     status: int
@@ -211,7 +211,7 @@ class Cluster:
     def __post_init__(self) -> None:
         loop = self.loop
         self.buggify = Buggify(self.chance.stream("difficulties"))
-        loop.environment += [guarded, lambda: releases(self.old), self.buggify.installed]
+        loop.environment += [forbid_nondeterminism, lambda: releases(self.old), self.buggify.installed]
         self.network = Network(loop, self.chance.stream("network"))
         servers = {name: Server(name, loop.begin(name)) for name in ENGINES}
         clock = SimClock(loop)
@@ -240,7 +240,7 @@ class Cluster:
         self.hosts[name] = host
         return host
 
-    def ensure(self, host: Host) -> SimProcess:
+    def ensure_running(self, host: Host) -> SimProcess:
         """Return the host's process; start one if there is none, as a supervisor does."""
         if host.process is None:
             host.starts += 1
@@ -284,11 +284,11 @@ class Cluster:
             finally:  # also if cancelled, or the stopped service would never be restarted
                 if host.process is process:
                     self.crash(host)
-                self.ensure(host)
+                self.ensure_running(host)
             return
         if host.process is process and process is not None:
             self.crash(host)
-        self.ensure(host)
+        self.ensure_running(host)
 
     async def _serve(self, host: Host) -> None:
         while True:
@@ -389,44 +389,44 @@ class Cluster:
         body: Any,
         headers: dict[str, str],
         patience_s: float,
-    ) -> Answered | None:
+    ) -> SimResponse | None:
         """Send an HTTP request over the network. Returns None when no response arrives in time.
 
         With the matching content type, request and response bodies are sequences with one value on each line.
         """
-        future: asyncio.Future[Answered | None] = self.loop.create_future()
+        future: asyncio.Future[SimResponse | None] = self.loop.create_future()
         process = host.process
         if process is not None and host.service is not None:
-            if headers.get("content-type") == LINES:
+            if headers.get("content-type") == NDJSON:
                 raw = msgspec.json.Encoder().encode_lines(body)
             elif headers.get("content-type") == CSV:
                 raw = body.encode()
             else:
                 raw = b"" if body is None else msgspec.json.encode(body)
             self.network.send(
-                client, process, self._take, host, _scope(method, path, raw, headers), raw, future
+                client, process, self._accept_request, host, _scope(method, path, raw, headers), raw, future
             )
-        self.loop.unless(future, self.loop.outside, patience_s, _settle)
+        self.loop.call_on_timeout(future, self.loop.outside, patience_s, _settle)
         return await future
 
-    def _take(
+    def _accept_request(
         self,
         host: Host,
         scope: dict[str, Any],
         raw: bytes,
-        future: asyncio.Future[Answered | None],
+        future: asyncio.Future[SimResponse | None],
     ) -> None:
         """Start handling a request that has arrived at the host."""
         if host.service is not None and host.process is not None:
-            _ = self.loop.create_task(self._answer(host, host.service.app, scope, raw, future))
+            _ = self.loop.create_task(self._handle_request(host, host.service.app, scope, raw, future))
 
-    async def _answer(
+    async def _handle_request(
         self,
         host: Host,
         app: Callable[..., Any],
         scope: dict[str, Any],
         raw: bytes,
-        future: asyncio.Future[Answered | None],
+        future: asyncio.Future[SimResponse | None],
     ) -> None:
         messages = [{"type": "http.request", "body": raw, "more_body": False}]
         sent: list[dict[str, Any]] = []
@@ -446,7 +446,7 @@ class Cluster:
         body = b"".join([part.get("body", b"") for part in parts])
         decode = _DECODERS.get(headers.get(b"content-type", b""), msgspec.json.decode)
         retry_after_s = float(headers.get(b"retry-after", 0))
-        response = Answered(start["status"], decode(body) if body else None, retry_after_s)
+        response = SimResponse(start["status"], decode(body) if body else None, retry_after_s)
         self.network.send(host.name, self.loop.outside, _settle, future, response)
 
 
@@ -471,6 +471,6 @@ def _scope(method: str, path: str, raw: bytes, headers: dict[str, str]) -> dict[
     }
 
 
-def _settle(future: asyncio.Future[Answered | None], value: Answered | None = None) -> None:
+def _settle(future: asyncio.Future[SimResponse | None], value: SimResponse | None = None) -> None:
     if not future.done():
         future.set_result(value)

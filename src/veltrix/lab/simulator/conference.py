@@ -15,15 +15,15 @@ ADDON_MINOR: Final = 2_500
 WORKSHOPS: Final = ("rust", "cooking")
 """Workshops at the same time: a ticket has one of them."""
 ADDONS: Final = (*WORKSHOPS, "party")
-SPEAKERS: Final = 3
+SPEAKER_CODE_USES: Final = 3
 """How often the speakers' code can be used."""
-LISTS: Final = ("door", "room", "bar")
+CHECK_IN_LISTS: Final = ("door", "room", "bar")
 """Check-in lists: for everybody, for a workshop, and for two drinks."""
 CODES: Final = ("speakers", "friends", "wrong")
 TRANSFER: Final = {"account_holder": "Conference", "iban": "DE02120300000000202051", "days": 1}
 
 
-PROMISES: Final[Sequence[list[dict[str, int]]]] = (
+REFUND_POLICIES: Final[Sequence[list[dict[str, int]]]] = (
     [],
     [{"hours": 0, "percent": 50}],
     [{"hours": 8_000, "percent": 100}, {"hours": 0, "percent": 30}],
@@ -69,7 +69,7 @@ def conference(random: Dice, spec: dict[str, Any], *, online: bool) -> dict[str,
         "pools": [*spec["pools"], *rooms],
         "categories": ticket_types,
         "access_codes": [
-            {"code": "speakers", "uses": SPEAKERS, "categories": ["speaker"]},
+            {"code": "speakers", "uses": SPEAKER_CODE_USES, "categories": ["speaker"]},
             {"code": "friends", "uses": 5, "discount": {"percent": 50}},
         ],
         "check_in_lists": [
@@ -80,7 +80,7 @@ def conference(random: Dice, spec: dict[str, Any], *, online: bool) -> dict[str,
     }
     if payment is not None:
         event["payment"] = payment
-        event["refund_steps"] = random.choice(PROMISES)
+        event["refund_steps"] = random.choice(REFUND_POLICIES)
         event.pop("holds", None)
     return event
 
@@ -106,14 +106,14 @@ class Attendees:
     def __init__(self, cluster: Cluster, headers: dict[str, str], recent: Sequence[Exchange]) -> None:
         self._cluster = cluster
         self._headers = headers
-        self._made = recent
+        self._recent = recent
         self._numbers = 0
 
     async def visit(self, random: Dice) -> None:
         """Perform one random action on a recent registration."""
-        if not self._made:
+        if not self._recent:
             return
-        response, roll = random.choice(self._made).answer, random.random()
+        response, roll = random.choice(self._recent).answer, random.random()
         link, registration = response["link"], response["registration"]
         items = registration["seats"]
         tickets = [item for item in items if "addon_to" not in item]
@@ -121,13 +121,13 @@ class Attendees:
             await self._pay(random, registration)
         elif roll < 0.6:
             chosen = {"seat": random.choice(tickets)["number"], "category": random.choice(ADDONS)}
-            await self._ask(random, f"/v1/registrations/{link}/addons", chosen)
+            await self._post(random, f"/v1/registrations/{link}/addons", chosen)
         elif roll < 0.75 and len(items) > 1:
-            await self._ask(
+            await self._post(
                 random, f"/v1/registrations/{link}/cancel", {"seat": random.choice(items)["number"]}
             )
         else:
-            await self._pass_on(random, link, random.choice(tickets)["number"])
+            await self._transfer_ticket(random, link, random.choice(tickets)["number"])
 
     async def _pay(self, random: Dice, registration: dict[str, Any]) -> None:
         """Record a payment for a registration: usually its price, sometimes 50% or 95% of it."""
@@ -135,17 +135,17 @@ class Attendees:
         if price_minor:
             part_minor = random.choice([price_minor // 2, price_minor * 95 // 100])
             body = {"amount_minor": random.choice([price_minor, price_minor, part_minor])}
-            await self._ask(random, f"/v1/registrations/{registration['id']}/payments", body, self._headers)
+            await self._post(random, f"/v1/registrations/{registration['id']}/payments", body, self._headers)
 
-    async def _pass_on(self, random: Dice, link: str, ticket_number: int) -> None:
+    async def _transfer_ticket(self, random: Dice, link: str, ticket_number: int) -> None:
         """Offer a ticket to a friend, who accepts it."""
-        offered = await self._ask(random, f"/v1/registrations/{link}/offers", {"seat": ticket_number})
+        offered = await self._post(random, f"/v1/registrations/{link}/offers", {"seat": ticket_number})
         if offered is not None:
             name = f"friend{self._numbers}"
             contact = {"name": name, "email": f"{name}@example.org"}
-            await self._ask(random, f"/v1/offers/{offered['offer']}/accept", {"contact": contact})
+            await self._post(random, f"/v1/offers/{offered['offer']}/accept", {"contact": contact})
 
-    async def _ask(self, random: Dice, path: str, body: Any, headers: dict[str, str] | None = None) -> Any:
+    async def _post(self, random: Dice, path: str, body: Any, headers: dict[str, str] | None = None) -> Any:
         self._numbers += 1
         key = {"idempotency-key": f"attendee-{self._numbers:024d}", "prefer": "wait=3"}
         return await ask_until_answered(

@@ -10,7 +10,7 @@ from veltrix.lab.simulator.cluster import Cluster
 CONVERGED_S: Final = 900.0
 """After healing, everything must be complete within this simulated time. A mail's lease and retries need most
 of it."""
-LOOK_S: Final = 0.25
+POLL_INTERVAL_S: Final = 0.25
 
 
 def hasten_notices(cluster: Cluster) -> None:
@@ -34,7 +34,7 @@ async def _await_work(cluster: Cluster) -> str:
         pending = await _work_in_partitions(cluster) or await _other_work(cluster)
         if not pending or cluster.loop.time() >= deadline_s:
             return pending
-        await asyncio.sleep(LOOK_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
 
 
 async def _work_in_partitions(cluster: Cluster) -> str:

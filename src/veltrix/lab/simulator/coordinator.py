@@ -22,7 +22,7 @@ from veltrix.ports.errors import OutcomeUnknown, TermsBehind, Unavailable
 from veltrix.ports.ledger import Term
 
 LEASE_TTL_S: Final = 2.0
-ASK_AGAIN_S: Final = 1.0
+RETRY_PAUSE_S: Final = 1.0
 NO_TERM: Final = Term(0, 0)
 
 
@@ -41,7 +41,7 @@ class Claim:
     member: str
     ticket: int
     process: SimProcess
-    tell: Callable[[int, str, Term], None]
+    notify: Callable[[int, str, Term], None]
     resources: tuple[str, ...]
     granted: str = ""
     term: Term = NO_TERM
@@ -59,7 +59,7 @@ class Elections:
     expired: int = 0
     _leases: dict[str, float] = field(default_factory=dict)
     _claims: dict[tuple[str, int], Claim] = field(default_factory=dict)
-    _lines: dict[str, list[Claim]] = field(default_factory=dict)
+    _queues: dict[str, list[Claim]] = field(default_factory=dict)
     _sweeping: bool = False
 
     def __post_init__(self) -> None:
@@ -73,7 +73,7 @@ class Elections:
         if stored is None:
             stored = self._claims[key] = claim
             for resource in claim.resources:
-                self._lines.setdefault(resource, []).append(claim)
+                self._queues.setdefault(resource, []).append(claim)
             for resource in claim.resources:
                 self._elect(resource, quietly=claim)
         reply((stored.granted, stored.term), None)
@@ -100,10 +100,10 @@ class Elections:
 
     def hand_over(self, resource: str) -> bool:
         """Ask the owner to release the resource gracefully, as when partitions are rebalanced."""
-        queue = self._lines.get(resource)
+        queue = self._queues.get(resource)
         if not queue or queue[0].granted != resource:
             return False
-        self._tell(queue[0], "")
+        self._notify(queue[0], "")
         return True
 
     def _renew(self, member: str) -> None:
@@ -126,7 +126,7 @@ class Elections:
                 for key in [key for key in self._claims if key[0] == member]:
                     claim = self._claims.pop(key)
                     self.expired += bool(claim.granted)
-                    self._tell(claim, "")
+                    self._notify(claim, "")
                     self._remove(claim)
         self._sweeping = bool(self._leases)
         if self._sweeping:
@@ -135,12 +135,12 @@ class Elections:
     def _remove(self, claim: Claim) -> None:
         freed = [claim.granted] if claim.granted else claim.resources
         for resource in freed:
-            self._lines[resource].remove(claim)
+            self._queues[resource].remove(claim)
         for resource in freed:
             self._elect(resource)
 
     def _elect(self, resource: str, quietly: Claim | None = None) -> None:
-        queue = self._lines[resource]
+        queue = self._queues[resource]
         if not queue or queue[0].granted:
             return
         claim = queue[0]
@@ -148,17 +148,17 @@ class Elections:
         claim.granted, claim.term = resource, Term(self.epoch, self.revision)
         for other in claim.resources:
             if other != resource:
-                self._lines[other].remove(claim)
+                self._queues[other].remove(claim)
         if claim is not quietly:
-            self._tell(claim, resource)
+            self._notify(claim, resource)
 
-    def _tell(self, claim: Claim, resource: str) -> None:
+    def _notify(self, claim: Claim, resource: str) -> None:
         behaviour, random = self.behaviour, self.network.chance
         if behaviour.compacted and random.random() < behaviour.compacted:
             return
         late_s = random.expovariate(1 / behaviour.late_s) if behaviour.late_s else 0.0
         self.network.tell(
-            self.server.name, claim.process, claim.tell, claim.ticket, resource, claim.term, late_s=late_s
+            self.server.name, claim.process, claim.notify, claim.ticket, resource, claim.term, late_s=late_s
         )
 
 
@@ -195,7 +195,7 @@ class SimCoordinator:
             self._renewing = asyncio.create_task(self._renew(), name="lease")
         ticket = self._newest = next(self._tickets)
         process = CURRENT_PROCESS.get(self._network.loop.outside)
-        claim = Claim(self._member, ticket, process, self._told, tuple(resources))
+        claim = Claim(self._member, ticket, process, self._on_notification, tuple(resources))
         try:
             while True:
                 resource, term = await self._enter(claim)
@@ -203,7 +203,7 @@ class SimCoordinator:
                     grant = self._grants[ticket] = Grant(resource, term, self._member)
                     return grant
         except BaseException:
-            self._give_back(ticket)
+            self._withdraw_claim(ticket)
             raise
         finally:
             self._waiting.pop(ticket, None)
@@ -215,7 +215,7 @@ class SimCoordinator:
             if held is grant:
                 del self._grants[ticket]
                 try:
-                    await self._ask(self._elections.leave, self._member, ticket)
+                    await self._call(self._elections.leave, self._member, ticket)
                 except OutcomeUnknown as error:
                     raise Unavailable(str(error)) from error
 
@@ -247,20 +247,20 @@ class SimCoordinator:
         """Join the queues and wait for a grant. Returns no resource when it has to join again."""
         waiting = self._waiting[claim.ticket] = self._network.loop.create_future()
         try:
-            granted: tuple[str, Term] = await self._ask(self._elections.enter, _copy(claim))
+            granted: tuple[str, Term] = await self._call(self._elections.enter, _copy(claim))
         except (Unavailable, OutcomeUnknown):
             self._check_open()
-            await asyncio.wait([waiting], timeout=ASK_AGAIN_S)
+            await asyncio.wait([waiting], timeout=RETRY_PAUSE_S)
             return waiting.result() if waiting.done() else ("", NO_TERM)
         return granted if granted[0] else await waiting
 
-    def _give_back(self, ticket: int) -> None:
+    def _withdraw_claim(self, ticket: int) -> None:
         """Leave the queues. If this message is lost, the next renewal repeats it."""
         self._network.begin(
             self._elections.server, self._elections.leave, self._member, ticket, writes=True
-        ).add_done_callback(_heard)
+        ).add_done_callback(_discard_result)
 
-    def _told(self, ticket: int, resource: str, term: Term) -> None:
+    def _on_notification(self, ticket: int, resource: str, term: Term) -> None:
         """Handle a grant, or, if `resource` is empty, the loss of a grant or of a place in the queue."""
         waiting = self._waiting.get(ticket)
         if waiting is not None and not waiting.done():
@@ -276,15 +276,15 @@ class SimCoordinator:
             if not tickets:
                 continue
             try:
-                states = await self._ask(self._elections.renew, self._member, tickets, self._newest)
+                states = await self._call(self._elections.renew, self._member, tickets, self._newest)
             except (Unavailable, OutcomeUnknown):
                 continue
             for ticket in tickets:
                 resource, term = states.get(ticket, ("", NO_TERM))
                 if resource or ticket not in states:
-                    self._told(ticket, resource, term)
+                    self._on_notification(ticket, resource, term)
 
-    async def _ask(self, handle: Callable[..., None], *args: Any) -> Any:
+    async def _call(self, handle: Callable[..., None], *args: Any) -> Any:
         return await self._network.begin(self._elections.server, handle, *args, writes=True)
 
     def _check_open(self) -> None:
@@ -292,7 +292,7 @@ class SimCoordinator:
             raise Unavailable("the coordinator is closed")
 
 
-def _heard(future: asyncio.Future[Any]) -> None:
+def _discard_result(future: asyncio.Future[Any]) -> None:
     """Retrieve a future's exception, so that asyncio does not log it."""
     if not future.cancelled():
         future.exception()
@@ -300,4 +300,4 @@ def _heard(future: asyncio.Future[Any]) -> None:
 
 def _copy(claim: Claim) -> Claim:
     """Copy a claim for sending, because the server mutates the one that it receives."""
-    return Claim(claim.member, claim.ticket, claim.process, claim.tell, claim.resources)
+    return Claim(claim.member, claim.ticket, claim.process, claim.notify, claim.resources)

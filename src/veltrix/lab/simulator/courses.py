@@ -13,10 +13,10 @@ from typing import Any, Final
 from veltrix.lab.invariants.admission import Invitee
 from veltrix.lab.simulator.chance import Dice
 from veltrix.lab.simulator.cluster import BEGAN_MS, Cluster
-from veltrix.lab.simulator.conference import ONLINE, PROMISES, TICKET_MINOR, TRANSFER
+from veltrix.lab.simulator.conference import ONLINE, REFUND_POLICIES, TICKET_MINOR, TRANSFER
 from veltrix.lab.simulator.exchanges import BUYER, Exchange
 from veltrix.lab.simulator.series import OrganizerAsk
-from veltrix.lab.simulator.workload import CATEGORIES, ask_until_answered
+from veltrix.lab.simulator.workload import TICKET_TYPES, ask_until_answered
 from veltrix.records.invitations import Invitation, InvitationStore
 
 COURSES: Final = 2
@@ -40,7 +40,7 @@ def _times(minute: int) -> dict[str, str]:
     return {"starts_at": f"{starts:%Y-%m-%dT%H:%M}", "ends_at": f"{ends:%Y-%m-%dT%H:%M}"}
 
 
-def _course(random: Dice, slug: str, minute: int) -> dict[str, Any]:
+def _course_body(random: Dice, slug: str, minute: int) -> dict[str, Any]:
     """Return a random course whose first day ends at `minute`, or starts an hour after it."""
     first = random.choice([minute + 60, minute - 1])
     later = [minute + (50 if first < minute else 100), *(minute + 600 * day for day in range(2, DAYS))]
@@ -62,11 +62,11 @@ def _course(random: Dice, slug: str, minute: int) -> dict[str, Any]:
                 "price": {"amount_minor": random.choice([0, TICKET_MINOR, TICKET_MINOR]), "currency": "EUR"},
                 "needs_approval": admission == f"approval of {key}",
             }
-            for key in CATEGORIES
+            for key in TICKET_TYPES
         ],
         "waitlist": {"size": random.choice([3, 1000]), "mode": random.choice(["strict", "skip"])},
         "payment": ONLINE | {"transfer": TRANSFER | {"remind_days": 0}, "at_door": True},
-        "refund_steps": random.choice(PROMISES),
+        "refund_steps": random.choice(REFUND_POLICIES),
         "needs_approval": admission == "approval",
         "approval_days": 1,
         "invited_only": admission == "invitation",
@@ -87,7 +87,7 @@ class Courses:
     def __init__(self, cluster: Cluster, headers: dict[str, str], recent: Sequence[Exchange]) -> None:
         self._cluster = cluster
         self._headers = headers
-        self._made = recent
+        self._recent = recent
         self._numbers = count(1)
         self._events: list[str] = []
 
@@ -96,7 +96,7 @@ class Courses:
         loop = self._cluster.loop
         minute = int(loop.time() + 2 * LEAD_S) // 60 + 1
         for number in range(COURSES):
-            spec = _course(random, f"course-{number}", minute)
+            spec = _course_body(random, f"course-{number}", minute)
             event = (await ask("POST", "/v1/events", spec, self._headers))["id"]
             await ask("POST", f"/v1/events/{event}/open", None, self._headers)
             await self._invite(random, event)
@@ -107,7 +107,9 @@ class Courses:
         """Store invitations directly, so that the checks know each invitee's number."""
         cluster = self._cluster
         host = next(host for host in cluster.hosts.values() if host.kind == "registration")
-        entry = await cluster.loop.spawn(cluster.ensure(host), host.service.base.event_cache.find(event))
+        entry = await cluster.loop.spawn(
+            cluster.ensure_running(host), host.service.base.event_cache.find(event)
+        )
         invitations = []
         for number in range(1, INVITATIONS + 1):
             email = f"invitee{number}@example.org"
@@ -134,7 +136,7 @@ class Courses:
             await self._answer_application(random)
         elif roll < 0.9:
             body = {"action": random.choice(["approve", "decline"]), "at_once": True}
-            await self._ask(random, f"/v1/events/{event}/actions", body, self._headers)
+            await self._post(random, f"/v1/events/{event}/actions", body, self._headers)
         else:
             await self._change_day(random, event)
 
@@ -149,9 +151,9 @@ class Courses:
         choices: dict[str, Any],
         headers: dict[str, str] | None = None,
     ) -> None:
-        tickets = [{"category": random.choice(CATEGORIES)} for _ in range(random.choice([1, 1, 2, 3]))]
+        tickets = [{"category": random.choice(TICKET_TYPES)} for _ in range(random.choice([1, 1, 2, 3]))]
         body = {"contact": {"name": "Paula", "email": email}, "seats": tickets, **choices}
-        response = await self._ask(random, f"/v1/events/{event}/registrations", body, headers)
+        response = await self._post(random, f"/v1/events/{event}/registrations", body, headers)
         if response is not None and choices.get("payment") == "transfer":
             await self._pay(random, response["registration"])
 
@@ -160,14 +162,14 @@ class Courses:
         await asyncio.sleep(random.uniform(0, TRANSFER_S))
         if price_minor := sum(ticket["price"]["amount_minor"] for ticket in registration["seats"]):
             body = {"amount_minor": price_minor, "source": "transfer"}
-            await self._ask(random, f"/v1/registrations/{registration['id']}/payments", body, self._headers)
+            await self._post(random, f"/v1/registrations/{registration['id']}/payments", body, self._headers)
 
     async def _answer_invitation(self, random: Dice, event: str) -> None:
         """Decline an invitation, or accept it once or twice concurrently, sometimes as the wrong person."""
         number = 1 + random.randrange(INVITATIONS)
         link = self._cluster.signer.invitation(event, number, self._cluster.invitees[event, number].person)
         if random.random() < 0.2:
-            await self._ask(random, f"/v1/invitations/{link}/decline", {})
+            await self._post(random, f"/v1/invitations/{link}/decline", {})
             return
         email = f"invitee{number if random.random() < 0.9 else 0}@example.org"
         choices = {"invitation": link, **self._payment(random)}
@@ -178,7 +180,7 @@ class Courses:
         """Approve or decline an application, sometimes twice at once or while the applicant withdraws."""
         applications = [
             exchange.answer
-            for exchange in self._made
+            for exchange in self._recent
             if exchange.answer["registration"]["status"] == "applied"
         ]
         if not applications:
@@ -186,23 +188,25 @@ class Courses:
         application = random.choice(applications)
         path = f"/v1/registrations/{application['registration']['id']}"
         requests = [
-            self._ask(random, f"{path}/{random.choice(['approve', 'approve', 'decline'])}", {}, self._headers)
+            self._post(
+                random, f"{path}/{random.choice(['approve', 'approve', 'decline'])}", {}, self._headers
+            )
             for _ in range(random.choice([1, 1, 2]))
         ]
         if random.random() < 0.1:
-            requests.append(self._ask(random, f"/v1/registrations/{application['link']}/cancel", {}))
+            requests.append(self._post(random, f"/v1/registrations/{application['link']}/cancel", {}))
         await asyncio.gather(*requests)
 
     async def _change_day(self, random: Dice, event: str) -> None:
         """Move or cancel a day, sometimes twice at once. The last day is spared, so the event continues."""
         path = f"/v1/events/{event}/days/day-{1 + random.randrange(DAYS - 1)}"
         if random.random() < 0.5:
-            await self._ask(random, f"{path}/move", _times(random.choice([30, 62, 300])), self._headers)
+            await self._post(random, f"{path}/move", _times(random.choice([30, 62, 300])), self._headers)
             return
         body, tabs = {"refund": random.random() < 0.8}, range(random.choice([1, 2]))
-        await asyncio.gather(*(self._ask(random, f"{path}/cancel", body, self._headers) for _ in tabs))
+        await asyncio.gather(*(self._post(random, f"{path}/cancel", body, self._headers) for _ in tabs))
 
-    async def _ask(self, random: Dice, path: str, body: Any, headers: dict[str, str] | None = None) -> Any:
+    async def _post(self, random: Dice, path: str, body: Any, headers: dict[str, str] | None = None) -> Any:
         key = {"idempotency-key": f"course-{next(self._numbers):026d}", "prefer": "wait=3"}
         return await ask_until_answered(
             self._cluster, random, BUYER, "POST", path, body, (headers or {}) | key

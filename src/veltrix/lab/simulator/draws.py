@@ -15,7 +15,7 @@ from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.conference import ONLINE, TICKET_MINOR
 from veltrix.lab.simulator.exchanges import BUYER
 from veltrix.lab.simulator.series import OrganizerAsk
-from veltrix.lab.simulator.workload import CATEGORIES, ask_until_answered
+from veltrix.lab.simulator.workload import TICKET_TYPES, ask_until_answered
 
 EARLY_ENTRANTS: Final = (0, 10, 20, 30)
 EARLY_CLOSING_S: Final = 8
@@ -51,10 +51,10 @@ def _event(random: Dice, slug: str, draw: dict[str, Any], *, is_paid: bool) -> d
             {
                 "key": key,
                 "title": key,
-                "pools": ["main"] if key == CATEGORIES[0] else ["main", "front"],
+                "pools": ["main"] if key == TICKET_TYPES[0] else ["main", "front"],
                 "price": {"amount_minor": random.choice(prices), "currency": "EUR"},
             }
-            for key in CATEGORIES
+            for key in TICKET_TYPES
         ],
         "waitlist": {"size": random.choice([3, 1000]), "mode": random.choice(["strict", "skip"])},
         "draw": draw | {"payment_days": 1},
@@ -67,7 +67,7 @@ def _interventions(random: Dice, event: str, entry: Any, number: int) -> list[tu
     path, order = f"/v1/events/{event}", f"/v1/registrations/{entry['id']}"
     ticket_number, ticket_type = (
         {"seat": entry["seats"][0]["number"]},
-        {"category": random.choice(CATEGORIES)},
+        {"category": random.choice(TICKET_TYPES)},
     )
     friend = {"contact": {"name": "Flo", "email": f"friend{number}@example.org"}}
     status = "cancel" if random.random() < 0.05 else random.choice(["open", "open", "close"])
@@ -129,7 +129,10 @@ class Draws:
         cluster = self._cluster
         cluster.beacon.late_s = random.choice([0, 0, 2, 120])
         faults_begin_s = cluster.clock.monotonic_s() + FAULTS_BEGIN_S
-        closings = (self._in(EARLY_CLOSING_S), self._in(FAULTS_BEGIN_S + random.uniform(2, 7)))
+        closings = (
+            self._timestamp_in(EARLY_CLOSING_S),
+            self._timestamp_in(FAULTS_BEGIN_S + random.uniform(2, 7)),
+        )
         for number, closes_at in enumerate(closings):
             terms = {"closes_at": closes_at, "beacon": number == 0 or random.random() < 0.25}
             spec = _event(random, f"draw-{number}", terms, is_paid=cluster.shop is not None)
@@ -148,7 +151,7 @@ class Draws:
         )
         await asyncio.sleep(max(0.0, faults_begin_s - cluster.clock.monotonic_s()))
 
-    def _in(self, seconds: float) -> str:
+    def _timestamp_in(self, seconds: float) -> str:
         return rfc3339(round(self._cluster.clock.now_ms() / 1000 + seconds) * 1000)
 
     async def visit(self, random: Dice) -> None:
@@ -165,13 +168,15 @@ class Draws:
         if roll < 0.62:
             await self._confirm(random, response)
         elif roll < 0.74:
-            await self._ask(random, "POST", f"/v1/registrations/{response['link']}/cancel", {})
+            await self._request(random, "POST", f"/v1/registrations/{response['link']}/cancel", {})
         elif roll < 0.79:
-            await self._ask(random, "POST", f"{path}/erasures", {"email": email}, self._headers)
+            await self._request(random, "POST", f"{path}/erasures", {"email": email}, self._headers)
         elif roll < 0.87:
-            await self._ask(random, "POST", f"{path}/draw/give-up-beacon", None, self._headers)
+            await self._request(random, "POST", f"{path}/draw/give-up-beacon", None, self._headers)
         elif roll < 0.88:
-            await self._ask(random, "PATCH", path, {"draw": {"closes_at": self._in(4)}}, self._headers)
+            await self._request(
+                random, "PATCH", path, {"draw": {"closes_at": self._timestamp_in(4)}}, self._headers
+            )
         else:
             published = random.choice([f"{path}/draw", f"{path}/draw/entries"])
             await ask_until_answered(self._cluster, random, BUYER, "GET", published, None, {})
@@ -182,7 +187,7 @@ class Draws:
         if entries := self._entries[event]:
             entry = random.choice(entries)[1]["registration"]
             method, path, body = random.choice(_interventions(random, event, entry, next(self._numbers)))
-            response = await self._ask(random, method, path, body, self._headers)
+            response = await self._request(random, method, path, body, self._headers)
             if response is not None and path.endswith("/registrations"):
                 entries.append((body["contact"]["email"], response))
 
@@ -191,9 +196,9 @@ class Draws:
         number = next(self._numbers)
         mailbox = f"fan{number}" if random.random() < 0.8 else f"twin{random.randrange(2)}+{number}"
         email = f"{mailbox}@example.org"
-        tickets = [{"category": random.choice(CATEGORIES)} for _ in range(random.choice([1, 1, 2, 3]))]
+        tickets = [{"category": random.choice(TICKET_TYPES)} for _ in range(random.choice([1, 1, 2, 3]))]
         body = {"contact": {"name": "Fay", "email": email}, "seats": tickets}
-        response = await self._ask(random, "POST", f"/v1/events/{event}/registrations", body)
+        response = await self._request(random, "POST", f"/v1/events/{event}/registrations", body)
         if response is None:
             return
         self._entries[event].append((email, response))
@@ -207,9 +212,9 @@ class Draws:
         stored = await self._cluster.engines.ledger.registration(response["registration"]["id"])
         if stored is not None:
             body = {"mail_code": self._cluster.signer.mail_code(stored.id, stored.holder, stored.person)}
-            await self._ask(random, "POST", f"/v1/registrations/{response['link']}/confirm", body)
+            await self._request(random, "POST", f"/v1/registrations/{response['link']}/confirm", body)
 
-    async def _ask(
+    async def _request(
         self, random: Dice, method: str, path: str, body: Any, headers: dict[str, str] | None = None
     ) -> Any:
         key = {"idempotency-key": f"draw-{next(self._numbers):028d}", "prefer": "wait=3"}

@@ -65,7 +65,7 @@ _READS: Final = frozenset(
 )
 
 
-def _described(record: Record) -> str:
+def _describe_append(record: Record) -> str:
     try:
         envelope = decode_command(record.value)
     except WireError:  # the conformance suite appends any bytes
@@ -92,7 +92,7 @@ class SimLog:
     async def append(self, partition: int, record: Record) -> Appended:
         """Append a record. Without an answer the outcome is unknown."""
         self._check_open()
-        self._network.attempts[_described(record)] += 1
+        self._network.attempts[_describe_append(record)] += 1
         call = self._network.begin(self._server, self._engine.take, partition, record, writes=True)
         self._appending.add(call)
         try:
@@ -153,20 +153,20 @@ class SimLedger:
         self._ledger = engines.ledger
         self._server = engines.servers["ledger"]
         self._random = engines.random
-        self._seen = 0
+        self._seen_version = 0
         self._closed = False
 
     async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
         """Take over a partition. It may be repeated, so a lost answer raises `Unavailable`."""
-        return await self._again(lambda: self._ledger.take_over(partition, term, owner, log))
+        return await self._write_idempotent(lambda: self._ledger.take_over(partition, term, owner, log))
 
     async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
         """Connect the partition to another log."""
-        return await self._again(lambda: self._ledger.rebind(partition, term, owner, log))
+        return await self._write_idempotent(lambda: self._ledger.rebind(partition, term, owner, log))
 
     async def erasures(self, partition: int, after_offset: int, limit: int) -> list[tuple[int, str, str]]:
         """Return accepted erasures."""
-        return await self._fresh(lambda: self._ledger.erasures(partition, after_offset, limit))
+        return await self._read_primary(lambda: self._ledger.erasures(partition, after_offset, limit))
 
     async def load(self, partition: int, needs: Needs) -> Loaded:
         """Return the state that a batch needs."""
@@ -188,7 +188,7 @@ class SimLedger:
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
         """Store how far facts are published."""
-        await self._again(lambda: self._ledger.relayed(partition, term, seq, times))
+        await self._write_idempotent(lambda: self._ledger.relayed(partition, term, seq, times))
 
     async def due(
         self,
@@ -200,17 +200,17 @@ class SimLedger:
         outlasting: bool = False,
     ) -> list[Due]:
         """Return work that is due."""
-        return await self._fresh(
+        return await self._read_primary(
             lambda: self._ledger.due(partition, before_ms, limit, reminders=reminders, outlasting=outlasting)
         )
 
     async def now_ms(self) -> int:
         """Return the server's time."""
-        return await self._fresh(self._ledger.now_ms)
+        return await self._read_primary(self._ledger.now_ms)
 
     async def holds_after(self, partition: int, after_ms: int, limit: int) -> list[Due]:
         """Return holds whose registration changed after this log time."""
-        return await self._fresh(lambda: self._ledger.holds_after(partition, after_ms, limit))
+        return await self._read_primary(lambda: self._ledger.holds_after(partition, after_ms, limit))
 
     async def keys_of(self, event: str, person: str, before_offset: int) -> list[str]:
         """Return the ids of the keys that protect a person's data."""
@@ -220,7 +220,7 @@ class SimLedger:
         self, partition: int, after_offset: int, before_ms: int, limit: int
     ) -> list[Decision]:
         """Return the decisions that name keys and were not accepted."""
-        return await self._fresh(
+        return await self._read_primary(
             lambda: self._ledger.unaccepted_with_keys(partition, after_offset, before_ms, limit)
         )
 
@@ -261,8 +261,8 @@ class SimLedger:
     async def listed_entries(self, event: str) -> Any:
         return await self._read(lambda ledger: ledger.listed_entries(event))
 
-    async def taken_spots(self, event: str) -> dict[str, int]:
-        return await self._read(lambda ledger: ledger.taken_spots(event))
+    async def taken_seats(self, event: str) -> dict[str, int]:
+        return await self._read(lambda ledger: ledger.taken_seats(event))
 
     async def waiting_ahead(self, registration: Any) -> int:
         """Return how many wait before this registration."""
@@ -291,7 +291,7 @@ class SimLedger:
 
     async def barrier(self) -> None:
         """Write to the primary, so that later reads come from it."""
-        await self._again(self._ledger.barrier)
+        await self._write_idempotent(self._ledger.barrier)
 
     async def close(self) -> None:
         """Refuse further requests from this process."""
@@ -305,7 +305,7 @@ class SimLedger:
 
     async def quarantined(self, partition: int) -> dict[int, str]:
         """Return what was quarantined."""
-        return await self._fresh(lambda: self._ledger.quarantined(partition))
+        return await self._read_primary(lambda: self._ledger.quarantined(partition))
 
     # Request helpers
 
@@ -315,19 +315,19 @@ class SimLedger:
         ledger = self._ledger
 
         async def read() -> tuple[T, int]:
-            replica = ledger.readable(self._seen)
+            replica = ledger.readable(self._seen_version)
             version = ledger.version if replica is ledger else ledger.applied
             return await effect(replica), version
 
         result, version = await self._network.ask(self._server, read, writes=False)
-        self._seen = max(self._seen, version)
+        self._seen_version = max(self._seen_version, version)
         return result
 
-    async def _fresh(self, effect: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    async def _read_primary(self, effect: Callable[[], Coroutine[Any, Any, T]]) -> T:
         self._check_open()
         return await self._network.ask(self._server, effect, writes=False)
 
-    async def _again(self, effect: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    async def _write_idempotent(self, effect: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Make a write that may be repeated: an unknown outcome becomes `Unavailable`."""
         try:
             return await self._write(effect)
@@ -357,7 +357,7 @@ class SimLedger:
         result, version = await self._network.ask(self._server, write, writes=True, late_s=late_s)
         if reset:
             raise OutcomeUnknown("the connection was reset while it was being committed")
-        self._seen = max(self._seen, version)
+        self._seen_version = max(self._seen_version, version)
         return result
 
     def _check_open(self) -> None:

@@ -24,14 +24,14 @@ from veltrix.domain import decider, limits
 from veltrix.lab.simulator.loop import CURRENT_PROCESS, Forbidden
 from veltrix.ports import simulated
 
-CLOCKS: Final = (
+CLOCK_FUNCTIONS: Final = (
     "time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns", "sleep",
 )  # fmt: skip
-CHANCES: Final = (
+RANDOM_FUNCTIONS: Final = (
     "random", "uniform", "randint", "randrange", "choice", "choices", "shuffle", "sample", "getrandbits",
     "randbytes", "gauss", "expovariate",
 )  # fmt: skip
-_MAY_LOOK: Final = frozenset({"logging"})
+_EXEMPT_MODULES: Final = frozenset({"logging"})
 
 
 def _guard(name: str, real: Callable[..., Any]) -> Callable[..., Any]:
@@ -40,7 +40,7 @@ def _guard(name: str, real: Callable[..., Any]) -> Callable[..., Any]:
     def forbidden(*args: Any, **options: Any) -> Any:
         if (
             threading.get_ident() != simulation_thread
-            or sys._getframe(1).f_globals.get("__name__") in _MAY_LOOK
+            or sys._getframe(1).f_globals.get("__name__") in _EXEMPT_MODULES
         ):
             return real(*args, **options)
         raise Forbidden(f"{name} in a simulation: time and chance enter through ports")
@@ -48,7 +48,7 @@ def _guard(name: str, real: Callable[..., Any]) -> Callable[..., Any]:
     return forbidden
 
 
-def _unseeded(real: Callable[..., None]) -> Callable[..., None]:
+def _require_seed(real: Callable[..., None]) -> Callable[..., None]:
     simulation_thread = threading.get_ident()
 
     def seed(self: random.Random, a: Any = None, *args: Any, **options: Any) -> None:
@@ -62,12 +62,12 @@ def _unseeded(real: Callable[..., None]) -> Callable[..., None]:
 def _replacements() -> list[tuple[Any, str, Any]]:
     """Return what is replaced: (owner, name, replacement)."""
     patches: list[tuple[Any, str, Any]] = [
-        (time, name, _guard(f"time.{name}", getattr(time, name))) for name in CLOCKS
+        (time, name, _guard(f"time.{name}", getattr(time, name))) for name in CLOCK_FUNCTIONS
     ]
-    patches += [(random, name, _guard(f"random.{name}", getattr(random, name))) for name in CHANCES]
+    patches += [(random, name, _guard(f"random.{name}", getattr(random, name))) for name in RANDOM_FUNCTIONS]
     urandom = _guard("os.urandom", os.urandom)
     patches += [(os, "urandom", urandom), (random, "_urandom", urandom)]
-    patches.append((random.Random, "seed", _unseeded(random.Random.seed)))
+    patches.append((random.Random, "seed", _require_seed(random.Random.seed)))
     for owner, name in (
         (threading.Thread, "start"),
         (socket.socket, "__init__"),
@@ -78,7 +78,7 @@ def _replacements() -> list[tuple[Any, str, Any]]:
 
 
 @contextmanager
-def uncollected() -> Generator[None]:
+def without_gc() -> Generator[None]:
     """Turn garbage collection off: finalizers would run at moments that depend on earlier runs.
 
     Around a whole run this also saves time, since the run's objects are collected once, when none is in use
@@ -94,7 +94,7 @@ def uncollected() -> Generator[None]:
 
 
 @contextmanager
-def guarded() -> Generator[None]:
+def forbid_nondeterminism() -> Generator[None]:
     """Make threads, processes, sockets, real clocks and unseeded randomness raise `Forbidden`.
 
     They would make a run impossible to repeat. Python's own logging may read the clock, since nobody uses
@@ -104,7 +104,7 @@ def guarded() -> Generator[None]:
     for owner, name, guard in _replacements():
         setattr(owner, name, guard)
     try:
-        with uncollected():
+        with without_gc():
             yield
     finally:
         for owner, name, real in originals:
@@ -115,7 +115,7 @@ NEWEST = max(decider.RULES)
 _ALL_RULES: Final = tuple(decider.RULES.values())
 
 
-class _Known(Mapping[int, Any]):
+class _RulesByRelease(Mapping[int, Any]):
     """The rules that the current host's release knows."""
 
     def __init__(self, rules: Mapping[int, Any], old: set[str]) -> None:
@@ -142,7 +142,7 @@ def releases(old: set[str]) -> Generator[None]:
 
     The services look the rules up in module attributes, which are replaced for the time of a run.
     """
-    known: Any = _Known(decider.RULES, old)
+    known: Any = _RulesByRelease(decider.RULES, old)
     modules: tuple[Any, ...] = (decider, veltrix.processing.processor)
     rules = decider.RULES
     try:
@@ -154,7 +154,7 @@ def releases(old: set[str]) -> Generator[None]:
             module.RULES = rules
 
 
-TIGHT: Final[dict[str, tuple[float, ...]]] = {
+LOWERED_LIMITS: Final[dict[str, tuple[float, ...]]] = {
     "PROMOTIONS_PER_DECISION": (2, 5),
     "UNDECIDED_SHARE_ONE_EVENT": (8 / limits.UNDECIDED_MAX, 20 / limits.UNDECIDED_MAX),
     "UNDECIDED_SHARE_REGISTRATIONS": (25 / limits.UNDECIDED_MAX,),
@@ -163,7 +163,7 @@ TIGHT: Final[dict[str, tuple[float, ...]]] = {
 }
 """Limits that a run may lower, with the values it can choose: reaching the real ones would take thousands of
 requests."""
-TIGHT_IN_DRAWS: Final[dict[str, tuple[float, ...]]] = {
+LOWERED_DRAW_LIMITS: Final[dict[str, tuple[float, ...]]] = {
     "DRAWN_PER_DECISION": (1, 1, 3, limits.DRAWN_PER_DECISION),
     "BEACON_GIVE_UP_AFTER_MS": (1_000,),
 }
@@ -172,11 +172,11 @@ TIGHT_IN_DRAWS: Final[dict[str, tuple[float, ...]]] = {
 
 def draw_bounds(random: Random) -> dict[str, float]:
     """Choose a random half of the limits, and a low value for each."""
-    return {name: random.choice(values) for name, values in TIGHT.items() if random.random() < 0.5}
+    return {name: random.choice(values) for name, values in LOWERED_LIMITS.items() if random.random() < 0.5}
 
 
 @contextmanager
-def bounded(bounds: Mapping[str, float]) -> Generator[None]:
+def override_limits(bounds: Mapping[str, float]) -> Generator[None]:
     """Set limits of all rules versions for a whole run, including its audit: decisions depend on them."""
     modules = dict.fromkeys(rules.limits for rules in _ALL_RULES)
     originals = [

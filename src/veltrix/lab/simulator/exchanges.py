@@ -13,15 +13,15 @@ from typing import Any, Final
 
 from veltrix.lab.invariants.answers import Arrival
 from veltrix.lab.invariants.history import Attempt, Kind, Outcome, read_value
-from veltrix.lab.simulator.cluster import Answered, Cluster, Host
+from veltrix.lab.simulator.cluster import Cluster, Host, SimResponse
 
 NO_KEY: Final = "no key, request"
 BUYER: Final = "buyer"
 """The client that pays online. It gives up after a few tries."""
 ERRAND_KEY: Final = "errand-"
 """The prefix of errands' idempotency keys. Other clients leave their registrations alone."""
-_TURNED_AWAY: Final = ("overloaded", "event_busy")
-LATELY: Final = 60
+_OVERLOAD_CODES: Final = ("overloaded", "event_busy")
+RECENT_REGISTRATIONS_MAX: Final = 60
 """How many recent registrations are remembered for clients that need one."""
 _NS: Final = 1_000_000_000
 _STATUS: Final = {"accepted": 201, "refused": 409, "undecided": 202, "failed": 503}
@@ -46,7 +46,7 @@ class Exchange:
     body: Any
     sent_s: float
     public: bool = True
-    heard_s: float | None = None
+    received_s: float | None = None
     status: int | None = None
     answer: Any = None
     event: str | None = field(init=False, default=None)
@@ -76,7 +76,7 @@ class Exchange:
     @property
     def shed(self) -> bool:
         """Whether the request was rejected because of overload."""
-        return self.status == 503 and self.answer["type"].rpartition(":")[2] in _TURNED_AWAY
+        return self.status == 503 and self.answer["type"].rpartition(":")[2] in _OVERLOAD_CODES
 
 
 class Recorder:
@@ -84,7 +84,7 @@ class Recorder:
 
     def __init__(self, cluster: Cluster) -> None:
         self.exchanges: list[Exchange] = []
-        self.made: deque[Exchange] = deque(maxlen=LATELY)
+        self.recent_registrations: deque[Exchange] = deque(maxlen=RECENT_REGISTRATIONS_MAX)
         self._cluster = cluster
         self._request = cluster.request
         cluster.request = self._recorded  # type: ignore[method-assign]  # intercepts all requests
@@ -98,7 +98,7 @@ class Recorder:
         body: object,
         headers: dict[str, str],
         patience_s: float,
-    ) -> Answered | None:
+    ) -> SimResponse | None:
         number, loop = len(self.exchanges), self._cluster.loop
         key = headers.get("idempotency-key", f"{NO_KEY} {number}")
         public = "authorization" not in headers and "idempotency-key" in headers
@@ -107,14 +107,14 @@ class Recorder:
         self.exchanges.append(exchange)
         response = await self._request(client, host, method, path, body, headers, patience_s)
         if response is not None:
-            exchange.heard_s = loop.time()
+            exchange.received_s = loop.time()
             exchange.status, exchange.answer, _ = response
             if link_in(exchange) is not None and not key.startswith(ERRAND_KEY):
-                self.made.append(exchange)
+                self.recent_registrations.append(exchange)
         return response
 
 
-def row_by_row(exchanges: Iterable[Exchange]) -> Iterator[Exchange]:
+def expand_imports(exchanges: Iterable[Exchange]) -> Iterator[Exchange]:
     """Replace each import by one request for each of its rows."""
     for exchange in exchanges:
         if not exchange.is_import:
@@ -161,8 +161,8 @@ def arrivals_of(exchanges: Iterable[Exchange]) -> dict[int, list[Arrival]]:
         if exchange.method == "GET":
             continue
         first_s = first_sent_s.setdefault(exchange.key, exchange.sent_s)
-        if exchange.place is not None and exchange.heard_s is not None:
-            (partition, offset), times = exchange.place, (first_s, exchange.heard_s)
+        if exchange.place is not None and exchange.received_s is not None:
+            (partition, offset), times = exchange.place, (first_s, exchange.received_s)
             arrivals[partition].append(Arrival(offset, exchange.key, *(round(at_s * _NS) for at_s in times)))
     return arrivals
 
@@ -179,7 +179,7 @@ def attempts_of(requests: Sequence[Exchange], cancels: Iterable[Exchange]) -> tu
         by_key[exchange.key].append(exchange)
         if exchange.status in (200, 201) and isinstance(exchange.answer, dict) and "link" in exchange.answer:
             links.setdefault(exchange.answer["link"], exchange)
-    attempts = [attempt for exchanges in by_key.values() for attempt in _of_key(exchanges)]
+    attempts = [attempt for exchanges in by_key.values() for attempt in _attempts_of_key(exchanges)]
     by_cancel: dict[str, list[Exchange]] = defaultdict(list)
     for exchange in cancels:
         if exchange.cancelled_link in links:
@@ -198,7 +198,7 @@ def attempts_of(requests: Sequence[Exchange], cancels: Iterable[Exchange]) -> tu
     return tuple(sorted(attempts, key=lambda attempt: (attempt.sent_ns, attempt.number)))
 
 
-def _of_key(exchanges: Sequence[Exchange]) -> Iterator[Attempt]:
+def _attempts_of_key(exchanges: Sequence[Exchange]) -> Iterator[Attempt]:
     is_same_body = all(request.body is exchanges[0].body for request in exchanges)  # avoids slow repr
     bodies: dict[str, list[Exchange]] = defaultdict(list)
     for exchange in exchanges:
@@ -246,7 +246,7 @@ def _attempt(exchange: Exchange, kind: Kind, body: Any, *, retried: bool) -> Att
         categories=tuple(ticket["category"] for ticket in body["seats"]),
         sent_ns=round(exchange.sent_s * _NS),
         outcome=outcome,
-        received_ns=None if exchange.heard_s is None else round(exchange.heard_s * _NS),
+        received_ns=None if exchange.received_s is None else round(exchange.received_s * _NS),
         status_code=exchange.status or 0,
         answer=answer,
         detail=detail,

@@ -17,12 +17,12 @@ import msgspec
 from veltrix.lab.simulator import checks
 from veltrix.lab.simulator.chance import Chance
 from veltrix.lab.simulator.cluster import NEW_RELEASE, OLD_RELEASE, Cluster
-from veltrix.lab.simulator.conference import LISTS, Attendees
-from veltrix.lab.simulator.convergence import LOOK_S, await_convergence, hasten_notices
+from veltrix.lab.simulator.conference import CHECK_IN_LISTS, Attendees
+from veltrix.lab.simulator.convergence import POLL_INTERVAL_S, await_convergence, hasten_notices
 from veltrix.lab.simulator.courses import Courses
 from veltrix.lab.simulator.disasters.run import DISASTER_MAX_S, DISASTERS, draw_disaster_plan, run_disaster
 from veltrix.lab.simulator.draws import Draws
-from veltrix.lab.simulator.environment import TIGHT_IN_DRAWS, bounded, draw_bounds, uncollected
+from veltrix.lab.simulator.environment import LOWERED_DRAW_LIMITS, draw_bounds, override_limits, without_gc
 from veltrix.lab.simulator.errands import Errands
 from veltrix.lab.simulator.exchanges import Exchange, Recorder
 from veltrix.lab.simulator.faults import FAULTS, UnreliableMailbox
@@ -30,7 +30,7 @@ from veltrix.lab.simulator.faults.processes import RollingUpgrade
 from veltrix.lab.simulator.loop import SimulatedLoop, Stalled
 from veltrix.lab.simulator.mail_provider import MailProvider
 from veltrix.lab.simulator.observer import EngineObserver
-from veltrix.lab.simulator.passes import card_holders
+from veltrix.lab.simulator.passes import create_pass_holders
 from veltrix.lab.simulator.plans import Plan, PlannedNemesis, PlannedWorkload, draw_visits, set_sites
 from veltrix.lab.simulator.seats.theatre import Theatre
 from veltrix.lab.simulator.series import rebookable_occurrences
@@ -78,7 +78,7 @@ FEATURES: Final = {
 - `quotas`: mail goes through the organizer's account, which has a quota, an outage and bounces.
 
 Runs with a rolling upgrade start with the previous rules, the others with the newest."""
-_WITHIN: Final = {"online": "conference"} | dict.fromkeys(
+_REQUIRED_FEATURE: Final = {"online": "conference"} | dict.fromkeys(
     ("invoices", "bookings", "cards", "rebookings", "courses", "errands"), "online"
 )
 DISASTERS_SHARE: Final = 0.15
@@ -86,14 +86,14 @@ FIRST_DISASTER_SEED: Final = 10_000
 """Lower seeds have no disaster, courses or draws: tests and recordings rely on what they do."""
 FIRST_QUOTA_SEED: Final = 20_000
 FIRST_SLOTS_SEED: Final = 30_000
-FIRST_SPOTS_SEED: Final = 40_000
+FIRST_RESERVED_SEATS_SEED: Final = 40_000
 FIRST_ERRANDS_SEED: Final = 50_000
 _FIRST_SEEDS: Final = {
     "courses": FIRST_DISASTER_SEED,
     "draws": FIRST_DISASTER_SEED,
     "quotas": FIRST_QUOTA_SEED,
     "slots": FIRST_SLOTS_SEED,
-    "spots": FIRST_SPOTS_SEED,
+    "spots": FIRST_RESERVED_SEATS_SEED,
     "errands": FIRST_ERRANDS_SEED,
 }
 
@@ -105,7 +105,7 @@ def features_of(seed: int) -> frozenset[str]:
         return frozenset({"disaster", dice.choice(DISASTERS)})
     features = {name for name, share in FEATURES.items() if chance.dice(name).random() < share}
     features -= {name for name, first_seed in _FIRST_SEEDS.items() if seed < first_seed}
-    for name, required in _WITHIN.items():
+    for name, required in _REQUIRED_FEATURE.items():
         if required not in features:
             features.discard(name)
     if "courses" in features:
@@ -171,7 +171,7 @@ def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Coll
         strikes, visits = nemesis.draw(seconds), draw_visits(seed, seconds)
         if "draws" in features_of(seed):
             random = cluster.chance.stream("bounds for draws")
-            bounds |= {name: random.choice(values) for name, values in TIGHT_IN_DRAWS.items()}
+            bounds |= {name: random.choice(values) for name, values in LOWERED_DRAW_LIMITS.items()}
         if features_of(seed) & {"courses", "draws", "slots", "spots", "errands"}:
             strikes = tuple(strike for strike in strikes if strike.fault != RollingUpgrade.name)
         return Plan(seed, seconds, strikes, visits, sites, tuple(bounds.items()), conference)
@@ -184,7 +184,7 @@ def run_plan(plan: Plan, *, tracing: bool = False) -> Run:
     return _run(plan.seed, tracing, lambda cluster, nemesis: plan)
 
 
-@uncollected()
+@without_gc()
 def _run(seed: int, tracing: bool, planned: Callable[[Cluster, PlannedNemesis], Plan]) -> Run:
     result = Run(seed)
     chance = Chance(seed)
@@ -197,10 +197,10 @@ def _run(seed: int, tracing: bool, planned: Callable[[Cluster, PlannedNemesis], 
     set_sites(cluster.buggify, plan)
     recorder, observer = Recorder(cluster), EngineObserver(cluster)
     timeline = Timeline(loop, nemesis.story, recorder.exchanges)
-    loop.environment.append(lambda: bounded(dict(plan.bounds)))
+    loop.environment.append(lambda: override_limits(dict(plan.bounds)))
     with timeline.listening(cluster.defects, tracing=tracing):
         try:
-            play, limit_s = (run_disaster, DISASTER_MAX_S) if plan.disaster else (_explored, RUN_MAX_S)
+            play, limit_s = (run_disaster, DISASTER_MAX_S) if plan.disaster else (_run_and_check, RUN_MAX_S)
             simulation = play(cluster, nemesis, plan, recorder, observer, mailbox)
             result.complaints += loop.run(simulation, plan.seconds + limit_s)
         except Stalled as stalled:
@@ -222,7 +222,7 @@ def _run(seed: int, tracing: bool, planned: Callable[[Cluster, PlannedNemesis], 
     return result
 
 
-async def _explored(
+async def _run_and_check(
     cluster: Cluster,
     nemesis: PlannedNemesis,
     plan: Plan,
@@ -230,11 +230,11 @@ async def _explored(
     observer: EngineObserver,
     mailbox: UnreliableMailbox,
 ) -> list[str]:
-    await _whole(cluster, nemesis, plan, recorder, observer)
-    return await _judged(cluster, recorder, mailbox, observer)
+    await _run_workload(cluster, nemesis, plan, recorder, observer)
+    return await _collect_violations(cluster, recorder, mailbox, observer)
 
 
-async def _whole(
+async def _run_workload(
     cluster: Cluster, nemesis: PlannedNemesis, plan: Plan, recorder: Recorder, observer: EngineObserver
 ) -> None:
     shape = cluster.chance.stream("hosts")
@@ -249,25 +249,27 @@ async def _whole(
         for number in range(shape.randint(least, most)):
             host = cluster.add(f"{kind}-{number}", kind)
             host.release = OLD_RELEASE if upgrades else NEW_RELEASE
-            cluster.ensure(host)
+            cluster.ensure_running(host)
     secrets = cluster.chance.of("api key")
     stored, key = new_api_key("acme", [Scope.WRITE], secrets, cluster.clock)
     await cluster.access.add(stored)
     stored_door_key, door_key = new_api_key("acme", [Scope.CHECK_IN], secrets, cluster.clock)
     await cluster.access.add(stored_door_key)
     while any(host.service is None for host in cluster.hosts.values()):  # noqa: ASYNC110 - time is virtual
-        await asyncio.sleep(LOOK_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
     workload = PlannedWorkload(cluster, cluster.chance.dice("workload"), {"authorization": f"Bearer {key}"})
     workload.planned, workload.with_guests = plan.visits, "guests" in features
     if cluster.shop is not None:
-        workload.buyers = await _buyers(cluster, secrets, workload, recorder, features)
+        workload.buyers = await _create_buyers(cluster, secrets, workload, recorder, features)
     if plan.conference:
-        workload.attendees = Attendees(cluster, workload.headers, recorder.made)
-    workload.visitors = Visitors(cluster, workload.events, recorder.made)
-    lists = LISTS if plan.conference else ()
-    workload.scanners = TicketScanners(cluster, {"authorization": f"Bearer {door_key}"}, recorder.made, lists)
+        workload.attendees = Attendees(cluster, workload.headers, recorder.recent_registrations)
+    workload.visitors = Visitors(cluster, workload.events, recorder.recent_registrations)
+    lists = CHECK_IN_LISTS if plan.conference else ()
+    workload.scanners = TicketScanners(
+        cluster, {"authorization": f"Bearer {door_key}"}, recorder.recent_registrations, lists
+    )
     if "holders" in features:
-        workload.registrants = ChangingRegistrants(cluster, recorder.made)
+        workload.registrants = ChangingRegistrants(cluster, recorder.recent_registrations)
     if "spots" in features:
         workload.theatre = Theatre(cluster, workload.headers)
         await workload.theatre.publish(cluster.chance.dice("spots to publish"), workload.ask)
@@ -275,23 +277,23 @@ async def _whole(
         workload.museum = Museum(cluster, workload.headers)
         await workload.museum.publish(cluster.chance.dice("slots to publish"), workload.ask)
     if cluster.shop is not None and "courses" in features:
-        workload.courses = Courses(cluster, workload.headers, recorder.made)
+        workload.courses = Courses(cluster, workload.headers, recorder.recent_registrations)
         await workload.courses.publish(cluster.chance.dice("courses to publish"), workload.ask)
     if "draws" in features:
         workload.draws = Draws(cluster, workload.headers)
         await workload.draws.publish(cluster.chance.dice("draws to publish"), workload.ask)
     await workload.publish(shape.randint(1, 3))
-    fault_task = asyncio.create_task(nemesis.rage())
+    fault_task = asyncio.create_task(nemesis.inject_faults())
     await workload.run(plan.seconds)
     await nemesis.calm()
     hasten_notices(cluster)
     fault_task.cancel()
     await asyncio.gather(fault_task, return_exceptions=True)
-    if not _broken(cluster, observer):
+    if not _has_violations(cluster, observer):
         await workload.ask_again()
 
 
-async def _buyers(
+async def _create_buyers(
     cluster: Cluster,
     secrets: Chance,
     workload: PlannedWorkload,
@@ -303,7 +305,7 @@ async def _buyers(
     await cluster.access.add(admin)
     headers = {"authorization": f"Bearer {key}"}
     await workload.ask("PUT", "/v1/payment-account", ACCOUNT, headers)
-    buyers = Buyers(cluster, cluster.shop, workload.headers, recorder.made)
+    buyers = Buyers(cluster, cluster.shop, workload.headers, recorder.recent_registrations)
     if "errands" in features:
         stored, key = new_api_key("acme", [Scope.WRITE, Scope.DOOR, Scope.ADMIN], secrets, cluster.clock)
         await cluster.access.add(stored)
@@ -312,21 +314,21 @@ async def _buyers(
         await workload.ask("PUT", "/v1/invoice-details", SELLER, headers)
         buyers.invoices = cluster.chance.dice("wishes for invoices")
     if "bookings" in features:
-        buyers.dates, buyers.categories = cluster.chance.dice("dates"), workload.categories
+        buyers.dates, buyers.ticket_types = cluster.chance.dice("dates"), workload.categories
     if "cards" in features:
         dice = cluster.chance.dice("people with cards")
-        buyers.cards = await card_holders(dice, workload.ask, workload.headers)
+        buyers.pass_holders = await create_pass_holders(dice, workload.ask, workload.headers)
     if "rebookings" in features:
         dice = cluster.chance.dice("series")
         buyers.occurrences = await rebookable_occurrences(dice, workload.ask, workload.headers)
     return buyers
 
 
-async def _judged(
+async def _collect_violations(
     cluster: Cluster, recorder: Recorder, mailbox: UnreliableMailbox, observer: EngineObserver
 ) -> list[str]:
     """Return every violation. After a violation during the run, do not wait for the rest to complete."""
-    if not _broken(cluster, observer):
+    if not _has_violations(cluster, observer):
         if cluster.mail_provider is not None:
             await cluster.mail_provider.lift_quota()
             hasten_notices(cluster)
@@ -335,7 +337,7 @@ async def _judged(
     return [*observer.complaints, *cluster.loop.defects, *cluster.defects]
 
 
-def _broken(cluster: Cluster, observer: EngineObserver) -> bool:
+def _has_violations(cluster: Cluster, observer: EngineObserver) -> bool:
     """Whether a violation was seen during the run."""
     return bool(observer.complaints or cluster.defects or cluster.loop.defects)
 
@@ -347,7 +349,7 @@ def _digest(result: Run, exchanges: list[Exchange]) -> str:
             exchange.path,
             exchange.key,
             exchange.sent_s,
-            exchange.heard_s,
+            exchange.received_s,
             exchange.status,
             exchange.answer,
         )
@@ -391,7 +393,7 @@ class Sweep:
 
 def explore(seeds: Iterable[int], seconds: float, jobs: int = 1) -> Iterator[Run]:
     """Run the seeds, `jobs` at a time, and yield the results in their order."""
-    run_seed = _One(seconds)
+    run_seed = _SeedRunner(seconds)
     if jobs == 1:
         yield from map(run_seed, seeds)
         return
@@ -402,7 +404,7 @@ def explore(seeds: Iterable[int], seconds: float, jobs: int = 1) -> Iterator[Run
         yield from pool.imap(run_seed, seeds)
 
 
-class _One:
+class _SeedRunner:
     """A picklable callable that runs one seed, and repeats some seeds to check determinism."""
 
     def __init__(self, seconds: float) -> None:

@@ -36,7 +36,7 @@ class LedgerBehaviour:
     behind_s: float = 0.0
 
 
-class _WrittenAt:
+class _ReplicaClock:
     """A replica's clock: the time at which the primary made the write that is applied."""
 
     def __init__(self) -> None:
@@ -66,33 +66,33 @@ class EngineLedger(MemoryLedger):
         self.on_lost: Callable[[], None] = lambda: None
         self._journal: list[Write] = []
         if replicated:
-            self._replica_clock = _WrittenAt()
+            self._replica_clock = _ReplicaClock()
             self.replica = MemoryLedger(clock=self._replica_clock)
 
     async def take_over(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
         """Take over a partition under a term."""
         head = await super().take_over(partition, term, owner, log)
         self.taken.set()
-        self._wrote("take_over", partition, term, owner, log)
+        self._record_write("take_over", partition, term, owner, log)
         return head
 
     async def rebind(self, partition: int, term: Term, owner: str, log: LogIdentity) -> Head:
         """Connect a partition to another log."""
         head = await super().rebind(partition, term, owner, log)
-        self._wrote("rebind", partition, term, owner, log)
+        self._record_write("rebind", partition, term, owner, log)
         return head
 
     async def commit(self, changes: Changes) -> None:
         """Commit a batch."""
         await super().commit(changes)
-        self._wrote("commit", changes)
+        self._record_write("commit", changes)
 
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
         """Advance the relay's position."""
         await super().relayed(partition, term, seq, times)
-        self._wrote("relayed", partition, term, seq, times)
+        self._record_write("relayed", partition, term, seq, times)
 
     def mark(self) -> int:
         """Return the current version, for `lose_since`."""
@@ -105,7 +105,7 @@ class EngineLedger(MemoryLedger):
             return
         for number in range(mark, self.version):
             self._journal[number] = 0, "", ()
-        self._wrote("")
+        self._record_write("")
         self.replica, self.applied = MemoryLedger(clock=self._replica_clock), 0
         self._catch_up(self.version)
         # The new primary must not share mutable rows with its replica, so a new replica replays all writes.
@@ -119,7 +119,7 @@ class EngineLedger(MemoryLedger):
             at_ms, method, args = self._journal[self.applied]
             if method:
                 self._replica_clock.ms = at_ms
-                _at_once(getattr(self.replica, method)(*args))
+                _run_synchronously(getattr(self.replica, method)(*args))
             self.applied += 1
 
     def readable(self, seen: int) -> MemoryLedger:
@@ -134,13 +134,13 @@ class EngineLedger(MemoryLedger):
             self._catch_up(self.applied + 1)
         return self
 
-    def _wrote(self, method: str, *args: Any) -> None:
+    def _record_write(self, method: str, *args: Any) -> None:
         self.version += 1
         if self.replica is not None:
             self._journal.append((self._clock.now_ms(), method, args))
 
 
-def _at_once(coroutine: Coroutine[Any, Any, Any]) -> None:
+def _run_synchronously(coroutine: Coroutine[Any, Any, Any]) -> None:
     """Run a coroutine that never waits."""
     try:
         coroutine.send(None)

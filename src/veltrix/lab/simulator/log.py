@@ -118,9 +118,9 @@ class LogEngine(MemoryLog):
             reply(None, OutcomeUnknown("the log's leader changed: not appended, but who knows"))
             return
         try:
-            appended = _at_once(self.append(partition, record))
+            appended = _run_synchronously(self.append(partition, record))
             if behaviour.duplicated and self._random.random() < behaviour.duplicated:
-                _at_once(self.append(partition, record))
+                _run_synchronously(self.append(partition, record))
         except PortError as error:
             reply(None, error)
             return
@@ -136,10 +136,10 @@ class LogEngine(MemoryLog):
     def fetch(self, partition: int, offset: int, limit: int, wait_s: float, reply: Reply) -> None:
         """Return visible records, or wait for the first one."""
         try:
-            end = len(self._of(partition))
+            end = len(self._records_of(partition))
             if not 0 <= offset <= end:
                 self._slice(partition, offset, limit)
-            records = self._shown(partition, offset, limit)
+            records = self._visible_records(partition, offset, limit)
         except PortError as error:
             reply(None, error)
             return
@@ -153,7 +153,7 @@ class LogEngine(MemoryLog):
     def ends(self, partition: int, reply: Reply) -> None:
         """Reply with (first, next) of the visible records."""
         try:
-            self._of(partition)
+            self._records_of(partition)
         except PortError as error:
             reply(None, error)
         else:
@@ -228,20 +228,20 @@ class LogEngine(MemoryLog):
         self.shown[partition] = end
         waiting, self._fetches[partition] = self._fetches[partition], []
         for fetch in waiting:
-            records = self._shown(partition, fetch.offset, fetch.most)
+            records = self._visible_records(partition, fetch.offset, fetch.most)
             if records:
                 fetch.end(records)
             else:
                 self._fetches[partition].append(fetch)
 
-    def _shown(self, partition: int, offset: int, limit: int) -> list[LogRecord]:
+    def _visible_records(self, partition: int, offset: int, limit: int) -> list[LogRecord]:
         limit = min(limit, self.shown[partition] - self.behaviour.lag - offset)
         return self._slice(partition, offset, limit) if limit > 0 else []
 
     def _end_fetch(self, fetch: _Fetch) -> None:
         if not fetch.over:
             self._fetches[fetch.partition].remove(fetch)
-            fetch.end(self._shown(fetch.partition, fetch.offset, fetch.most))
+            fetch.end(self._visible_records(fetch.partition, fetch.offset, fetch.most))
 
     def _end_fetches(self) -> None:
         for fetches in self._fetches:
@@ -250,7 +250,7 @@ class LogEngine(MemoryLog):
             fetches.clear()
 
 
-def _at_once(coroutine: Any) -> Appended:
+def _run_synchronously(coroutine: Any) -> Appended:
     """Run an append of the in-memory log, which never suspends, and return its result."""
     try:
         coroutine.send(None)

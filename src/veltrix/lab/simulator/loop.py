@@ -67,7 +67,7 @@ class Timers:
 
 T = TypeVar("T")
 
-STILL_MAX: Final = 100_000
+STEPS_PER_INSTANT_MAX: Final = 100_000
 """The number of steps at one instant after which a run counts as an endless loop."""
 
 
@@ -82,7 +82,7 @@ class Stalled(Exception):
 
 CURRENT_PROCESS: ContextVar[SimProcess] = ContextVar("CURRENT_PROCESS")
 Call = tuple[Any, ...]  # a callback and its arguments
-_Patient = tuple[float, asyncio.Future[Any], "SimProcess", Callable[..., object]]
+_TimeoutWaiter = tuple[float, asyncio.Future[Any], "SimProcess", Callable[..., object]]
 
 
 class SimProcess:
@@ -93,7 +93,7 @@ class SimProcess:
         self.number = number
         self.ended = False
         self.paused = False
-        self.stood_s = -1.0  # when the process last resumed after a pause
+        self.resumed_s = -1.0  # when the process last resumed after a pause
         self.step_s = 0.0
         """Virtual time that one callback takes. Above zero the host is slow."""
         self.ready: deque[Item] = deque()
@@ -145,10 +145,10 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         self._random = random
         self.now_s = 0.0
         self.timers = Timers()
-        self._patient: dict[float, deque[_Patient]] = defaultdict(deque)
+        self._timeout_waiters: dict[float, deque[_TimeoutWaiter]] = defaultdict(deque)
         self._awake: list[SimProcess] = []
         self._processes: Counter[str] = Counter()
-        self._everyone = [self.outside]
+        self._all_processes = [self.outside]
         self._generators: weakref.WeakKeyDictionary[Any, SimProcess] = weakref.WeakKeyDictionary()
         self._discarded: deque[object] = deque()
         self._over = False
@@ -160,7 +160,7 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         """Return a new process of a host."""
         self._processes[host] += 1
         process = SimProcess(host, self._processes[host])
-        self._everyone.append(process)
+        self._all_processes.append(process)
         return process
 
     def spawn(self, process: SimProcess, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -177,7 +177,7 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         """Call a callback with its arguments after some virtual seconds, on behalf of a process."""
         self.timers.set(self.now_s + delay_s, process, (call, process.context))
 
-    def unless(
+    def call_on_timeout(
         self,
         future: asyncio.Future[Any],
         process: SimProcess,
@@ -188,9 +188,9 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
 
         Timeouts are rare, so waiters with the same timeout share one queue and one timer.
         """
-        waiters = self._patient[timeout_s]
+        waiters = self._timeout_waiters[timeout_s]
         if not waiters:
-            self.later(self.outside, timeout_s, self._give_up, waiters)
+            self.later(self.outside, timeout_s, self._expire_waiters, waiters)
         waiters.append((self.now_s + timeout_s, future, process, callback))
 
     def crash(self, process: SimProcess) -> None:
@@ -208,27 +208,27 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
     def resume(self, process: SimProcess) -> None:
         """Continue a paused process."""
         process.paused = False
-        process.stood_s = self.now_s
+        process.resumed_s = self.now_s
         self._wake(process)
 
     def skip(self, seconds: float) -> None:
         """Advance time at once, as if every host had been paused. The timers in between run late."""
         self.now_s += seconds
-        for process in self._everyone:
-            process.stood_s = self.now_s
+        for process in self._all_processes:
+            process.resumed_s = self.now_s
 
     # -- running ---------------------------------------------------------------------------------
 
     def run(self, main: Coroutine[Any, Any, T], most_s: float = 86_400.0) -> T:
         """Run until `main` is done, in the process `outside`. Raises `Stalled` after `most_s`."""
         task = self.spawn(self.outside, main)
-        self._until(task, self.now_s + most_s)
+        self._run_until(task, self.now_s + most_s)
         return task.result()
 
     def run_until_complete(self, future: Any) -> Any:
         """Run until the future is done; asyncio's runners use this for a test's fixtures and body."""
         task = asyncio.ensure_future(future, loop=self)
-        self._until(task, self.now_s + 86_400.0)
+        self._run_until(task, self.now_s + 86_400.0)
         return task.result()
 
     async def shutdown_asyncgens(self) -> None:
@@ -241,7 +241,7 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
         """End the simulation. `finally` blocks of crashed processes run now, when they have no effect any
         more."""
         self._over = True
-        waiting = [task for process in self._everyone for task in process.tasks if not task.done()]
+        waiting = [task for process in self._all_processes for task in process.tasks if not task.done()]
         with warnings.catch_warnings():
             # A `finally` that awaits finds no loop any more; what it would have awaited is no defect.
             warnings.simplefilter("ignore", RuntimeWarning)
@@ -249,26 +249,26 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
                 task._log_destroy_pending = False  # type: ignore[attr-defined]  # as asyncio.gather does
                 with suppress(BaseException):
                     task.get_coro().close()
-            for process in self._everyone:
+            for process in self._all_processes:
                 process.tasks.clear()
                 process.ready.clear()
-            for container in (waiting, self._everyone, self._discarded, self.timers, self._awake):
+            for container in (waiting, self._all_processes, self._discarded, self.timers, self._awake):
                 container.clear()
 
     close = dispose
 
-    def _until(self, done: asyncio.Future[Any], deadline_s: float) -> None:
+    def _run_until(self, done: asyncio.Future[Any], deadline_s: float) -> None:
         with self._running():
-            self._draw(done, deadline_s)
+            self._run_steps(done, deadline_s)
 
-    def _draw(self, done: asyncio.Future[Any], deadline_s: float) -> None:
+    def _run_steps(self, done: asyncio.Future[Any], deadline_s: float) -> None:
         """Run callbacks of randomly chosen processes until the future `done` completes.
 
         Time advances to the next timer when all processes are idle. If only one timer is due, it runs without
         being queued.
         """
         random, processes, timers, finished = self._random.random, self._awake, self.timers.soon, done.done
-        pop, step_limit = heapq.heappop, self.steps + STILL_MAX
+        pop, step_limit = heapq.heappop, self.steps + STEPS_PER_INSTANT_MAX
         while not finished():
             if processes:
                 process = processes[0] if len(processes) == 1 else processes[int(random() * len(processes))]
@@ -291,14 +291,16 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
                 if when_s > self.now_s:
                     if when_s > deadline_s:
                         raise Stalled(f"not done at {deadline_s:.0f} simulated seconds")
-                    self.now_s, step_limit = when_s, self.steps + STILL_MAX
+                    self.now_s, step_limit = when_s, self.steps + STEPS_PER_INSTANT_MAX
                 if not process.idle or (timers and timers[0][0] <= self.now_s):
                     self._enqueue(process, item)
-                    self._awaken()
+                    self._enqueue_due_timers()
                     continue
             self.steps = steps = self.steps + 1
             if steps > step_limit:
-                raise Stalled(f"{STILL_MAX} steps at {self.now_s:.6f} s: something goes in a circle")
+                raise Stalled(
+                    f"{STEPS_PER_INSTANT_MAX} steps at {self.now_s:.6f} s: something goes in a circle"
+                )
             if process.step_s:
                 self._rest(process)
             try:
@@ -309,19 +311,19 @@ class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
                 name = getattr(call[0], "__qualname__", "")  # no repr: addresses differ between runs
                 self.call_exception_handler({"message": f"in {name}", "exception": error})
 
-    def _give_up(self, waiters: deque[_Patient]) -> None:
+    def _expire_waiters(self, waiters: deque[_TimeoutWaiter]) -> None:
         """Time out the overdue waiters of a queue, and set a timer for the next pending one."""
         while waiters:
             until_s, future, process, callback = waiters[0]
             if not future.done():
                 if until_s > self.now_s:
-                    self.post(self.outside, until_s, self._give_up, waiters)
+                    self.post(self.outside, until_s, self._expire_waiters, waiters)
                     return
                 if not process.ended:
                     self._enqueue(process, ((callback, future), process.context))
             waiters.popleft()
 
-    def _awaken(self) -> None:
+    def _enqueue_due_timers(self) -> None:
         """Queue the calls of all timers that are due at this instant."""
         timers = self.timers.soon
         while timers and timers[0][0] <= self.now_s:

@@ -109,9 +109,9 @@ class _Call:
             server.unacknowledged.append((self, result))
             return
         lost = network.behaviour.answer_lost
-        network.carry(server.name, self.caller, lost, 0.0, (_settle, self.answer, result, error))
+        network.carry(server.name, self.caller, lost, 0.0, (_resolve, self.answer, result, error))
 
-    def give_up(self, answer: asyncio.Future[Any]) -> None:
+    def time_out(self, answer: asyncio.Future[Any]) -> None:
         """Time out the caller."""
         if not answer.done():
             error_type = OutcomeUnknown if self.writes else Unavailable
@@ -177,7 +177,7 @@ class Network:
         Without an answer, writes raise `OutcomeUnknown` and reads raise `Unavailable`. A server that is down
         answers `Unavailable` at once.
         """
-        return self.begin(server, _whole, effect, writes=writes, late_s=late_s)
+        return self.begin(server, _run_effect, effect, writes=writes, late_s=late_s)
 
     def begin(
         self,
@@ -195,7 +195,7 @@ class Network:
         response: asyncio.Future[Any] = loop.create_future()
         self.calls[caller.host, server.name] += 1
         call = _Call(self, caller, server, response, writes)
-        loop.unless(response, caller, patience_s, call.give_up)
+        loop.call_on_timeout(response, caller, patience_s, call.time_out)
         late_s += server.delay_s
         self.carry(caller.host, server.process, self.behaviour.lost, late_s, (call.arrive, handle, args))
         return response
@@ -232,7 +232,7 @@ class Network:
         self.loop.timers.set(arrives_s, to, (call, to.context))
 
 
-def _whole(effect: Callable[[], Coroutine[Any, Any, Any]], reply: Reply) -> None:
+def _run_effect(effect: Callable[[], Coroutine[Any, Any, Any]], reply: Reply) -> None:
     """Execute an effect as one step at its server: it never waits."""
     coroutine = effect()
     try:
@@ -245,7 +245,7 @@ def _whole(effect: Callable[[], Coroutine[Any, Any, Any]], reply: Reply) -> None
         raise AssertionError("an effect must not suspend")
 
 
-def _settle(response: asyncio.Future[Any], result: Any, error: PortError | None) -> None:
+def _resolve(response: asyncio.Future[Any], result: Any, error: PortError | None) -> None:
     if response.done():
         return
     if error is None:

@@ -42,27 +42,27 @@ class EngineObserver:
         self.lost_s: list[float] = []
         self._cluster = cluster
         self._ledger: Any = cluster.engines.ledger
-        self._steps = LedgerMonitor()
+        self._monitor = LedgerMonitor()
         self._heads: dict[int, tuple[Head, int, int]] = {}
         self._pools: dict[tuple[str, str], PoolRecord] = {}
         self._positions: dict[int, int] = {}
         self._published: dict[int, int] = {}
-        self._beyond: dict[int, set[int]] = defaultdict(set)
+        self._out_of_order: dict[int, set[int]] = defaultdict(set)
         self.appended_s: dict[tuple[int, int], float] = {}
         log: Any = cluster.engines.log
-        log.append = self._appending(log.append)
+        log.append = self._wrap_append(log.append)
         for name in _WRITES:
-            setattr(self._ledger, name, self._looking(name, getattr(self._ledger, name)))
-        self._ledger.on_lost = self._lost
+            setattr(self._ledger, name, self._wrap_ledger_write(name, getattr(self._ledger, name)))
+        self._ledger.on_lost = self._on_ledger_failover
         notices: Any = cluster.engines.notices
-        notices.record = self._recording(notices.record)
-        notices.on_lost = self._inboxes_lost
-        notices.claim = self._claiming(notices.claim)
-        notices.finish = self._finishing(notices.finish)
-        cluster.topic.on_published = self._publishing
-        cluster.topic.on_replied = self._replying
+        notices.record = self._wrap_record(notices.record)
+        notices.on_lost = self._on_notices_failover
+        notices.claim = self._wrap_claim(notices.claim)
+        notices.finish = self._wrap_finish(notices.finish)
+        cluster.topic.on_published = self._on_published
+        cluster.topic.on_replied = self._on_replied
 
-    def say(self, complaints: Iterable[str]) -> None:
+    def report(self, complaints: Iterable[str]) -> None:
         """Record violations with the current time."""
         for complaint in complaints:
             if len(self.complaints) < COMPLAINTS_MAX:
@@ -70,10 +70,10 @@ class EngineObserver:
 
     def expect_restore(self, claims: Counter[str]) -> None:
         """Allow the stores to lose what was answered and published. `claims` are those until the backup."""
-        self._steps.announced.clear()
+        self._monitor.announced.clear()
         self.claims = claims
 
-    def _appending(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
+    def _wrap_append(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
         async def append(partition: int, record: Any) -> Any:
             appended = await original(partition, record)
             self.appended_s[partition, appended.offset] = self._cluster.loop.time()
@@ -81,26 +81,28 @@ class EngineObserver:
 
         return append
 
-    def _looking(self, name: str, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
+    def _wrap_ledger_write(
+        self, name: str, original: Callable[..., Any]
+    ) -> Callable[..., Coroutine[Any, Any, Any]]:
         async def write(*args: Any) -> Any:
             try:
                 result = await original(*args)
             except Fenced:
                 if name == "take_over":
-                    self._refused(*args)
+                    self._check_fenced_takeover(*args)
                 raise
             finally:
-                self._look()
+                self._check_ledger()
             if name == "commit":
                 changes: Changes = args[0]
-                self.say(self._steps.committed(changes.partition, changes.term))
+                self.report(self._monitor.committed(changes.partition, changes.term))
             elif name == "relayed":
-                self._marked(*args)
+                self._check_relay_position(*args)
             return result
 
         return write
 
-    def _look(self) -> None:
+    def _check_ledger(self) -> None:
         """Check every partition's position and every pool that changed. Rows are replaced, never changed."""
         tables, heads = self._ledger._tables, self._heads
         for number, partition in tables.partitions.items():
@@ -108,77 +110,80 @@ class EngineObserver:
             before = heads.get(number)
             if before is None or before[0] is not head or before[1:] != (decisions, facts):
                 heads[number] = head, decisions, facts
-                self.say(self._steps.head(head, decisions, facts))
+                self.report(self._monitor.head(head, decisions, facts))
         pools = tables.pools
         changed = [name for name, pool in pools.items() if self._pools.get(name) is not pool]
         if changed:
             self._pools.update((name, pools[name]) for name in changed)
-            self.say(self._steps.pools(_pool(name, pools[name]) for name in changed))
+            self.report(self._monitor.pools(_pool(name, pools[name]) for name in changed))
 
-    def _lost(self) -> None:
+    def _on_ledger_failover(self) -> None:
         """Handle a failover of the ledger that lost writes."""
         self.lost_s.append(self._cluster.loop.time())
         heads = [partition.head for partition in self._ledger._tables.partitions.values()]
         pools = self._ledger._tables.pools
-        self.say(self._steps.failed_over(heads, (_pool(name, pool) for name, pool in pools.items())))
+        self.report(self._monitor.failed_over(heads, (_pool(name, pool) for name, pool in pools.items())))
 
-    def _inboxes_lost(self) -> None:
+    def _on_notices_failover(self) -> None:
         """Handle a failover of the notices: positions go back, and claims may be forgotten."""
         engines: Any = self._cluster.engines
         self._positions = dict(engines.notices._positions)
         engines.leases.clear()
 
-    def _refused(self, partition: int, term: Term, owner: str, _: LogIdentity) -> None:
+    def _check_fenced_takeover(self, partition: int, term: Term, owner: str, _: LogIdentity) -> None:
         """Check that an owner can repeat its own takeover after a lost answer."""
         head: Head = self._ledger._tables.partitions[partition].head
         if (head.term, head.owner) == (term, owner):
-            self.say([f"partition {partition}: {owner} was fenced by its own term {term}"])
+            self.report([f"partition {partition}: {owner} was fenced by its own term {term}"])
 
-    def _marked(self, partition: int, _: Term, seq: int, __: object) -> None:
-        self.say(self._steps.relayed(partition, seq, self._published.get(partition, 0)))
+    def _check_relay_position(self, partition: int, _: Term, seq: int, __: object) -> None:
+        self.report(self._monitor.relayed(partition, seq, self._published.get(partition, 0)))
 
-    def _recording(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
+    def _wrap_record(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
         async def record(partition: int, after_seq: int, upto_seq: int, planned: Any) -> Any:
             before = self._positions.get(partition, 0)
             result = await original(partition, after_seq, upto_seq, planned)
             if upto_seq < before:
-                self.say([f"partition {partition}: the inbox went back from {before} to {upto_seq}"])
+                self.report([f"partition {partition}: the inbox went back from {before} to {upto_seq}"])
             self._positions[partition] = upto_seq
             return result
 
         return record
 
-    def _claiming(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
+    def _wrap_claim(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
         async def claim(*args: Any, **kwargs: Any) -> Any:
             claimed = await original(*args, **kwargs)
             self.claims.update(entry.notice.id for entry in claimed)
-            self.say(early_claims(claimed, self._cluster.engines.leases, self._cluster.loop.time()))
+            self.report(early_claims(claimed, self._cluster.engines.leases, self._cluster.loop.time()))
             return claimed
 
         return claim
 
-    def _finishing(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
+    def _wrap_finish(self, original: Callable[..., Any]) -> Callable[..., Coroutine[Any, Any, Any]]:
         fence_of = self._cluster.engines.notices.fence_of
 
         async def finish(results: Sequence[Result]) -> Any:
             before = {result.notice: fence_of(result.notice) for result in results}
             recorded = await original(results)
-            self.say(stale_results(results, before, {notice: fence_of(notice) for notice in before}))
+            self.report(stale_results(results, before, {notice: fence_of(notice) for notice in before}))
             return recorded
 
         return finish
 
-    def _publishing(self, batch: Published) -> None:
+    def _on_published(self, batch: Published) -> None:
         """Check published facts, and track the sequence number up to which the topic has no gaps."""
         for fact in batch.facts[-1:]:
-            self.say(self._steps.published(batch.partition, fact.seq))
-        out_of_order, contiguous_seq = self._beyond[batch.partition], self._published.get(batch.partition, 0)
+            self.report(self._monitor.published(batch.partition, fact.seq))
+        out_of_order, contiguous_seq = (
+            self._out_of_order[batch.partition],
+            self._published.get(batch.partition, 0),
+        )
         out_of_order.update(fact.seq for fact in batch.facts)
         while contiguous_seq + 1 in out_of_order:
             contiguous_seq += 1
             out_of_order.discard(contiguous_seq)
         self._published[batch.partition] = contiguous_seq
 
-    def _replying(self, replies: Sequence[Reply]) -> None:
+    def _on_replied(self, replies: Sequence[Reply]) -> None:
         last = replies[-1].decision
-        self.say(self._steps.replied(last.partition, last.offset))
+        self.report(self._monitor.replied(last.partition, last.offset))

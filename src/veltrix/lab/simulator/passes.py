@@ -13,7 +13,7 @@ from veltrix.lab.simulator.workload import FREE
 
 HOLDERS_SHARE: Final = 0.4
 """The share of buyers who have a pass, in runs with passes."""
-CARDS: Final = 10
+PASS_COUNT: Final = 10
 RETURN_SHARE: Final = 0.3
 WITHDRAW_SHARE: Final = 0.05
 TRANSFER_SHARE: Final = 0.05
@@ -27,14 +27,14 @@ class PassHolders:
 
     def __init__(self, dice: Dice, passes: list[tuple[str, int]], dates: list[str]) -> None:
         self.dice = dice
-        self._cards = passes
+        self._passes = passes
         self._dates = dates
         self._booked: list[str] = []
 
     async def visit(self, ask: Ask) -> None:
         """Withdraw from a random pass, or book a visit and sometimes transfer the pass or cancel a visit."""
         random = self.dice
-        pass_link, ticket_number = random.choice(self._cards)
+        pass_link, ticket_number = random.choice(self._passes)
         if random.random() < WITHDRAW_SHARE:
             await ask(random, f"/v1/registrations/{pass_link}/withdraw", {})
             return
@@ -52,13 +52,13 @@ class PassHolders:
             await ask(random, f"/v1/registrations/{random.choice(self._booked)}/cancel", {})
 
 
-async def card_holders(dice: Dice, ask: OrganizerAsk, headers: dict[str, str]) -> PassHolders:
+async def create_pass_holders(dice: Dice, ask: OrganizerAsk, headers: dict[str, str]) -> PassHolders:
     """Create a series and sell its passes, before faults begin."""
     series, dates = await publish_series(ask, headers, occurrence("course", 3, 0))
     offer = {"visits": 2, "months": 60, "price": FREE}
     sale = await ask("POST", f"/v1/series/{series}/cards", offer, headers)
     path, passes = f"/v1/events/{sale['event']}/registrations", []
-    for number in range(CARDS):
+    for number in range(PASS_COUNT):
         contact = {"name": "Cleo", "email": f"cleo{number}@example.org"}
         response = await ask("POST", path, {"contact": contact, "seats": [{"category": "visits-2"}]}, headers)
         passes.append((response["link"], response["registration"]["seats"][0]["number"]))

@@ -82,43 +82,43 @@ class SimulatedProvider(WithoutBalance):
 
     async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
         """Open a page, or return that of the same attempt."""
-        self._before()
+        self._raise_if_busy()
         key = f"{opening.id}-{opening.attempt}-{opening.closes_ms}"
         if key not in self._by_key:
             self._by_key[key] = f"page_{next(self._numbers)}"
             self.pages[self._by_key[key]] = Page(opening)
-        self._after()
-        return self._shown(self._by_key[key])
+        self._raise_if_response_lost()
+        return self._payment_view(self._by_key[key])
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
-        self._before()
-        return self._shown(payment)
+        self._raise_if_busy()
+        return self._payment_view(payment)
 
     async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Close the page, if nobody has paid."""
-        self._before()
-        page = self._known(payment)
+        self._raise_if_busy()
+        page = self._require_page(payment)
         if page.state is ProviderPaymentState.OPEN:
             page.state = ProviderPaymentState.CLOSED
-        self._after()
-        return self._shown(payment)
+        self._raise_if_response_lost()
+        return self._payment_view(payment)
 
     async def refund(self, account: ProviderAccount, order: RefundOrder) -> ProviderRefund:
         """Start a refund. Repeating the same refund order has no effect."""
-        self._before()
-        page = self._known(order.reference)
+        self._raise_if_busy()
+        page = self._require_page(order.reference)
         if order.id not in page.refunds:
             if page.refunded_minor + order.amount_minor > page.opening.amount_minor:
                 raise Rejected("more would go back than was paid")
             page.orders[order.id] = order
             page.refunds[order.id] = ProviderRefund(order.id, RefundState.ON_ITS_WAY)
-        self._after()
+        self._raise_if_response_lost()
         return page.shown_refund(order.id)
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
         """Return a payment's refunds, first completing pending ones if `refunds_arrive` is set."""
-        self._before()
-        page = self._known(reference)
+        self._raise_if_busy()
+        page = self._require_page(reference)
         for name, refund in page.refunds.items():
             if self.refunds_arrive and refund.state is RefundState.ON_ITS_WAY:
                 page.refunds[name] = ProviderRefund(name, RefundState.DONE)
@@ -137,7 +137,7 @@ class SimulatedProvider(WithoutBalance):
 
     async def check(self, account: ProviderAccount) -> AccountFound:
         """Accept every API key except "wrong"."""
-        self._before()
+        self._raise_if_busy()
         if account.secret == "wrong":  # noqa: S105 - of the simulator
             raise Rejected("invalid key")
         return AccountFound("Simulated", test="test_" in account.secret)
@@ -150,13 +150,13 @@ class SimulatedProvider(WithoutBalance):
 
     async def payouts(self, account: ProviderAccount, after: str = "") -> Books[Payout]:
         """Return a single payout that covers all movements, if there are any."""
-        movements = [movement for name in self.pages for movement in self._moved(name)]
+        movements = [movement for name in self.pages for movement in self._movements_of(name)]
         if not movements:
             return Books([])
         return Books([await self.payout(account, "po_1")])
 
     async def payout(self, account: ProviderAccount, payout: str) -> Payout:
-        movements = [movement for name in self.pages for movement in self._moved(name)]
+        movements = [movement for name in self.pages for movement in self._movements_of(name)]
         sum_minor = sum(movement.amount_minor - movement.fee_minor for movement in movements)
         return Payout(payout, PayoutState.DONE, sum_minor, movements[0].currency, 0)
 
@@ -165,7 +165,7 @@ class SimulatedProvider(WithoutBalance):
         names = list(self.pages)
         number = int(after or 0)
         next_cursor = str(number + 1) if number + 1 < len(names) else ""
-        return Books(list(self._moved(names[number])) if names else [], next_cursor)
+        return Books(list(self._movements_of(names[number])) if names else [], next_cursor)
 
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
@@ -191,7 +191,7 @@ class SimulatedProvider(WithoutBalance):
             ]
         )
 
-    def _moved(self, name: str) -> Iterator[Movement]:
+    def _movements_of(self, name: str) -> Iterator[Movement]:
         page = self.pages[name]
         common_fields = page.opening.currency, 0, page.opening.id
         if page.state is ProviderPaymentState.PAID:
@@ -207,25 +207,25 @@ class SimulatedProvider(WithoutBalance):
     async def close_connections(self) -> None:
         """Do nothing: there are no connections."""
 
-    def _known(self, payment: str) -> Page:
+    def _require_page(self, payment: str) -> Page:
         if payment not in self.pages:
             raise Rejected(f"there is no payment {payment}")
         return self.pages[payment]
 
-    def _shown(self, payment: str) -> ProviderPayment:
-        page = self._known(payment)
+    def _payment_view(self, payment: str) -> ProviderPayment:
+        page = self._require_page(payment)
         paid = page.state is ProviderPaymentState.PAID
         url = f"https://pay.example/{payment}" if page.state is ProviderPaymentState.OPEN else ""
         paid_minor = page.opening.amount_minor if paid else 0
         settlement = page.fee_minor, page.disputed, page.withdrawn_minor, page.refunded_minor
         return ProviderPayment(payment, page.state, url, payment, paid_minor, *settlement)
 
-    def _before(self) -> None:
+    def _raise_if_busy(self) -> None:
         if self.busy or buggify("provider.busy"):
             self.busy = max(0, self.busy - 1)
             raise TooManyRequests("too many requests")
 
-    def _after(self) -> None:
+    def _raise_if_response_lost(self) -> None:
         if self.lost or buggify("provider.lost"):
             self.lost = max(0, self.lost - 1)
             raise OutcomeUnknown("the answer was lost")

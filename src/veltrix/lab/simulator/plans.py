@@ -63,7 +63,7 @@ ERRANDS_SHARE: Final = 0.2
 DRAWS_SHARE: Final = 0.6
 """The share of clients that come for a draw, in runs with draws."""
 
-_DRAWN: ContextVar[Dice] = ContextVar("_DRAWN")
+_CLIENT_DICE: ContextVar[Dice] = ContextVar("_DRAWN")
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +121,7 @@ class PlannedNemesis(Nemesis):
             at_s += random.expovariate(1 / pause_s)
         return tuple(strikes)
 
-    async def rage(self) -> None:
+    async def inject_faults(self) -> None:
         """Inject one fault after the other until `calm`."""
         loop = self._cluster.loop
         began_s = loop.time()
@@ -157,11 +157,11 @@ class PlannedWorkload(Workload):
     @property
     def random(self) -> Dice:
         """The random stream of the current client."""
-        return _DRAWN.get(self._own)
+        return _CLIENT_DICE.get(self._default_dice)
 
     @random.setter
     def random(self, random: Dice) -> None:
-        self._own = random
+        self._default_dice = random
 
     async def run(self, seconds: float) -> None:
         """Start the clients; return when each has its answer or gave up."""
@@ -174,7 +174,7 @@ class PlannedWorkload(Workload):
         def schedule_next(arrived: Visit | None = None) -> None:
             if arrived is not None:
                 name = f"{self.cluster.chance.seed}/visit/{arrived.number}"
-                clients.append(_with_chance(Dice(name), self._comes()))
+                clients.append(_start_with_dice(Dice(name), self._run_random_client()))
             visit = next(visits, None)
             if visit is not None:
                 loop.post(loop.outside, began_s + visit.at_s, schedule_next, visit)
@@ -196,7 +196,7 @@ class PlannedWorkload(Workload):
             choose_addons(self.random, body)
         return body
 
-    async def _comes(self) -> None:
+    async def _run_random_client(self) -> None:
         """Run one client of a random kind; most clients register."""
         roll = self.random.random()
         if self.errands is not None and self.random.random() < ERRANDS_SHARE:
@@ -244,8 +244,8 @@ def set_sites(buggify: Buggify, plan: Plan) -> None:
         buggify._streams[site] = chance
 
 
-def _with_chance(dice: Dice, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+def _start_with_dice(dice: Dice, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
     """Start a task with its own random stream."""
     context = copy_context()
-    context.run(_DRAWN.set, dice)
+    context.run(_CLIENT_DICE.set, dice)
     return asyncio.create_task(coroutine, context=context)

@@ -15,7 +15,7 @@ from typing import Any, Final
 from veltrix.domain import limits
 from veltrix.encoding.wire import COMMAND_VERSION
 from veltrix.lab.simulator.disasters.run import DISASTERS
-from veltrix.lab.simulator.environment import TIGHT, TIGHT_IN_DRAWS
+from veltrix.lab.simulator.environment import LOWERED_DRAW_LIMITS, LOWERED_LIMITS
 from veltrix.lab.simulator.faults import FAULTS, Strike
 from veltrix.lab.simulator.plans import Plan, Visit
 from veltrix.ports.simulated import SITES
@@ -107,7 +107,7 @@ def from_text(text: str, *, any_python: bool = False) -> Scenario:
         ) from None
     if not isinstance(document, dict):
         raise ScenarioError("the file", "it is not a JSON object", "Give a file that `shrink` wrote")
-    _versions(document, any_python=any_python)
+    _check_versions(document, any_python=any_python)
     unknown = sorted(document.keys() - _FIELDS)
     if unknown:
         raise ScenarioError(unknown[0], "unknown field", "Remove it")
@@ -115,13 +115,15 @@ def from_text(text: str, *, any_python: bool = False) -> Scenario:
     plan = Plan(
         seed=reader.number("seed", int, 0, 2**63),
         seconds=float(reader.number("seconds", (int, float), 0, SECONDS_MAX)),
-        strikes=tuple(reader.each("strikes", _strike)),
-        visits=tuple(reader.each("visits", _visit)),
+        strikes=tuple(reader.entries("strikes", _strike)),
+        visits=tuple(reader.entries("visits", _visit)),
         sites=tuple(reader.shares("sites", SITES).items()),
         bounds=tuple(
-            reader.shares("bounds", TIGHT | TIGHT_IN_DRAWS, most=float(limits.UNDECIDED_MAX)).items()
+            reader.shares(
+                "bounds", LOWERED_LIMITS | LOWERED_DRAW_LIMITS, most=float(limits.UNDECIDED_MAX)
+            ).items()
         ),
-        conference=reader.yes("conference"),
+        conference=reader.boolean("conference"),
         disaster=reader.text("disaster"),
     )
     if plan.disaster and plan.disaster not in DISASTERS:
@@ -136,7 +138,7 @@ def from_text(text: str, *, any_python: bool = False) -> Scenario:
     )
 
 
-def _versions(document: dict[str, Any], *, any_python: bool) -> None:
+def _check_versions(document: dict[str, Any], *, any_python: bool) -> None:
     """Refuse other formats and versions."""
     if document.get("scenario") != FORMAT:
         raise ScenarioError(
@@ -175,13 +177,13 @@ class _Reader:
             raise ScenarioError(field, "it is not a string", "Use a string")
         return value
 
-    def yes(self, field: str) -> bool:
+    def boolean(self, field: str) -> bool:
         value = self._document.get(field, False)
         if not isinstance(value, bool):
             raise ScenarioError(field, "it is not true or false", "Use one of them")
         return value
 
-    def each(self, field: str, read: Callable[[dict[str, Any], str], Any]) -> list[Any]:
+    def entries(self, field: str, read: Callable[[dict[str, Any], str], Any]) -> list[Any]:
         entries = self._document.get(field)
         if not isinstance(entries, list) or len(entries) > ENTRIES_MAX:
             raise ScenarioError(
@@ -216,14 +218,14 @@ def _strike(entry: dict[str, Any], location: str) -> Strike:
     if fault not in FAULTS:
         known = ", ".join(sorted(FAULTS))
         raise ScenarioError(f"{location}.fault", f"unknown fault {fault!r}", f"Use one of {known}")
-    return Strike(*_place(entry, location), fault)
+    return Strike(*_number_and_time(entry, location), fault)
 
 
 def _visit(entry: dict[str, Any], location: str) -> Visit:
-    return Visit(*_place(entry, location))
+    return Visit(*_number_and_time(entry, location))
 
 
-def _place(entry: dict[str, Any], location: str) -> tuple[int, float]:
+def _number_and_time(entry: dict[str, Any], location: str) -> tuple[int, float]:
     number = _number(entry, "number", f"{location}.number", int, 0, 2**31)
     return number, float(_number(entry, "at_s", f"{location}.at_s", (int, float), 0, 2 * SECONDS_MAX))
 

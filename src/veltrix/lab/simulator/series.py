@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
 from veltrix.lab.simulator.chance import Dice
-from veltrix.lab.simulator.conference import ONLINE, PROMISES, TICKET_MINOR
+from veltrix.lab.simulator.conference import ONLINE, REFUND_POLICIES, TICKET_MINOR
 
 OCCURRENCES: Final = 3
 POLLS: Final = 60
@@ -52,6 +52,6 @@ async def publish_series(
 async def rebookable_occurrences(dice: Dice, ask: OrganizerAsk, headers: dict[str, str]) -> list[str]:
     """Create a series that is paid online and allows rebooking, and return its events."""
     first = occurrence("workshop", dice.choice([8, 100]), TICKET_MINOR)
-    first |= {"payment": ONLINE, "refund_steps": dice.choice(PROMISES)}
+    first |= {"payment": ONLINE, "refund_steps": dice.choice(REFUND_POLICIES)}
     _, events = await publish_series(ask, headers, first, changeable_until=0)
     return events

@@ -15,10 +15,10 @@ from veltrix.adapters.memory.members import MemoryMembers
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import SEATED, Registration
-from veltrix.domain.rules.billing import wished_order
+from veltrix.domain.rules.billing import order_awaiting_invoice
 from veltrix.invoices.bills import orders_of
 from veltrix.journal.conversion import concerns_journal
-from veltrix.lab.invariants.online import AtProvider
+from veltrix.lab.invariants.online import PaymentAtProvider
 from veltrix.lab.simulator.chance import Dice
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.engines import Remote
@@ -51,9 +51,9 @@ LEAVES_SHARE: Final = 0.2
 """The share of people who open the payment page and do not pay."""
 GIVES_UP_SHARE: Final = 0.1
 """The share of those who give up their places in another tab before they pay."""
-LOOKS: Final = 5
+PAGE_POLLS: Final = 5
 """How many times a client polls for the payment page's URL."""
-CARD_S: Final = 3.0
+PAYMENT_PAGE_S: Final = 3.0
 """The mean time that a client spends on the payment page. Some exceed their hold."""
 REFUND_SHARE: Final = 0.2
 RETURN_SHARE: Final = 0.3
@@ -67,8 +67,8 @@ NOTICES: Final = (0, 1, 1, 2)
 """The possible numbers of webhook deliveries per payment."""
 SETTLED_MS: Final = 900_000
 """Payments are settled when nothing is to be done for them within this time."""
-_DUE: Final = 100
-_WORK: Final = ("booking", "card_visit", "job", "event_settlement")
+_DUE_PAYMENTS_MAX: Final = 100
+_WORK_KINDS: Final = ("booking", "card_visit", "job", "event_settlement")
 """The kinds of records that workers pick up when they are due, apart from payments and invoices."""
 
 
@@ -102,16 +102,16 @@ class Shop:
         completed payment counts until it has been polled.
         """
         until_ms = now_ms + SETTLED_MS
-        if any([await self.stored_documents.due(kind, until_ms, 1) for kind in _WORK]):
+        if any([await self.stored_documents.due(kind, until_ms, 1) for kind in _WORK_KINDS]):
             return False
         waiting = _waiting_for_payment(registrations)
         for check in await self.stored_documents.due("invoice_check", until_ms, sys.maxsize):
             if check.due_ms <= now_ms + limits.INVOICE_QUIET_S * 1000 or check.id not in waiting:
                 return False
-        due = await self.stored_documents.due("online_payment", until_ms, _DUE)
+        due = await self.stored_documents.due("online_payment", until_ms, _DUE_PAYMENTS_MAX)
         paid_ids = {payment.payment for payment in self.payments()}
         open_ = _open_beyond(until_ms, registrations) - paid_ids if due else set()
-        return len(due) < _DUE and open_.issuperset(document.id for document in due)
+        return len(due) < _DUE_PAYMENTS_MAX and open_.issuperset(document.id for document in due)
 
     async def skip_a_day(self, now_ms: int) -> bool:
         """Make the next day's checks due now, and return whether there are any.
@@ -128,10 +128,10 @@ class Shop:
             await documents.change(replace(document, due_ms=now_ms))
         return bool(due)
 
-    def payments(self) -> list[AtProvider]:
+    def payments(self) -> list[PaymentAtProvider]:
         """Return the provider's view of the completed payments."""
         return [
-            AtProvider(
+            PaymentAtProvider(
                 page.opening.id,
                 page.opening.amount_minor,
                 page.refunded_minor,
@@ -152,7 +152,7 @@ def _waiting_for_payment(registrations: Collection[Registration]) -> set[str]:
         and registration.payment.paid_minor < registration.total_minor()
         for order in orders_of(registration)  # a transferred ticket is on its buyer's invoice
     }
-    requested = ((registration.id, wished_order(registration)) for registration in registrations)
+    requested = ((registration.id, order_awaiting_invoice(registration)) for registration in registrations)
     return {f"{registration}/{order}" for registration, order in requested if order in unpaid}
 
 
@@ -182,38 +182,38 @@ class Buyers:
         self._cluster = cluster
         self._shop = shop
         self._headers = headers
-        self._made = recent
+        self._recent = recent
         self._numbers = 0
         self.invoices: Dice | None = None
         self.dates: Dice | None = None
-        self.categories: Mapping[str, Sequence[str]] = {}
-        self.cards: PassHolders | None = None
+        self.ticket_types: Mapping[str, Sequence[str]] = {}
+        self.pass_holders: PassHolders | None = None
         self.occurrences: Sequence[str] = ()
 
     async def visit(self, random: Dice) -> None:
         """Run one client, who uses a pass, books several events, rebooks, or pays for a registration."""
-        if self.cards is not None and self.cards.dice.random() < HOLDERS_SHARE:
-            await self.cards.visit(self._ask)
+        if self.pass_holders is not None and self.pass_holders.dice.random() < HOLDERS_SHARE:
+            await self.pass_holders.visit(self._ask)
         elif self.dates is not None and self.dates.random() < BOOKED_SHARE:
             await self._book(self.dates)
         elif self.occurrences and random.random() < REBOOKING_SHARE:
             await self._rebook(random)
-        elif self._made:
-            await self._buy(random, random.choice(self._made).answer)
+        elif self._recent:
+            await self._buy(random, random.choice(self._recent).answer)
 
     async def _buy(self, random: Dice, order: dict[str, Any]) -> None:
         if self.invoices is not None and self.invoices.random() < INVOICED_SHARE:
             await self._ask(self.invoices, f"/v1/registrations/{order['link']}/invoices", {})
         path = f"/v1/registrations/{order['link']}/online-payments"
         payment = await self._ask(random, path, {})
-        for _ in range(LOOKS):
+        for _ in range(PAGE_POLLS):
             if payment is None or payment["url"] is not None:
                 break
             await asyncio.sleep(random.expovariate(1.0))
             payment = await self._ask(random, path, {})
         if payment is None or payment["url"] is None:
             return
-        await asyncio.sleep(random.expovariate(1 / CARD_S))
+        await asyncio.sleep(random.expovariate(1 / PAYMENT_PAGE_S))
         roll = random.random()
         if roll >= 1 - GIVES_UP_SHARE:
             await self._ask(random, f"/v1/registrations/{order['link']}/release", {})
@@ -226,17 +226,17 @@ class Buyers:
         if roll < REFUND_SHARE:
             await self._refund(random, registration_id, payment)
         elif roll < REFUND_SHARE + RETURN_SHARE:
-            await self._return(random, order)
+            await self._cancel_ticket(random, order)
             if random.random() < REFUND_SHARE:  # then the organizer gives everything back
                 await self._ask(
                     random, f"/v1/registrations/{registration_id}/money-returns", {}, self._headers
                 )
         elif roll >= 1 - MOVES_SHARE:
-            await self._move(random, order["registration"]["event"])
+            await self._reschedule_event(random, order["registration"]["event"])
         elif roll >= 1 - MOVES_SHARE - CANCELS_SHARE:
-            await self._cancel(random, order["registration"]["event"])
+            await self._cancel_event(random, order["registration"]["event"])
 
-    async def _return(self, random: Dice, order: dict[str, Any]) -> None:
+    async def _cancel_ticket(self, random: Dice, order: dict[str, Any]) -> None:
         ticket = {"seat": order["registration"]["seats"][0]["number"]}
         await self._ask(random, f"/v1/registrations/{order['link']}/cancel", ticket)
 
@@ -246,7 +246,7 @@ class Buyers:
         contact = {"name": "Dora", "email": f"dora{self._numbers}@example.org"}
         dates = [
             {"event": event, "seats": [{"category": random.choice(ticket_types)}]}
-            for event, ticket_types in self.categories.items()
+            for event, ticket_types in self.ticket_types.items()
         ]
         wants_invoice = self.invoices is not None and self.invoices.random() < INVOICED_SHARE
         body = {"contact": contact, "dates": dates} | ({"invoice": {}} if wants_invoice else {})
@@ -255,12 +255,12 @@ class Buyers:
             return
         path = f"/v1/registrations/{random.choice(booking['dates'])['link']}/online-payments"
         payment = await self._ask(random, path, {})
-        await asyncio.sleep(random.expovariate(1 / CARD_S))
+        await asyncio.sleep(random.expovariate(1 / PAYMENT_PAGE_S))
         if payment is not None and payment["url"] is not None and random.random() >= LEAVES_SHARE:
             self._shop.provider.pay_at(payment["url"])
             await self._ask(random, "/payment-notices/stripe/acme", payment["id"])
             if wants_invoice and random.random() < 2 * RETURN_SHARE:
-                await asyncio.sleep(random.expovariate(1 / CARD_S))
+                await asyncio.sleep(random.expovariate(1 / PAYMENT_PAGE_S))
                 link, action = (
                     random.choice(booking["dates"])["link"],
                     random.choice(["cancel", "dates/cancel"]),
@@ -288,9 +288,9 @@ class Buyers:
             await self._ask(random, "/payment-notices/stripe/acme", payment["id"])
         await asyncio.sleep(random.expovariate(1.0))
         if event == self.occurrences[0] and random.random() < OCCURRENCE_CANCELLED_SHARE:
-            await self._cancel(random, event)
+            await self._cancel_event(random, event)
         if len(body["seats"]) > 1 and random.random() < RETURN_SHARE:
-            await self._return(random, order)
+            await self._cancel_ticket(random, order)
         for _ in range(random.choice([1, 2])):
             event = random.choice([other for other in self.occurrences if other != event])
             requests = [self._ask(random, f"/v1/registrations/{link}/other-dates", {"event": event})]
@@ -302,24 +302,27 @@ class Buyers:
         if random.random() < RETURN_SHARE:
             await self._ask(random, f"/v1/registrations/{link}/cancel", {})
 
-    async def _move(self, random: Dice, event: str) -> None:
+    async def _reschedule_event(self, random: Dice, event: str) -> None:
         """Move the event to another day. Some people give their tickets back for the full price."""
         day = {"starts_at": f"2031-10-0{1 + random.randrange(3)}T19:00"}
         await self._ask(random, f"/v1/events/{event}", day, self._headers, method="PATCH")
-        await asyncio.gather(*(self._return(random, order) for order in self._of(event)[:RETURNING]))
+        await asyncio.gather(
+            *(self._cancel_ticket(random, order) for order in self._recent_orders(event)[:RETURNING])
+        )
 
-    async def _cancel(self, random: Dice, event: str) -> None:
+    async def _cancel_event(self, random: Dice, event: str) -> None:
         """Cancel the event, and refund its recent registrations."""
         if await self._ask(random, f"/v1/events/{event}/cancel", {}, self._headers) is None:
             return
         paths = [
-            f"/v1/registrations/{order['registration']['id']}/money-returns" for order in self._of(event)
+            f"/v1/registrations/{order['registration']['id']}/money-returns"
+            for order in self._recent_orders(event)
         ]
         await asyncio.gather(*(self._ask(random, path, {}, self._headers) for path in paths))
 
-    def _of(self, event: str) -> list[dict[str, Any]]:
+    def _recent_orders(self, event: str) -> list[dict[str, Any]]:
         return [
-            exchange.answer for exchange in self._made if exchange.answer["registration"]["event"] == event
+            exchange.answer for exchange in self._recent if exchange.answer["registration"]["event"] == event
         ]
 
     async def _refund(self, random: Dice, registration: str, payment: dict[str, Any]) -> None:

@@ -14,13 +14,13 @@ from typing import Any, Final
 from veltrix.lab.simulator.explore import Run
 from veltrix.lab.simulator.plans import TAIL_S, Plan
 
-_WHAT: Final = re.compile(r"[a-z]{3,}_[0-9a-f]+|\d[\d_.,:-]*|'[^']*'")
+_VARIABLE_PARTS: Final = re.compile(r"[a-z]{3,}_[0-9a-f]+|\d[\d_.,:-]*|'[^']*'")
 MIN_SECONDS: Final = 1.0
 
 
 def kind_of(complaint: str) -> str:
     """Return a complaint without its numbers and ids, to recognize the same kind of failure."""
-    return re.sub(r"\s+", " ", _WHAT.sub("…", complaint))[:80]
+    return re.sub(r"\s+", " ", _VARIABLE_PARTS.sub("…", complaint))[:80]
 
 
 class Shrinker:
@@ -30,33 +30,33 @@ class Shrinker:
         self,
         fails: Callable[[Plan], bool],
         *,
-        most: int = 300,
-        told: Callable[[int, Plan], None] | None = None,
+        max_runs: int = 300,
+        on_progress: Callable[[int, Plan], None] | None = None,
     ) -> None:
         self._fails = fails
-        self._most = most
-        self._told = told
+        self._max_runs = max_runs
+        self._on_progress = on_progress
         self.tried = 0
 
     def shrink(self, plan: Plan) -> Plan:
         """Return a plan from which no single part can be removed, or the smallest one found within the run
         limit.
         """
-        plan = self._in_time(plan)
+        plan = self._shorten(plan)
         size = None
-        while size != plan.size() and self.tried < self._most:
+        while size != plan.size() and self.tried < self._max_runs:
             size = plan.size()
-            plan = self._less(plan, "visits")
-            plan = self._less(plan, "strikes")
-            plan = self._less(self._less(plan, "sites"), "bounds")
-            plan = self._in_time(plan)
+            plan = self._remove_entries(plan, "visits")
+            plan = self._remove_entries(plan, "strikes")
+            plan = self._remove_entries(self._remove_entries(plan, "sites"), "bounds")
+            plan = self._shorten(plan)
         return plan
 
-    def _in_time(self, plan: Plan) -> Plan:
+    def _shorten(self, plan: Plan) -> Plan:
         """End the plan earlier: first by halves, then right after its last event."""
         while plan.seconds > MIN_SECONDS:
             shorter = plan.shorter(round(max(MIN_SECONDS, plan.seconds / 2), 3))
-            if shorter == plan or not self._still(shorter):
+            if shorter == plan or not self._still_fails(shorter):
                 break
             plan = shorter
         last_s = max(
@@ -64,19 +64,19 @@ class Shrinker:
             + [strike.at_s - TAIL_S for strike in plan.strikes]
         )
         tight = plan.shorter(round(last_s + 0.001, 3))
-        return tight if tight.seconds < plan.seconds and self._still(tight) else plan
+        return tight if tight.seconds < plan.seconds and self._still_fails(tight) else plan
 
-    def _less(self, plan: Plan, name: str) -> Plan:
+    def _remove_entries(self, plan: Plan, name: str) -> Plan:
         """Remove as much as possible from one list: first large parts, then smaller ones, then single
         entries."""
         kept: Sequence[Any] = getattr(plan, name)
         parts = 2
-        while kept and self.tried < self._most:
+        while kept and self.tried < self._max_runs:
             size = max(1, len(kept) // parts)
             for start in range(0, len(kept), size):
                 fewer = (*kept[:start], *kept[start + size :])
-                candidate = _with(plan, name, fewer)
-                if self._still(candidate):
+                candidate = _with_entries(plan, name, fewer)
+                if self._still_fails(candidate):
                     plan, kept, parts = candidate, fewer, max(2, parts - 1)
                     break
             else:
@@ -85,28 +85,28 @@ class Shrinker:
                 parts = min(len(kept), 2 * parts)
         return plan
 
-    def _still(self, plan: Plan) -> bool:
-        if self.tried >= self._most:
+    def _still_fails(self, plan: Plan) -> bool:
+        if self.tried >= self._max_runs:
             return False
         self.tried += 1
         fails = self._fails(plan)
-        if fails and self._told is not None:
-            self._told(self.tried, plan)
+        if fails and self._on_progress is not None:
+            self._on_progress(self.tried, plan)
         return fails
 
 
-def _with(plan: Plan, name: str, entries: tuple[Any, ...]) -> Plan:
+def _with_entries(plan: Plan, name: str, entries: tuple[Any, ...]) -> Plan:
     """Return the plan with another list of this name."""
     changes: dict[str, Any] = {name: entries}
     return replace(plan, **changes)
 
 
-def shrunk(
+def shrink_run(
     failed_run: Run,
     run_plan: Callable[[Plan], Run],
     *,
-    most: int = 300,
-    told: Callable[[int, Plan], None] | None = None,
+    max_runs: int = 300,
+    on_progress: Callable[[int, Plan], None] | None = None,
 ) -> tuple[Plan, str]:
     """Return the smallest plan found that fails like this run, and its first complaint."""
     assert failed_run.plan is not None and failed_run.complaints, "only a failed run can be shrunk"
@@ -119,5 +119,5 @@ def shrunk(
         last[:] = same[:1] or last
         return bool(same)
 
-    small = Shrinker(fails, most=most, told=told).shrink(failed_run.plan)
+    small = Shrinker(fails, max_runs=max_runs, on_progress=on_progress).shrink(failed_run.plan)
     return small, last[0]

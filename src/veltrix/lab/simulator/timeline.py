@@ -27,7 +27,7 @@ class _Listener(logging.Handler):
         super().__init__(logging.ERROR if entries is None else logging.DEBUG)
         self._loop = loop
         self._errors = errors
-        self._kept = entries
+        self._entries = entries
 
     def emit(self, record: logging.LogRecord) -> None:
         """Keep an entry, with the last line of its exception."""
@@ -37,9 +37,9 @@ class _Listener(logging.Handler):
             message += f": {type(error).__name__}: {error}"
         if record.levelno >= logging.ERROR and not (message.startswith(_STOPPED) and _BEHIND in message):
             self._errors.append(message)
-        if self._kept is not None:
+        if self._entries is not None:
             host = CURRENT_PROCESS.get(self._loop.outside).host
-            self._kept.append((self._loop.time(), host, message))
+            self._entries.append((self._loop.time(), host, message))
 
 
 class Timeline:
@@ -71,7 +71,7 @@ class Timeline:
 
     def lines(self) -> list[str]:
         """Return everything that was kept, by time, each line with its host."""
-        entries = [*self._logged, *self._faults(), *self._asked()]
+        entries = [*self._logged, *self._faults(), *self._requests()]
         return [
             f"{at_s:9.3f}  {host:<15} {text}"
             for at_s, host, text in sorted(entries, key=lambda line: line[0])
@@ -82,15 +82,19 @@ class Timeline:
             at_s, _, text = line.strip().partition(" ")
             yield float(at_s), "nemesis", f"*** {' '.join(text.split())}"
 
-    def _asked(self) -> Iterator[Line]:
+    def _requests(self) -> Iterator[Line]:
         for exchange in self._exchanges:
             text = f"{exchange.method} {exchange.path} {exchange.key}"
             yield exchange.sent_s, exchange.client, f"asks {exchange.host}: {text}"
-            if exchange.heard_s is not None:
-                yield exchange.heard_s, exchange.client, f"hears {exchange.status}{_gist(exchange)}"
+            if exchange.received_s is not None:
+                yield (
+                    exchange.received_s,
+                    exchange.client,
+                    f"hears {exchange.status}{_summarize_response(exchange)}",
+                )
 
 
-def _gist(exchange: Exchange) -> str:
+def _summarize_response(exchange: Exchange) -> str:
     """Return the decision or problem in a response, in few words."""
     body = exchange.answer if isinstance(exchange.answer, dict) else {}
     summary = f" for {exchange.key}"

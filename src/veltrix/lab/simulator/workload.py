@@ -15,7 +15,7 @@ from typing import Any, Final
 from veltrix.domain import limits
 from veltrix.encoding.wire import rfc3339
 from veltrix.lab.simulator.chance import Dice
-from veltrix.lab.simulator.cluster import BEGAN_MS, LINES, Answered, Cluster, Host
+from veltrix.lab.simulator.cluster import BEGAN_MS, NDJSON, Cluster, Host, SimResponse
 from veltrix.lab.simulator.exchanges import Exchange, held_until_ms
 
 PATIENCE_S: Final = 4.0
@@ -32,7 +32,7 @@ POLITE_SHARE: Final = 0.9
 HERD_SHARE: Final = 0.002
 HERDS: Final = (10, 20, 40, 150)
 IMPORT_SHARE: Final = 0.015
-LISTS: Final = (3, 10, 30, 60)
+IMPORT_SIZES: Final = (3, 10, 30, 60)
 """The number of people in an organizer's import."""
 FREE: Final = {"amount_minor": 0, "currency": "EUR"}
 ANSWERED_S: Final = limits.KEEP_GRANT_S + 20.0
@@ -40,7 +40,7 @@ ANSWERED_S: Final = limits.KEEP_GRANT_S + 20.0
 everything but the coordinator for good, and keeps its grant for a while."""
 UPGRADE_S: Final = 60
 """Within this time after the start, all processes use the newest rules."""
-AT_ONCE: Final = 20
+RETRY_CONCURRENCY: Final = 20
 """The number of undecided requests that are retried concurrently after the faults have ended."""
 
 
@@ -112,7 +112,7 @@ class Workload:
         """Repeat every undecided request until it is decided, once everything is healthy."""
         self.until_s = math.inf
         undecided = iter([request for request in self.history if not request.settled])
-        await asyncio.gather(*(self._ask_for(undecided) for _ in range(AT_ONCE)))
+        await asyncio.gather(*(self._ask_for(undecided) for _ in range(RETRY_CONCURRENCY)))
 
     async def _ask_for(self, undecided: Iterator[ClientRequest]) -> None:
         """Repeat requests one after the other."""
@@ -164,7 +164,7 @@ class Workload:
 
     async def _organize(self, *, erase: bool = False) -> None:
         """Let the organizer act on an event, usually the most popular one."""
-        event = self._some_event()
+        event = self._random_event()
         emails = [
             email
             for request in self.history[-100:]
@@ -178,13 +178,13 @@ class Workload:
 
     async def _herd(self) -> None:
         """Send a burst of simultaneous registrations."""
-        event = self._some_event()
+        event = self._random_event()
         await asyncio.gather(*(self._register(event) for _ in range(self.random.choice(HERDS))))
 
     async def _import(self) -> None:
         """Import a list of people."""
-        event, random = self._some_event(), self.random
-        people = [self._person(event) for _ in range(random.choice(LISTS))]
+        event, random = self._random_event(), self.random
+        people = [self._person(event) for _ in range(random.choice(IMPORT_SIZES))]
         self._numbers += 1
         request = ClientRequest(
             "import", f"key-{self._numbers:028d}", event, people, self.cluster.loop.time()
@@ -206,12 +206,12 @@ class Workload:
             "seats": tickets,
         }
 
-    def _some_event(self) -> str:
+    def _random_event(self) -> str:
         """Return any event, half of the time the popular one."""
         return self.events[0] if self.random.random() < 0.5 else self.random.choice(self.events)
 
     async def _register(self, event: str = "") -> None:
-        event = event or self._some_event()
+        event = event or self._random_event()
         body = self._person(event)
         request = ClientRequest(
             "register", f"key-{self._numbers:028d}", event, body, self.cluster.loop.time()
@@ -254,7 +254,7 @@ class Workload:
                 path, body = f"/v1/registrations/{request.body['link']}/cancel", {}
             elif request.kind == "import":
                 path, timeout_s = f"/v1/events/{request.event}/imports", IMPORT_PATIENCE_S
-                headers = {**self.headers, "idempotency-key": request.key, "content-type": LINES}
+                headers = {**self.headers, "idempotency-key": request.key, "content-type": NDJSON}
             client = f"client {random.randrange(50)}"
             response = await self.cluster.request(client, host, "POST", path, body, headers, timeout_s)
             wait_s = 0.0
@@ -401,13 +401,13 @@ class TicketScanners:
     ) -> None:
         self._cluster = cluster
         self._headers = headers
-        self._made = recent
+        self._recent = recent
         self._lists = lists
         self._numbers = 0
 
     async def come(self, random: Dice) -> None:
         """Scan the tickets of a recent registration, one after the other."""
-        parties = [exchange.answer["registration"] for exchange in self._made]
+        parties = [exchange.answer["registration"] for exchange in self._recent]
         confirmed = [party for party in parties if party["status"] == "confirmed"]
         if not confirmed:
             return
@@ -433,7 +433,7 @@ class TicketScanners:
         await ask_until_answered(self._cluster, random, door, "POST", path, body, headers)
 
 
-CATEGORIES: Final = ("std", "dining")
+TICKET_TYPES: Final = ("std", "dining")
 """The ticket types of the simulated events. Some events lack "dining"."""
 CHEATS_SHARE: Final = 0.3
 """The share of transferring registrants who use their registration at the same moment."""
@@ -448,14 +448,14 @@ class ChangingRegistrants:
 
     def __init__(self, cluster: Cluster, recent: Sequence[Exchange]) -> None:
         self._cluster = cluster
-        self._made = recent
+        self._recent = recent
         self._numbers = 0
 
     async def change(self, random: Dice) -> None:
         """Make one random change."""
-        if not self._made:
+        if not self._recent:
             return
-        order = random.choice(self._made).answer
+        order = random.choice(self._recent).answer
         link, tickets = order["link"], order["registration"]["seats"]
         ticket, roll = random.choice(tickets), random.random()
         if roll < 0.5:
@@ -463,13 +463,13 @@ class ChangingRegistrants:
         elif roll < 0.7 and len(tickets) > 1:
             await self._ask(random, link, "cancel", {"seat": ticket["number"]})
         else:
-            await self._hand_on(random, link, ticket)
+            await self._transfer(random, link, ticket)
 
     async def _move(self, random: Dice, link: str, ticket: dict[str, Any]) -> None:
-        other = next(ticket_type for ticket_type in CATEGORIES if ticket_type != ticket["category"])
+        other = next(ticket_type for ticket_type in TICKET_TYPES if ticket_type != ticket["category"])
         await self._ask(random, link, "move", {"seat": ticket["number"], "category": other})
 
-    async def _hand_on(self, random: Dice, link: str, ticket: dict[str, Any]) -> None:
+    async def _transfer(self, random: Dice, link: str, ticket: dict[str, Any]) -> None:
         """Transfer the registration, or one of its tickets."""
         name = f"friend {self._numbers}"
         body: dict[str, Any] = {
@@ -490,7 +490,7 @@ class ChangingRegistrants:
         await ask_until_answered(self._cluster, random, "holder", "POST", path, body, headers)
 
 
-LOOKS: Final = 3
+POLL_COUNT: Final = 3
 AROUND_S: Final = 0.3
 """Holds are confirmed this close to their deadline, before or after it."""
 HOLD_AWAITED_S: Final = 700.0
@@ -507,7 +507,7 @@ class Visitors:
     def __init__(self, cluster: Cluster, events: list[str], recent: Sequence[Exchange]) -> None:
         self._cluster = cluster
         self._events = events
-        self._made = recent
+        self._recent = recent
         self._numbers = 0
 
     async def visit(self, random: Dice) -> None:
@@ -516,21 +516,21 @@ class Visitors:
         name = f"visitor {self._numbers}"
         roll = random.random()
         if roll < 0.4:
-            await self._look(name, random)
+            await self._read(name, random)
         elif roll < 0.7:
             await self._confirm_late(name, random)
         else:
             await self._register_without_key(name, random)
 
-    async def _look(self, name: str, random: Dice) -> None:
+    async def _read(self, name: str, random: Dice) -> None:
         """Read a registration and an event's free seats a few times, at any process."""
-        link = random.choice(self._made).answer["link"] if self._made else ""
-        for _ in range(LOOKS if link else 0):
+        link = random.choice(self._recent).answer["link"] if self._recent else ""
+        for _ in range(POLL_COUNT if link else 0):
             strong = random.choice(["", "?consistency=strong"])
             await self._ask(name, random, "GET", f"/v1/registrations/{link}{strong}", None, {})
             await asyncio.sleep(random.expovariate(2.0))
         event = random.choice(self._events)
-        for _ in range(LOOKS):
+        for _ in range(POLL_COUNT):
             await self._ask(name, random, "GET", f"/v1/events/{event}/seats", None, {})
             await asyncio.sleep(random.expovariate(2.0))
 
@@ -538,7 +538,7 @@ class Visitors:
         """Confirm a hold right before or after its deadline."""
         held = [
             (until_ms, exchange.answer["link"])
-            for exchange in self._made
+            for exchange in self._recent
             if (until_ms := held_until_ms(exchange)) is not None
         ]
         if not held:
@@ -560,7 +560,7 @@ class Visitors:
         event = random.choice(self._events)
         headers = {"prefer": "wait=3"}
         response = await self._ask(name, random, "POST", f"/v1/events/{event}/registrations", body, headers)
-        for _ in range(LOOKS):
+        for _ in range(POLL_COUNT):
             if response is None or response[0] != 202:
                 return
             response = (
@@ -569,7 +569,7 @@ class Visitors:
 
     async def _ask(
         self, name: str, random: Dice, method: str, path: str, body: object, headers: dict[str, str]
-    ) -> Answered | None:
+    ) -> SimResponse | None:
         hosts = [host for host in self._cluster.hosts.values() if host.kind == "registration"]
         host: Host = random.choice(hosts)
         return await self._cluster.request(name, host, method, path, body, headers, PATIENCE_S)

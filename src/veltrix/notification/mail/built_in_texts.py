@@ -33,7 +33,7 @@ _PERSONAL: Final = (
     "entry_code",
     "place",
 )
-_SEAT: Final = ("number", "attendee", "ticket", "picture", "addons", "spot")
+_TICKET: Final = ("number", "attendee", "ticket", "picture", "addons", "spot")
 _TOTAL: Final = ("total",)
 _TRANSFER: Final = ("due", "deadline", "reference", "picture")
 _EVENT_VALUES: Final = frozenset(
@@ -78,7 +78,7 @@ class BuiltInTexts:
 
     def seat(self, language: str, values: Mapping[str, Any]) -> MailText:
         """Return the template for one ticket."""
-        return self._text_of("seat.{}.j2", language, values, _SEAT)
+        return self._text_of("seat.{}.j2", language, values, _TICKET)
 
     def addon(self, language: str, values: Mapping[str, Any]) -> MailText:
         """Return the template for an add-on within its ticket."""

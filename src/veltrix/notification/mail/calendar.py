@@ -182,11 +182,13 @@ def _event_lines(
     spec = event.spec
     title = clean(spec.title.best(locale))
     venue = None if spec.venue is None else clean(spec.venue.best(locale))
-    return _common(cancelled, title, venue, (spec.starts_ms(), spec.ends_ms()), organizer, page_url, join_url)
+    return _cached_event_lines(
+        cancelled, title, venue, (spec.starts_ms(), spec.ends_ms()), organizer, page_url, join_url
+    )
 
 
 @lru_cache(maxsize=1_024)
-def _common(
+def _cached_event_lines(
     cancelled: bool,
     title: str,
     venue: str | None,

@@ -46,7 +46,7 @@ class SenderIdentity:
         reply_to = "" if self.reply_to is None else f"Reply-To: {self.reply_to}\r\n"
         return f"From: {mime.mailbox(self.name, self.address)}\r\n{reply_to}"
 
-    def under(self, branding: Branding, address: str = "") -> SenderIdentity:
+    def with_branding(self, branding: Branding, address: str = "") -> SenderIdentity:
         """Return a copy with an organizer's name and account `address`.
 
         Replies go to the organizer's contact address, if there is one.

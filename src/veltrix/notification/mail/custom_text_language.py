@@ -71,7 +71,7 @@ class Vocabulary:
     placed: bool = True
 
 
-def compiled(field: str, source: str, vocabulary: Vocabulary, *, html: bool) -> Template:
+def compile_template(field: str, source: str, vocabulary: Vocabulary, *, html: bool) -> Template:
     """Validate and compile a template. Raises `TemplateFault`."""
     environment = _environment(autoescape=html)
     try:
@@ -130,8 +130,8 @@ class _Checker:
 
     def __init__(self, field: str, vocabulary: Vocabulary) -> None:
         self._field = field
-        self._known = vocabulary
-        self._local: list[str] = []
+        self._vocabulary = vocabulary
+        self._loop_variables: list[str] = []
         self._steps = 0
         self._chars = 0
 
@@ -162,9 +162,9 @@ class _Checker:
         times *= max(1, self._iterations(node.iter))
         if times > limits.TEMPLATE_LOOP_MAX:
             raise self._fault(node, "template_repeats", times=times, most=limits.TEMPLATE_LOOP_MAX)
-        self._local.append(node.target.name)
+        self._loop_variables.append(node.target.name)
         self._body(node.body, times, depth + 1)
-        self._local.pop()
+        self._loop_variables.pop()
         self._body(node.else_, times, depth + 1)
 
     def _iterations(self, node: nodes.Node) -> int:
@@ -196,7 +196,11 @@ class _Checker:
             raise _too_large(self._field)
         if isinstance(node, nodes.TemplateData):
             return
-        if isinstance(node, nodes.Name) and node.name in self._known.personal and self._known.placed:
+        if (
+            isinstance(node, nodes.Name)
+            and node.name in self._vocabulary.personal
+            and self._vocabulary.placed
+        ):
             return
         self._value(node, times, depth + 1)
 
@@ -212,7 +216,7 @@ class _Checker:
                 raise self._fault(node, "template_filter", given=node.name, expected=filters)
             self._value(node.node, times, depth + 1)
         elif isinstance(node, nodes.Getattr):
-            if not isinstance(node.node, nodes.Name) or node.node.name != "loop" or not self._local:
+            if not isinstance(node.node, nodes.Name) or node.node.name != "loop" or not self._loop_variables:
                 raise self._unsupported(node)
             if node.attr not in _LOOP:
                 raise self._fault(node, "template_loop", given=node.attr, expected=", ".join(sorted(_LOOP)))
@@ -224,12 +228,14 @@ class _Checker:
 
     def _name(self, node: nodes.Name) -> None:
         name = node.name
-        if name in self._known.common or name in self._local:
+        if name in self._vocabulary.common or name in self._loop_variables:
             return
-        allowed = sorted(self._known.common | (self._known.personal if self._known.placed else set()))
-        if name not in self._known.personal:
+        allowed = sorted(
+            self._vocabulary.common | (self._vocabulary.personal if self._vocabulary.placed else set())
+        )
+        if name not in self._vocabulary.personal:
             raise self._fault(node, "template_unknown", given=name, expected=", ".join(allowed))
-        if not self._known.placed:
+        if not self._vocabulary.placed:
             raise self._fault(node, "template_personal", given=name, expected=", ".join(allowed))
         raise self._fault(node, "template_placed", given=name, example=f"{{{{ {name} }}}}")
 

@@ -22,7 +22,12 @@ from veltrix.formatting.formats import NO_BREAK
 from veltrix.formatting.markdown import markdown_to_html, markdown_to_text
 from veltrix.formatting.sanitizing import is_right_to_left, sanitize_multiline
 from veltrix.notification.mail.built_in_texts import MailText
-from veltrix.notification.mail.custom_text_language import TemplateFault, Vocabulary, compiled, rendered
+from veltrix.notification.mail.custom_text_language import (
+    TemplateFault,
+    Vocabulary,
+    compile_template,
+    rendered,
+)
 from veltrix.notification.mail.mime import CLOSE, OPEN, EncodedTemplate, blank, clean
 from veltrix.observability.logging import get_logger
 from veltrix.ports.notification.previews import Draft, Variable
@@ -32,10 +37,10 @@ _log = get_logger("notification")
 
 # As in the first release, the built-in texts in these languages take precedence over an organizer's text in
 # another language. Readers of all other languages get the organizer's text.
-_OURS_FIRST: Final = ("en", "de")
+_BUILT_IN_FIRST: Final = ("en", "de")
 _ORGANIZERS_MAX: Final = 1_000
 _COMPILED_MAX: Final = 256
-_FOUND_MAX: Final = 4_096
+_LOOKUPS_MAX: Final = 4_096
 
 VARIABLES: Final = (
     Variable("title", "The event's title, in the reader's language as far as there is one.", False),
@@ -98,19 +103,19 @@ VARIABLES: Final = (
     Variable("registration", "The registration's id.", True),
     Variable("unsubscribe", "Where the reader says that they do not want such mails.", True),
 )
-KNOWN: Final = Vocabulary(
+TEMPLATE_VOCABULARY: Final = Vocabulary(
     frozenset(variable.name for variable in VARIABLES if not variable.personal),
     frozenset(variable.name for variable in VARIABLES if variable.personal),
 )
 FLAGS: Final = tuple(
     name
-    for name in sorted(KNOWN.common)
+    for name in sorted(TEMPLATE_VOCABULARY.common)
     if name.startswith("has_")
     or name in ("single", "may_confirm", "priced", "by_transfer", "by_online", "approved", "is_late")
 )
-_SUBJECT: Final = Vocabulary(KNOWN.common, KNOWN.personal, placed=False)
+_SUBJECT: Final = Vocabulary(TEMPLATE_VOCABULARY.common, TEMPLATE_VOCABULARY.personal, placed=False)
 
-_OPEN_ONES: Final = (
+_SAMPLE_STATUSES: Final = (
     RegistrationStatus.CONFIRMED,
     RegistrationStatus.HELD,
     RegistrationStatus.WAITLISTED,
@@ -130,21 +135,23 @@ class CustomText:
             _check_source(field, source)
         if not draft.text.strip():
             raise TemplateFault("text", "template_empty")
-        self._subject = compiled("subject", draft.subject, _SUBJECT, html=False)
-        self._text = compiled("text", draft.text, KNOWN, html=False)
+        self._subject = compile_template("subject", draft.subject, _SUBJECT, html=False)
+        self._text = compile_template("text", draft.text, TEMPLATE_VOCABULARY, html=False)
         self._html: Template | None = None
         if draft.html:
             rejected = _REJECTED.search(draft.html)
             if rejected is not None:
                 raise TemplateFault("html", "mail_html", given=rejected.group(0).strip())
-            self._html = compiled("html", draft.html, KNOWN, html=True)
+            self._html = compile_template("html", draft.html, TEMPLATE_VOCABULARY, html=True)
 
     @property
     def used(self) -> frozenset[str]:
         """The personal variables that both the plain text and the HTML use."""
         sources = self.draft.text, self.draft.html or self.draft.text
         return frozenset(
-            name for name in KNOWN.personal if all(re.search(rf"\b{name}\b", source) for source in sources)
+            name
+            for name in TEMPLATE_VOCABULARY.personal
+            if all(re.search(rf"\b{name}\b", source) for source in sources)
         )
 
     def try_out(self) -> None:
@@ -164,7 +171,7 @@ class CustomText:
             raise TemplateFault("subject", "subject_empty")
         if len(subject) > limits.TEXT_MAX_CHARS * 2:
             raise TemplateFault("subject", "subject_long", count=len(subject))
-        blanks = {name: blank(name) for name in KNOWN.personal}
+        blanks = {name: blank(name) for name in TEMPLATE_VOCABULARY.personal}
         text = sanitize_multiline(rendered("text", self._text, {**values, **blanks})).replace(NO_BREAK, " ")
         if self.draft.kind == NoticeKind.MESSAGE and self._html is None:
             text, html = _formatted(text, _brand(values))
@@ -175,11 +182,11 @@ class CustomText:
             html = rendered("html", self._html, {**values, **marked})
         if self._html is None and is_right_to_left(self.draft.text):
             html = _BLOCK_TAG.sub(r'\g<0> dir="auto"', html)
-        return subject, _ended(text), _ended(html)
+        return subject, _with_final_newline(text), _with_final_newline(html)
 
     def on_page(self, values: Mapping[str, Any], name: str, link: str) -> tuple[str, Markup]:
         """A message's subject and HTML for a page, which shows tickets and deadlines by itself."""
-        personal = dict.fromkeys(KNOWN.personal, "") | {"name": blank("name"), "link": link}
+        personal = dict.fromkeys(TEMPLATE_VOCABULARY.personal, "") | {"name": blank("name"), "link": link}
         html = markdown_to_html(sanitize_multiline(rendered("text", self._text, {**values, **personal})))
         return clean(rendered("subject", self._subject, values)), html.replace(blank("name"), name)
 
@@ -190,9 +197,9 @@ class CustomTextCache:
     def __init__(self, notification_settings: NotificationSettingsStore | None = None) -> None:
         self._notification_settings = notification_settings
         self._revision: int | None = None
-        self._known: dict[str, dict[tuple[str, str], NoticeTemplate]] = {}
+        self._by_organizer: dict[str, dict[tuple[str, str], NoticeTemplate]] = {}
         self._compiled: dict[tuple[str, str, str, int, int], CustomText | None] = {}
-        self._found: dict[tuple[str, str, str, str], CustomText | None] = {}
+        self._lookups: dict[tuple[str, str, str, str], CustomText | None] = {}
 
     async def prepare(self, organizers: Iterable[str]) -> None:
         """Read the texts of these organizers if they changed. Raises the port's errors."""
@@ -200,14 +207,14 @@ class CustomTextCache:
             return
         revision = await self._notification_settings.revision()
         if revision != self._revision:
-            self._known.clear()
-            self._found.clear()
+            self._by_organizer.clear()
+            self._lookups.clear()
             self._revision = revision
-        for organizer in set(organizers) - self._known.keys():
-            if len(self._known) >= _ORGANIZERS_MAX:
-                self._known.clear()
-                self._found.clear()
-            self._known[organizer] = {
+        for organizer in set(organizers) - self._by_organizer.keys():
+            if len(self._by_organizer) >= _ORGANIZERS_MAX:
+                self._by_organizer.clear()
+                self._lookups.clear()
+            self._by_organizer[organizer] = {
                 (template.kind, template.locale.lower()): template
                 for template in await self._notification_settings.templates(organizer)
             }
@@ -218,15 +225,15 @@ class CustomTextCache:
         The recipient's language comes first: the organizer's text in it, then Veltrix's. Only if there is
         neither, the organizer's text in the event's language.
         """
-        templates = self._known.get(organizer)
+        templates = self._by_organizer.get(organizer)
         if not templates:
             return None
         key = (organizer, kind, locale, default)
-        if key not in self._found:
-            if len(self._found) >= _FOUND_MAX:
-                self._found.clear()  # recipients choose their locale, so there may be very many
-            self._found[key] = self.best(templates.values(), kind, locale, default)
-        return self._found[key]
+        if key not in self._lookups:
+            if len(self._lookups) >= _LOOKUPS_MAX:
+                self._lookups.clear()  # recipients choose their locale, so there may be very many
+            self._lookups[key] = self.best(templates.values(), kind, locale, default)
+        return self._lookups[key]
 
     def best(
         self, templates: Iterable[NoticeTemplate], kind: str, locale: str, default: str
@@ -238,7 +245,7 @@ class CustomTextCache:
                 custom = self._compile(candidates.pop(tag))
                 if custom is not None:
                     return custom
-            if best_tag((preferred,), _OURS_FIRST) is not None:
+            if best_tag((preferred,), _BUILT_IN_FIRST) is not None:
                 return None
         return None
 
@@ -259,7 +266,7 @@ class CustomTextCache:
         return self._compiled[key]
 
 
-def check_place(draft: Draft) -> Iterator[TemplateFault]:
+def check_kind_and_locale(draft: Draft) -> Iterator[TemplateFault]:
     """Faults in a draft's kind and language."""
     if draft.kind not in TEMPLATED:
         yield TemplateFault("kind", "unknown_kind", given=draft.kind[:64], expected=", ".join(TEMPLATED))
@@ -281,7 +288,7 @@ def samples(kind: NoticeKind) -> Iterator[dict[str, Any]]:
     """Yield sample values for every variant of a kind: each status, for contacts and single-ticket
     holders, with and without the optional values.
     """
-    for status in (kind.spec.status,) if kind.spec.status else _OPEN_ONES:
+    for status in (kind.spec.status,) if kind.spec.status else _SAMPLE_STATUSES:
         for single in (False, True):
             for full in (True, False):
                 yield {
@@ -388,5 +395,5 @@ def _lines(text: str) -> list[str]:
     return [_PARAGRAPH.format(lines)] if lines else []
 
 
-def _ended(text: str) -> str:
+def _with_final_newline(text: str) -> str:
     return text if text.endswith("\n") else f"{text}\n"

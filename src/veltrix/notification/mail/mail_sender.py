@@ -24,7 +24,7 @@ from veltrix.ports.notification.accounts import MailAccount
 from veltrix.ports.notification.attachments import Attachment, Attachments
 from veltrix.ports.notification.channel import NOTICE_HEADER, Attempt, Mail, MailTransport
 from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus
-from veltrix.ports.notification.settings import EVERY_CATEGORY, OF_PEOPLE, Reason
+from veltrix.ports.notification.settings import EVERY_CATEGORY, USER_CHOSEN_REASONS, Reason
 
 _log = get_logger("notification")
 _BOUNCED: Final = "the address does not exist: mail to it bounced"
@@ -132,7 +132,7 @@ class MailSender:
         if not data.person.email:  # registered at the door
             return NoMessage(NoticeStatus.SUPPRESSED, _NO_ADDRESS)
         if notice.kind == NoticeKind.MESSAGE:
-            reason = self.renderer.messages.over(notice, self.data_loader.events.clock.now_ms())
+            reason = self.renderer.messages.stop_reason(notice, self.data_loader.events.clock.now_ms())
             if reason:
                 return NoMessage(NoticeStatus.SUPPRESSED, reason)
         files: Sequence[Attachment] = ()
@@ -210,7 +210,7 @@ async def _categories(
                 (address, ""),
                 len(CATEGORIES) + 2,  # and those of all mail and of invitations
             )
-            reasons = set(OF_PEOPLE if position else Reason)
+            reasons = set(USER_CHOSEN_REASONS if position else Reason)
             if _is_owed_to_entrant(content):
                 reasons.remove(Reason.MANUAL)
             categories |= {row.category for row in rows if row.address == address and row.reason in reasons}

@@ -61,7 +61,7 @@ class MessageTexts:
     ) -> None:
         self._notification_settings = notification_settings
         self._secret_key = secret_key
-        self._known: dict[int, _Message] = {}
+        self._by_seq: dict[int, _Message] = {}
 
     @classmethod
     def of(cls, drafts: Sequence[Draft]) -> MessageTexts:
@@ -70,7 +70,7 @@ class MessageTexts:
         Raises `TemplateFault`.
         """
         cache = cls()
-        cache._known[0] = _Message(b"", {draft.locale: message_text(draft) for draft in drafts})
+        cache._by_seq[0] = _Message(b"", {draft.locale: message_text(draft) for draft in drafts})
         return cache
 
     async def prepare(self, notices: Iterable[Notice]) -> None:
@@ -81,34 +81,34 @@ class MessageTexts:
             actions = [] if store is None else await store.actions(seq - 1, 1)
             exists = actions and actions[0].seq == seq and actions[0].kind is AdminActionKind.MESSAGE
             payload = actions[0].payload if exists else b""
-            message = self._known.pop(seq, None)
+            message = self._by_seq.pop(seq, None)
             if message is None or message.payload != payload:
-                message = self._opened(organizer, payload)
-            if len(self._known) >= limits.MESSAGES_CACHED:
-                del self._known[next(iter(self._known))]
-            self._known[seq] = message
+                message = self._decrypt(organizer, payload)
+            if len(self._by_seq) >= limits.MESSAGES_CACHED:
+                del self._by_seq[next(iter(self._by_seq))]
+            self._by_seq[seq] = message
 
-    def over(self, notice: Notice, now_ms: int) -> str:
+    def stop_reason(self, notice: Notice, now_ms: int) -> str:
         """Return why the notice's message must no longer be sent, or an empty string."""
-        message = self._known.get(notice.seq)
+        message = self._by_seq.get(notice.seq)
         if message is None or not message.payload:
             return "the message was stopped"
         return "it is too late for the message" if 0 < message.expires_ms <= now_ms else ""
 
     def shows_balance(self, notice: Notice) -> bool:
         """Return whether the notice is a message that lists its recipient's tickets and balance."""
-        message = self._known.get(notice.seq) if notice.kind == NoticeKind.MESSAGE else None
+        message = self._by_seq.get(notice.seq) if notice.kind == NoticeKind.MESSAGE else None
         return message is not None and any("seats" in text.used for text in message.texts.values())
 
     def find(self, notice: Notice, locale: str, default: str) -> CustomText | None:
         """The message in the recipient's language, else in the event's, else in any."""
-        message = self._known.get(notice.seq)
+        message = self._by_seq.get(notice.seq)
         if message is None or not message.texts:
             return None
         tag = best_tag((locale, default), message.texts)
         return message.texts[tag] if tag else next(iter(message.texts.values()))
 
-    def _opened(self, organizer: str, payload: bytes) -> _Message:
+    def _decrypt(self, organizer: str, payload: bytes) -> _Message:
         texts: dict[str, CustomText] = {}
         if not payload:
             return _Message(payload, texts)

@@ -40,7 +40,7 @@ from veltrix.formatting.locales import regional
 from veltrix.formatting.mail_cards import days_card, event_card, event_deadline, event_moment
 from veltrix.formatting.mail_environment import mail_wording
 from veltrix.formatting.refund_terms import refund_terms_for
-from veltrix.formatting.slot_labels import seat_label, slots_label
+from veltrix.formatting.slot_labels import slots_label, ticket_kind_label
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.built_in_texts import BuiltInTexts
 from veltrix.notification.mail.calendar import CalendarFile, DayInvites, Entry, Invite, calendar_files
@@ -210,7 +210,7 @@ class PreparedTemplate:
         branding: Branding = NO_BRANDING,
     ) -> None:
         spec = event.spec
-        self._sender = sender = sender.under(branding, variant.sender)
+        self._sender = sender = sender.with_branding(branding, variant.sender)
         self._locale = locale = variant.locale
         self.layout = layout = _layout(variant, custom)
         language = written_language(custom.draft.locale if custom else locale, spec, branding.languages)
@@ -299,11 +299,11 @@ class PreparedTemplate:
             "has_link": self.has_link,
             "has_seats": self.layout.seats,
             "has_deadline": self.layout.deadline and held,
-            "has_card": spec.sells_cards,
+            "has_card": spec.sells_passes,
             "has_invite": self.calendar_method is not None,
             "has_unsubscribe": bool(choice_in(variant.kind)),
             "optional": self._optional,
-            "addon": clean(seat_label(self._event.spec, details.addon, self._fmt, self._locale)),
+            "addon": clean(ticket_kind_label(self._event.spec, details.addon, self._fmt, self._locale)),
             **self._slot_values(variant),
             "addon_status": details.addon_status,
             "has_giver": details.has_giver,
@@ -314,7 +314,7 @@ class PreparedTemplate:
             "practises": details.practises,
             "renewed": details.renewed,
             "series_date": self._series_date(variant),
-            "instead_of": self._in_words(variant.instead_of) if variant.instead_of else "",
+            "instead_of": self._format_local_time(variant.instead_of) if variant.instead_of else "",
             "by_card": variant.by_card,
             "paid_elsewhere": variant.paid_elsewhere,
             "approved": variant.approved,
@@ -335,7 +335,7 @@ class PreparedTemplate:
         is_moved = variant.kind is NoticeKind.DAY_MOVED and variant.moved_from
         return {
             "day_date": "" if day is None else self._fmt.day(day.starts_local, spec.time_zone),
-            "moved_from": self._in_words(variant.moved_from) if is_moved else "",
+            "moved_from": self._format_local_time(variant.moved_from) if is_moved else "",
             "is_later_day": day is not None and day.starts_local != spec.starts_local,
             "day_is_refunded": day is not None and day.refund is not None,
             "reduced": variant.reduced,
@@ -435,9 +435,9 @@ class PreparedTemplate:
         spec = self._event.spec
         if not spec.is_date:
             return ""
-        return self._in_words(variant.moved_from or spec.starts_local)
+        return self._format_local_time(variant.moved_from or spec.starts_local)
 
-    def _in_words(self, local: str) -> str:
+    def _format_local_time(self, local: str) -> str:
         return self._fmt.when(local, self._event.spec.time_zone)
 
     def write(self, personal: PersonalValues) -> bytes:
@@ -575,7 +575,7 @@ def _layout(variant: Variant, custom: CustomText | None) -> Layout:
 def _calendar_method(layout: Layout, status: RegistrationStatus, event: Event) -> str | None:
     """A pass has no calendar entry: it takes place whenever its visits do."""
     has_entry = status is _CONFIRMED if layout.method == REQUEST else status in _IN_CALENDAR
-    return layout.method if has_entry and not event.spec.sells_cards else None
+    return layout.method if has_entry and not event.spec.sells_passes else None
 
 
 def locale_of(event: Event, locale: str) -> str:

@@ -36,12 +36,12 @@ from veltrix.notification.mail.composition import (
 )
 from veltrix.notification.mail.custom_text_language import TemplateFault
 from veltrix.notification.mail.custom_texts import (
-    KNOWN,
+    TEMPLATE_VOCABULARY,
     VARIABLES,
     CustomText,
     CustomTextCache,
+    check_kind_and_locale,
     check_locale,
-    check_place,
     status_of,
 )
 from veltrix.notification.mail.messages import MessageTexts, message_text
@@ -65,9 +65,9 @@ from veltrix.texts import DEFAULT, LANGUAGES, texts
 
 _REGISTRATION: Final = "reg_00000000000000000000000000000000"
 _EVENT: Final = "evt_00000000000000000000000000000000"
-_NO_DOOR: Final = Signer(b"a key that opens no door at all.")
-_TICKET: Final = _NO_DOOR.ticket(_EVENT, 1, 1)
-_MADE_MS: Final = 1_900_000_000_000
+_SAMPLE_SIGNER: Final = Signer(b"a key that opens no door at all.")
+_TICKET: Final = _SAMPLE_SIGNER.ticket(_EVENT, 1, 1)
+_SAMPLE_TIME_MS: Final = 1_900_000_000_000
 _compiled = lru_cache(limits.MESSAGES_CACHED)(CustomText)
 
 
@@ -89,7 +89,7 @@ class TemplatePreviews:
 
     def faults(self, draft: Draft) -> list[Fault]:
         """Return the faults in a draft's kind and language, or else the first fault in its text."""
-        faults = [fault.fault for fault in check_place(draft)]
+        faults = [fault.fault for fault in check_kind_and_locale(draft)]
         if faults:
             return faults
         try:
@@ -101,7 +101,7 @@ class TemplatePreviews:
     def warnings(self, draft: Draft) -> list[str]:
         """Return a warning for each important variable that the draft omits."""
         custom = CustomText(draft)
-        template = self._template(draft, _event(None), custom)
+        template = self._template(draft, _event_or_sample(None), custom)
         warnings: list[str] = []
         if template.layout.link and "link" not in custom.used:
             warnings.append("no 'link': without it people cannot get to their registration")
@@ -116,7 +116,7 @@ class TemplatePreviews:
 
     def preview(self, draft: Draft, event: Event | None, branding: Branding = NO_BRANDING) -> MailPreview:
         """The mail as its recipient reads it."""
-        return _shown(self.mail(draft, event, "alex@sample.example", "ntc_sample", branding))
+        return _parse_preview(self.mail(draft, event, "alex@sample.example", "ntc_sample", branding))
 
     def message_faults(self, draft: Draft) -> list[Fault]:
         """Return the faults in a message's language and the first fault in its text."""
@@ -138,19 +138,19 @@ class TemplatePreviews:
         """The message as the contact of a registration reads it."""
         notice = Notice(
             *("ntc_sample", event.organizer, event.id, MESSAGE_PARTITION, 0, NoticeKind.MESSAGE.value),
-            *(registration.id, registration.person, "", registration.box.key_id, _MADE_MS),
+            *(registration.id, registration.person, "", registration.box.key_id, _SAMPLE_TIME_MS),
         )
         fact = Fact(FactKind.REGISTRATION_CHANGED, event.id, event.organizer)
         person = Person(reader.name, reader.email, reader.locale)
         data = NoticeData(notice, 0, fact, registration, registration.box, event, person)
         renderer = Renderer(
             self.sender,
-            _NO_DOOR,
+            _SAMPLE_SIGNER,
             self.texts,
             messages=MessageTexts.of(drafts),
             brandings=MailBrandings.of(event.organizer, event.id, branding),
         )
-        return _shown(renderer.mail(data).content)
+        return _parse_preview(renderer.mail(data).content)
 
     def on_page(
         self,
@@ -193,7 +193,7 @@ class TemplatePreviews:
         address = mailable_email(recipient)
         if address is None:
             raise ValueError("invalid e-mail address")
-        shown_event = _event(event)
+        shown_event = _event_or_sample(event)
         custom = None
         if draft.text:
             custom = message_text(draft) if draft.kind == NoticeKind.MESSAGE else CustomText(draft)
@@ -202,7 +202,7 @@ class TemplatePreviews:
         ticket_type = shown_event.spec.categories[0]
         personal = PersonalValues(
             notice=identity,
-            created_ms=_MADE_MS,
+            created_ms=_SAMPLE_TIME_MS,
             name=_sample(template.language, "person"),
             email=address,
             registration=_REGISTRATION,
@@ -216,7 +216,7 @@ class TemplatePreviews:
                     2, 2, ticket_type.key, ticket_type.price_minor, ticket_type.currency, "", "Robin", _TICKET
                 ),
             ],
-            entry=Entry(_REGISTRATION, 1, _MADE_MS, _sample(template.language, "person"), address)
+            entry=Entry(_REGISTRATION, 1, _SAMPLE_TIME_MS, _sample(template.language, "person"), address)
             if template.invite
             else None,
             unsubscribe=f"{base_url}/u/sample" if spec_of(draft.kind).category else "",
@@ -250,7 +250,7 @@ class TemplatePreviews:
         except TemplateFault:
             return None
         subject, text, html = custom.with_blanks(template.values)
-        plain = dict.fromkeys(KNOWN.personal, "")
+        plain = dict.fromkeys(TEMPLATE_VOCABULARY.personal, "")
         plain |= {"name": clean(seats.name), "link": notice.link, "registration": order.id}
         if order.pay_by_ms:
             plain["deadline"] = format_instant(order.pay_by_ms, event.spec.time_zone, template.language)
@@ -268,7 +268,7 @@ class TemplatePreviews:
         address = mailable_email(recipient)
         if address is None:
             raise ValueError("invalid e-mail address")
-        sender = self.sender.under(letter.branding, letter.sender)
+        sender = self.sender.with_branding(letter.branding, letter.sender)
         headers = personal_headers(sender, address, identity, created_ms, letter.unsubscribe)
         headers += common_headers(letter.subject, letter.language)
         organizer, attendee = (sender.name, sender.address), (letter.name, address)
@@ -289,15 +289,15 @@ class TemplatePreviews:
     ) -> PreparedTemplate:
         kind = NoticeKind(draft.kind)
         variant = Variant(
-            kind, status_of(kind), False, locale_of(event, draft.locale), _MADE_MS, ticket_count=2
+            kind, status_of(kind), False, locale_of(event, draft.locale), _SAMPLE_TIME_MS, ticket_count=2
         )
         if kind is NoticeKind.DAY_MOVED:
             variant = variant._replace(moved_from=event.spec.starts_local)
         return PreparedTemplate(self.texts, event, variant, self.sender, custom, branding)
 
 
-def _event(event: Event | None) -> Event:
-    return event or Event(_EVENT, "", _sample_event(), "", _MADE_MS, _MADE_MS, EventStatus.OPEN)
+def _event_or_sample(event: Event | None) -> Event:
+    return event or Event(_EVENT, "", _sample_event(), "", _SAMPLE_TIME_MS, _SAMPLE_TIME_MS, EventStatus.OPEN)
 
 
 @cache
@@ -323,7 +323,7 @@ def _sample(language: str, name: str) -> str:
     return str(texts(language, "documents")["sample"][name])
 
 
-def _shown(raw: bytes) -> MailPreview:
+def _parse_preview(raw: bytes) -> MailPreview:
     """Extract the subject, plain text and HTML from an encoded mail."""
     mail = BytesParser(_class=EmailMessage, policy=policy.default).parsebytes(raw)
     plain, html = mail.get_body(("plain",)), mail.get_body(("html",))

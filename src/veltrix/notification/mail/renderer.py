@@ -49,7 +49,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.passes import cards_of, has_visit
+from veltrix.domain.passes import has_visit, pass_terms_of
 from veltrix.domain.slots.schedule import (
     ScheduleEntry,
     as_scheduled,
@@ -82,7 +82,7 @@ from veltrix.notification.mail.prepared_template import (
     locale_of,
 )
 from veltrix.notification.mail.ticket_lines import AddOnLine, Balance, TicketLine, balance_of
-from veltrix.notification.notice_data import NoticeData, named
+from veltrix.notification.notice_data import NoticeData, is_named_by_contact
 from veltrix.observability.logging import get_logger
 from veltrix.ports.branding import Branding
 from veltrix.ports.notification.attachments import Attachment
@@ -162,20 +162,20 @@ class Renderer:
             link=self._main_url(data, tickets[0][1] if single else None, template),
             deadline_ms=deadline_ms or 0,
             seats=lines,
-            entry=self._entry(data, tickets[0][1].number if single else None, recipient)
+            entry=self._calendar_entry(data, tickets[0][1].number if single else None, recipient)
             if template.invite or event.spec.programme
             else None,
             schedule=schedule if template.calendar_method else _changed_slot(data, kind),
             unsubscribe=self._unsubscribe(notice, person.email),
             giver=data.names.get(data.giver, "") if data.giver else "",
-            earlier="" if data.earlier is None else self._page(data.earlier),
+            earlier="" if data.earlier is None else self._registration_url(data.earlier),
             balance=balance,
             decline_note=person.decline_note,
             entry_id=entry_id(registration.id) if registration.entry else "",
             place=drawn_place(registration),
             files=files,
             missing_files=_missing_files(data, tickets, template) if event.spec.form.questions else "",
-            file_urls=[self._file(data, file) for file in files],
+            file_urls=[self._invoice_url(data, file) for file in files],
         )
         return Mail(notice.id, sender or self.envelope_sender(notice.id), recipient, template.write(personal))
 
@@ -202,22 +202,22 @@ class Renderer:
             return pages + buyer_link(self.signer, data.rebooked)
         if _asks_for_code(data) or data.notice.kind == NoticeKind.UNVERIFIED:
             code = self.signer.mail_code(registration.id, registration.holder, registration.person)
-            return f"{self._page(registration)}?code={code}"
+            return f"{self._registration_url(registration)}?code={code}"
         return pages + self._reader_link(data, ticket) if template.has_link else ""
 
     def _reader_link(self, data: NoticeData, ticket: Ticket | None = None) -> str:
         """The recipient's own link: to their ticket, their registration, or the order that they keep."""
         registration = data.registration
         if ticket is not None:
-            return self.signer.seat_link(registration.id, ticket.number, ticket.holder)
+            return self.signer.ticket_link(registration.id, ticket.number, ticket.holder)
         if data.previous_holder is None:
             return self.signer.link(registration.id, registration.holder)
         return buyer_link(self.signer, data.previous_holder)
 
-    def _page(self, registration: Registration) -> str:
+    def _registration_url(self, registration: Registration) -> str:
         return f"{self.sender.base_url}/r/{self.signer.link(registration.id, registration.holder)}"
 
-    def _file(self, data: NoticeData, file: Attachment) -> str:
+    def _invoice_url(self, data: NoticeData, file: Attachment) -> str:
         return f"{self.sender.base_url}/v1/registrations/{self._reader_link(data)}/invoices/{file.number}/pdf"
 
     def _unsubscribe(self, notice: Notice, email: str) -> str:
@@ -271,7 +271,7 @@ class Renderer:
         lines = [
             self._line(index, ticket, data, kind, single=data.is_for_attendee) for index, ticket in tickets
         ]
-        if cards_of(data.event.spec, data.registration):  # the code of a pass is not valid for check-in
+        if pass_terms_of(data.event.spec, data.registration):  # the code of a pass is not valid for check-in
             lines = [line._replace(ticket="") for line in lines]
         if any(ticket.addon is not UNSET for ticket in data.registration.seats):
             lines = [line._replace(addons=_addons(line.number, data, kind)) for line in lines]
@@ -282,7 +282,7 @@ class Renderer:
     ) -> TicketLine:
         """Return a ticket's line as the recipient may see it, without another holder's code and name."""
         registration = data.registration
-        is_visible = single or ticket.box is None or named(ticket)
+        is_visible = single or ticket.box is None or is_named_by_contact(ticket)
         mark = ""
         if not ticket.active:
             mark = "cancelled" if ticket.passed_on is UNSET else "given_away"
@@ -290,12 +290,12 @@ class Renderer:
             mark = "given_away"
         elif kind is NoticeKind.MOVED and _has_moved(ticket, data.fact):
             mark = "changed"
-        elif registration.is_practice:
+        elif registration.is_test_mode:
             mark = "practice"
         elif ticket.wished_spot and kind in (NoticeKind.HELD, NoticeKind.CONFIRMED):
             mark = "other_spot"
         code = ""
-        if is_visible and ticket.active and ticket.admits and _valid(data, kind):
+        if is_visible and ticket.active and ticket.admits and _are_tickets_valid(data, kind):
             code = self.signer.ticket(registration.event, ticket.number, ticket.holder)
         return TicketLine(
             ticket.number,
@@ -304,13 +304,13 @@ class Renderer:
             ticket.price_minor,
             ticket.currency,
             mark,
-            "" if single or not is_visible else _attendee(data, index, ticket),
+            "" if single or not is_visible else _attendee_name(data, index, ticket),
             code,
             0 if ticket.code is UNSET else _full_minor(ticket, data.event.spec),
-            spot=registration.spot_of(ticket) if is_visible else None,
+            spot=registration.seat_of(ticket) if is_visible else None,
         )
 
-    def _entry(self, data: NoticeData, ticket_number: int | None, recipient: str) -> Entry:
+    def _calendar_entry(self, data: NoticeData, ticket_number: int | None, recipient: str) -> Entry:
         uid, sequence = data.registration.id, data.seq + data.skipped
         if ticket_number is not None:
             uid = f"{uid}-{ticket_number}"  # not the contact's entry: both may be in one calendar
@@ -447,7 +447,7 @@ def _with_moved_slots(variant: Variant, data: NoticeData, lines: Sequence[Ticket
     spec, registration, rows = data.event.spec, data.registration, only_moved_rows(data.fact)
     moved = [
         ticket
-        for ticket in in_order_of_time(spec, registration.active_seats())
+        for ticket in in_order_of_time(spec, registration.active_tickets())
         if ticket.slot and row_key_of(ticket.slot) in rows
         if (ticket.addon.ticket if ticket.addon else ticket.number) in tickets
     ]
@@ -465,7 +465,7 @@ def _changed_slot(data: NoticeData, kind: NoticeKind) -> list[ScheduleEntry]:
     return [
         entry
         for ticket in tickets
-        if _is(ticket, AddOnStatus.GIVEN) and (entry := slot_entry(data.event.spec, ticket))
+        if _has_addon_status(ticket, AddOnStatus.GIVEN) and (entry := slot_entry(data.event.spec, ticket))
     ]
 
 
@@ -513,10 +513,12 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
     if kind.spec.about_addon:
         addons = [ticket for ticket in registration.seats if ticket.number == data.fact.seat]
     elif kind is NoticeKind.ADDON_EXPIRED:
-        addons = [ticket for ticket in registration.seats if _is(ticket, AddOnStatus.EXPIRED)]
+        addons = [ticket for ticket in registration.seats if _has_addon_status(ticket, AddOnStatus.EXPIRED)]
     elif registration.status in SEATED:
         addons = [
-            ticket for ticket in registration.seats if ticket.active and _is(ticket, AddOnStatus.WAITING)
+            ticket
+            for ticket in registration.seats
+            if ticket.active and _has_addon_status(ticket, AddOnStatus.WAITING)
         ]
     else:
         addons = []
@@ -546,7 +548,7 @@ def _payment_details(kind: NoticeKind, data: NoticeData) -> Details:
             by_online, by_transfer = sources[-1] is MoneySource.PROVIDER, sources[-1] is MoneySource.TRANSFER
     elif kind is NoticeKind.DAY_CANCELLED:
         by_online = any(line.automatic_minor for line in statement_of(data.event, data.registration).payments)
-    return Details(by_transfer=by_transfer, by_online=by_online, practises=data.registration.is_practice)
+    return Details(by_transfer=by_transfer, by_online=by_online, practises=data.registration.is_test_mode)
 
 
 def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[AddOnLine, ...]:
@@ -595,7 +597,7 @@ def _full_minor(ticket: Ticket, spec: EventSpec) -> int:
     return full_minor if code.discount.applied(full_minor) == ticket.price_minor < full_minor else 0
 
 
-def _is(ticket: Ticket, status: AddOnStatus) -> bool:
+def _has_addon_status(ticket: Ticket, status: AddOnStatus) -> bool:
     return ticket.addon is not UNSET and ticket.addon.status is status
 
 
@@ -603,11 +605,11 @@ def _shown_tickets(data: NoticeData) -> list[tuple[int, Ticket]]:
     return [
         (index, ticket)
         for index, ticket in enumerate(data.registration.seats)
-        if ticket.addon is UNSET and _shown(ticket, data, single=data.is_for_attendee)
+        if ticket.addon is UNSET and _is_shown(ticket, data, single=data.is_for_attendee)
     ]
 
 
-def _shown(ticket: Ticket, data: NoticeData, *, single: bool) -> bool:
+def _is_shown(ticket: Ticket, data: NoticeData, *, single: bool) -> bool:
     if single:
         if ticket.box is None:
             return False
@@ -619,7 +621,7 @@ def _shown(ticket: Ticket, data: NoticeData, *, single: bool) -> bool:
     )
 
 
-def _valid(data: NoticeData, kind: NoticeKind) -> bool:
+def _are_tickets_valid(data: NoticeData, kind: NoticeKind) -> bool:
     """Whether the tickets are still valid after this notice."""
     ended = kind in (NoticeKind.EVENT_CANCELLED, NoticeKind.TICKET_WITHDRAWN)
     ended = ended or data.event.status is EventStatus.CANCELLED
@@ -642,7 +644,7 @@ def _balance(data: NoticeData, kind: NoticeKind) -> Balance | None:
     return balance._replace(main_label=label, main_minor=minor)
 
 
-def _attendee(data: NoticeData, index: int, ticket: Ticket) -> str:
+def _attendee_name(data: NoticeData, index: int, ticket: Ticket) -> str:
     """Return the name of a ticket's holder, or an empty string if that is the contact."""
     if ticket.box is not None:
         return data.names.get(ticket.box.key_id, "")

@@ -25,8 +25,8 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import event_deadline
 from veltrix.formatting.mail_environment import mail_wording
 from veltrix.formatting.qr_codes import qr_code, ticket_qr_code
-from veltrix.formatting.seat_labels import ticket_spots_label
-from veltrix.formatting.slot_labels import seat_label
+from veltrix.formatting.seat_labels import ticket_seats_label
+from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.formatting.venues import is_joined_by_link
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.built_in_texts import BuiltInTexts, MailText
@@ -290,7 +290,7 @@ class TicketLines:
             values["attendee"], attendee_html = in_both(attendee, mime.isolated(attendee))
             in_html = {"attendee": attendee_html}
             if ticket.spot:
-                seat = clean(ticket_spots_label(self._event.spec, [ticket.spot], self._language))
+                seat = clean(ticket_seats_label(self._event.spec, [ticket.spot], self._language))
                 values["spot"], in_html["spot"] = in_both(seat, seat)
             if ticket.addons:
                 plain, html = self._addons(ticket.addons)
@@ -456,7 +456,7 @@ class TicketLines:
         if free and self._paid_elsewhere and ticket_type is not None and ticket_type.may_cost:
             free = mail_wording(self._language, "marks/paid_elsewhere")
         values: dict[str, object] = {
-            "category": clean(seat_label(self._event.spec, key.category, self._fmt, self._locale)),
+            "category": clean(ticket_kind_label(self._event.spec, key.category, self._fmt, self._locale)),
             "price": money(key.price_minor) if priced and key.price_minor else free,
             "full": money(key.full_minor) if key.full_minor and itemized else "",
             "tax": _tax(ticket_type, key, self._language) if itemized else "",

@@ -16,20 +16,23 @@ from veltrix.observability.dashboards.model import (
     good_below,
 )
 
-_MINE: Final = 'instance=~"$instance"'
+_INSTANCE_FILTER: Final = 'instance=~"$instance"'
 
 
 def _rate(metric: str, by: str) -> str:
-    return f"sum by ({by}) (rate({metric}{{{_MINE}}}[$__rate_interval]))"
+    return f"sum by ({by}) (rate({metric}{{{_INSTANCE_FILTER}}}[$__rate_interval]))"
 
 
 def _quantile(share: float, metric: str, by: str = "le") -> str:
-    return f"histogram_quantile({share}, sum by ({by}) (rate({metric}_bucket{{{_MINE}}}[$__rate_interval])))"
+    return (
+        f"histogram_quantile({share}, sum by ({by}) "
+        f"(rate({metric}_bucket{{{_INSTANCE_FILTER}}}[$__rate_interval])))"
+    )
 
 
-_CLUSTERED: Final = "a deployment on one machine has no engines"
+_CLUSTER_ONLY: Final = "a deployment on one machine has no engines"
 
-_ANSWER: Final = Row(
+_AVAILABILITY: Final = Row(
     "Availability",
     [
         Panel(
@@ -40,7 +43,7 @@ _ANSWER: Final = Row(
             "VeltrixEngineUnreachable",
             Kind.STAT,
             good_above(0.5, 1),
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
             width=12,
         ),
         Panel(
@@ -83,18 +86,23 @@ _KAFKA: Final = Row(
             "Brokers connected",
             "all of them",
             Unit.NUMBER,
-            [Query(f"max by (broker) (veltrix_kafka_broker_up{{{_MINE}}})", "{{broker}}")],
+            [Query(f"max by (broker) (veltrix_kafka_broker_up{{{_INSTANCE_FILTER}}})", "{{broker}}")],
             "VeltrixBrokerDown",
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
         ),
         Panel(
             "Longest round trip to brokers",
             "below 100 ms",
             Unit.SECONDS,
-            [Query(f"max by (broker) (veltrix_kafka_broker_rtt_max_seconds{{{_MINE}}})", "{{broker}}")],
+            [
+                Query(
+                    f"max by (broker) (veltrix_kafka_broker_rtt_max_seconds{{{_INSTANCE_FILTER}}})",
+                    "{{broker}}",
+                )
+            ],
             "VeltrixAppendsSlow",
             levels=good_below(0.1, 1),
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
         ),
         Panel(
             "Errors, time-outs, retries",
@@ -106,7 +114,7 @@ _KAFKA: Final = Row(
                 Query(_rate("veltrix_kafka_broker_retries_total", "broker"), "retries {{broker}}"),
             ],
             "VeltrixKafkaLost",
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
         ),
         Panel(
             "Records queued in clients",
@@ -114,13 +122,13 @@ _KAFKA: Final = Row(
             Unit.NUMBER,
             [
                 Query(
-                    f"sum by (instance, client) (veltrix_kafka_client_queue_messages{{{_MINE}}})",
+                    f"sum by (instance, client) (veltrix_kafka_client_queue_messages{{{_INSTANCE_FILTER}}})",
                     "{{instance}} {{client}}",
                 )
             ],
             "VeltrixAppendsSlow",
             levels=good_below(1_000, 50_000),
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
         ),
         Panel(
             "Bytes to and from brokers",
@@ -131,7 +139,7 @@ _KAFKA: Final = Row(
                 Query(_rate("veltrix_kafka_client_received_bytes_total", "client"), "received {{client}}"),
             ],
             "VeltrixKafkaLost",
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
             width=16,
         ),
     ],
@@ -146,7 +154,7 @@ _POSTGRES: Final = Row(
             [Query(_quantile(0.99, "veltrix_postgres_call_seconds", "kind, le"), "{{kind}}")],
             "VeltrixPostgresLost",
             levels=good_below(0.05, 0.5),
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
         ),
         Panel(
             "Connections of the pools",
@@ -154,12 +162,12 @@ _POSTGRES: Final = Row(
             Unit.NUMBER,
             [
                 Query(
-                    f"sum by (database, state) (veltrix_postgres_connections{{{_MINE}}})",
+                    f"sum by (database, state) (veltrix_postgres_connections{{{_INSTANCE_FILTER}}})",
                     "{{database}} {{state}}",
                 )
             ],
             "VeltrixPoolExhausted",
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
             stacked=True,
         ),
         Panel(
@@ -168,12 +176,12 @@ _POSTGRES: Final = Row(
             Unit.NUMBER,
             [
                 Query(
-                    f"sum by (instance, database) (veltrix_postgres_pool_waiting{{{_MINE}}})",
+                    f"sum by (instance, database) (veltrix_postgres_pool_waiting{{{_INSTANCE_FILTER}}})",
                     "{{instance}} {{database}}",
                 )
             ],
             "VeltrixPoolExhausted",
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
         ),
         Panel(
             "Calls and connections that failed",
@@ -184,7 +192,7 @@ _POSTGRES: Final = Row(
                 Query(_rate("veltrix_postgres_connects_failed_total", "why"), "connections {{why}}"),
             ],
             "VeltrixConnectsFail",
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
         ),
         Panel(
             "Wait for a connection, 99 of 100",
@@ -193,7 +201,7 @@ _POSTGRES: Final = Row(
             [Query(_quantile(0.99, "veltrix_postgres_pool_wait_seconds"))],
             "VeltrixPoolExhausted",
             levels=good_below(0.01, 0.1),
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
         ),
         Panel(
             "Changes of the primary in the last hour",
@@ -201,12 +209,13 @@ _POSTGRES: Final = Row(
             Unit.NUMBER,
             [
                 Query(
-                    f"max by (database) (increase(veltrix_postgres_failovers_total{{{_MINE}}}[1h]))",
+                    "max by (database) "
+                    f"(increase(veltrix_postgres_failovers_total{{{_INSTANCE_FILTER}}}[1h]))",
                     "{{database}}",
                 )
             ],
             "VeltrixFailovers",
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
             levels=good_below(1, 2),
         ),
     ],
@@ -218,11 +227,16 @@ _ETCD: Final = Row(
             "Time until the lease may expire",
             "above a second",
             Unit.SECONDS,
-            [Query(f'veltrix_lease_margin_seconds{{{_MINE}, service!="notification"}}', "{{instance}}")],
+            [
+                Query(
+                    f'veltrix_lease_margin_seconds{{{_INSTANCE_FILTER}, service!="notification"}}',
+                    "{{instance}}",
+                )
+            ],
             "VeltrixLeaseUnsure",
             levels=good_above(0, 1),
             description="Notification holds no lease.",
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
         ),
         Panel(
             "Leases lost in the last hour",
@@ -230,19 +244,20 @@ _ETCD: Final = Row(
             Unit.NUMBER,
             [
                 Query(
-                    f"sum by (instance) (increase(veltrix_leases_lost_total{{{_MINE}}}[1h]))", "{{instance}}"
+                    f"sum by (instance) (increase(veltrix_leases_lost_total{{{_INSTANCE_FILTER}}}[1h]))",
+                    "{{instance}}",
                 )
             ],
             "VeltrixLeaseUnsure",
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
         ),
         Panel(
             "Version of the cluster settings",
             "the same in every process",
             Unit.TIMES,
-            [Query(f"veltrix_settings_version{{{_MINE}}}", "{{instance}}")],
+            [Query(f"veltrix_settings_version{{{_INSTANCE_FILTER}}}", "{{instance}}")],
             "VeltrixSettingsDiffer",
-            empty=_CLUSTERED,
+            empty=_CLUSTER_ONLY,
         ),
     ],
 )
@@ -251,6 +266,6 @@ ENGINES: Final = Board(
     "veltrix-engines",
     "Veltrix: Kafka, PostgreSQL, etcd",
     "Kafka, PostgreSQL, etcd, disks and certificates, as Veltrix processes see them.",
-    [_ANSWER, _KAFKA, _POSTGRES, _ETCD],
+    [_AVAILABILITY, _KAFKA, _POSTGRES, _ETCD],
     [INSTANCE],
 )

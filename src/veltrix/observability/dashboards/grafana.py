@@ -85,7 +85,7 @@ def _variable(variable: Variable) -> builder.QueryVariable:
 
 
 def _panel(panel: Panel, number: int, place: Place) -> _PanelBuilder:
-    built = _SHOWN[panel.kind](panel)
+    built = _PANEL_BUILDERS[panel.kind](panel)
     built.id(number).title(panel.heading).unit(panel.unit.value).datasource(SOURCE)
     built.grid_pos(_position(place)).description(_description(panel))
     built.links(
@@ -172,7 +172,7 @@ def _lines(panel: Panel) -> timeseries.Panel:
     return built
 
 
-_SHOWN: Final[dict[Kind, Callable[[Panel], _PanelBuilder]]] = {
+_PANEL_BUILDERS: Final[dict[Kind, Callable[[Panel], _PanelBuilder]]] = {
     Kind.STAT: _stat,
     Kind.LINES: _lines,
     Kind.TABLE: _table,

@@ -145,7 +145,7 @@ class Grid:
 
     def heading(self) -> Place:
         """The position of a row's heading."""
-        self._break()
+        self._start_new_line()
         place = Place(0, self._y, COLUMNS, 1)
         self._y += 1
         return place
@@ -153,11 +153,11 @@ class Grid:
     def panel(self, width: int, height: int) -> Place:
         """The position of a panel: next to the previous one if it fits."""
         if self._x + width > COLUMNS:
-            self._break()
+            self._start_new_line()
         place = Place(self._x, self._y, width, height)
         self._x += width
         self._line = max(self._line, height)
         return place
 
-    def _break(self) -> None:
+    def _start_new_line(self) -> None:
         self._x, self._y, self._line = 0, self._y + self._line, 0

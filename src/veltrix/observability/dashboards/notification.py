@@ -6,7 +6,7 @@ from typing import Final
 
 from veltrix.observability.dashboards.model import Board, Kind, Panel, Query, Row, Unit, good_below
 
-_TOLD: Final = Row(
+_DELIVERY: Final = Row(
     "Delivery",
     [
         Panel(
@@ -86,7 +86,7 @@ _TOLD: Final = Row(
         ),
     ],
 )
-_WORK: Final = Row(
+_QUEUES: Final = Row(
     "Queues",
     [
         Panel(
@@ -155,5 +155,5 @@ NOTIFICATION: Final = Board(
     "veltrix-notification",
     "Veltrix: notification",
     "Delivery times, queues and failures of notifications.",
-    [_TOLD, _WORK],
+    [_DELIVERY, _QUEUES],
 )

@@ -16,11 +16,11 @@ from veltrix.observability.dashboards.model import (
     good_below,
 )
 
-_MINE: Final = 'instance=~"$instance"'
+_INSTANCE: Final = 'instance=~"$instance"'
 _WRITES: Final = 'method=~"POST|PUT|PATCH|DELETE"'
 
 
-def _quantiles(metric: str, selectors: str = _MINE) -> list[Query]:
+def _quantiles(metric: str, selectors: str = _INSTANCE) -> list[Query]:
     return [
         Query(
             f"histogram_quantile({share}, "
@@ -40,7 +40,7 @@ _REQUESTS: Final = Row(
             Unit.REQUESTS_PER_SECOND,
             [
                 Query(
-                    f"sum by (status) (rate(veltrix_http_requests_total{{{_MINE}}}[$__rate_interval]))",
+                    f"sum by (status) (rate(veltrix_http_requests_total{{{_INSTANCE}}}[$__rate_interval]))",
                     "{{status}}",
                 )
             ],
@@ -65,7 +65,7 @@ _REQUESTS: Final = Row(
             "Duration of requests",
             "99 of 100 below 250 ms",
             Unit.SECONDS,
-            _quantiles("veltrix_http_request_seconds", f"{_MINE}, {_WRITES}"),
+            _quantiles("veltrix_http_request_seconds", f"{_INSTANCE}, {_WRITES}"),
             "VeltrixDecidedBudgetBurns",
             levels=good_below(0.25, 1),
             description="Includes the wait for the decision.",
@@ -77,7 +77,7 @@ _REQUESTS: Final = Row(
             [
                 Query(
                     "topk(8, sum by (route, method) "
-                    f"(rate(veltrix_http_requests_total{{{_MINE}}}[$__rate_interval])))",
+                    f"(rate(veltrix_http_requests_total{{{_INSTANCE}}}[$__rate_interval])))",
                     "{{method}} {{route}}",
                 )
             ],
@@ -91,7 +91,7 @@ _REQUESTS: Final = Row(
             [
                 Query(
                     "topk(8, histogram_quantile(0.99, sum by (route, method, le) "
-                    f"(rate(veltrix_http_request_seconds_bucket{{{_MINE}}}[$__rate_interval]))))",
+                    f"(rate(veltrix_http_request_seconds_bucket{{{_INSTANCE}}}[$__rate_interval]))))",
                     "{{method}} {{route}}",
                 )
             ],
@@ -110,7 +110,8 @@ _WAITING: Final = Row(
             Unit.REQUESTS_PER_SECOND,
             [
                 Query(
-                    f"sum by (kind) (rate(veltrix_commands_accepted_total{{{_MINE}}}[$__rate_interval])) > 0",
+                    "sum by (kind) "
+                    f"(rate(veltrix_commands_accepted_total{{{_INSTANCE}}}[$__rate_interval])) > 0",
                     "{{kind}}",
                 )
             ],
@@ -140,7 +141,7 @@ _WAITING: Final = Row(
             [
                 Query(
                     "sum by (outcome) "
-                    f"(rate(veltrix_decision_wait_seconds_count{{{_MINE}}}[$__rate_interval]))",
+                    f"(rate(veltrix_decision_wait_seconds_count{{{_INSTANCE}}}[$__rate_interval]))",
                     "{{outcome}}",
                 )
             ],
@@ -150,14 +151,14 @@ _WAITING: Final = Row(
             "Waiting requests",
             "far below the limit",
             Unit.NUMBER,
-            [Query(f"veltrix_http_held_requests{{{_MINE}}}", "{{instance}}")],
+            [Query(f"veltrix_http_held_requests{{{_INSTANCE}}}", "{{instance}}")],
             "VeltrixBoundReached",
         ),
         Panel(
             "Clients of live updates",
             "below 20,000 a process",
             Unit.NUMBER,
-            [Query(f"veltrix_http_stream_clients{{{_MINE}}}", "{{instance}}")],
+            [Query(f"veltrix_http_stream_clients{{{_INSTANCE}}}", "{{instance}}")],
             "VeltrixTurnedAway",
             levels=good_below(16_000, 20_000),
         ),
@@ -172,7 +173,8 @@ _REFUSED: Final = Row(
             Unit.REQUESTS_PER_SECOND,
             [
                 Query(
-                    f"sum by (reason) (rate(veltrix_http_turned_away_total{{{_MINE}}}[$__rate_interval]))",
+                    "sum by (reason) "
+                    f"(rate(veltrix_http_turned_away_total{{{_INSTANCE}}}[$__rate_interval]))",
                     "{{reason}}",
                 )
             ],
@@ -185,7 +187,7 @@ _REFUSED: Final = Row(
             [
                 Query(
                     "sum by (reason) "
-                    f"(rate(veltrix_http_connections_closed_total{{{_MINE}}}[$__rate_interval]))",
+                    f"(rate(veltrix_http_connections_closed_total{{{_INSTANCE}}}[$__rate_interval]))",
                     "{{reason}}",
                 )
             ],
@@ -197,7 +199,7 @@ _REFUSED: Final = Row(
             Unit.REQUESTS_PER_SECOND,
             [
                 Query(
-                    f"sum by (why) (rate(veltrix_log_appends_failed_total{{{_MINE}}}[$__rate_interval]))",
+                    f"sum by (why) (rate(veltrix_log_appends_failed_total{{{_INSTANCE}}}[$__rate_interval]))",
                     "{{why}}",
                 )
             ],
@@ -208,7 +210,7 @@ _REFUSED: Final = Row(
             "Keys in reserve for personal data",
             "above 20,000",
             Unit.NUMBER,
-            [Query(f"veltrix_keys_reserved{{{_MINE}}}", "{{instance}}")],
+            [Query(f"veltrix_keys_reserved{{{_INSTANCE}}}", "{{instance}}")],
             "VeltrixKeysRunOut",
             Kind.STAT,
             good_above(5_000, 10_000),

@@ -139,7 +139,7 @@ PROCESSES: Final = Group(
 
 
 # Enough for half a minute of registrations at full load.
-_KEYS_LEAST: Final = limits.KEYS_RESERVED_LOW // 4
+_KEYS_MIN: Final = limits.KEYS_RESERVED_LOW // 4
 
 # These limits are normally reached while many notices are sent.
 _MAY_BE_FULL: Final = ".*_in_flight"
@@ -220,7 +220,7 @@ INTAKE: Final = Group(
         Alert(
             name="VeltrixKeysRunOut",
             severity=Severity.CRITICAL,
-            expr=f'veltrix_keys_reserved{{service=~"registration|embedded"}} < {_KEYS_LEAST}',
+            expr=f'veltrix_keys_reserved{{service=~"registration|embedded"}} < {_KEYS_MIN}',
             hold="30s",
             summary="The reserve of keys for personal data is not refilled: registration stops without keys.",
             description="{{ $labels.instance }} has {{ $value }} keys left.",
@@ -350,7 +350,7 @@ DECIDING: Final = Group(
 
 
 # Single notices may wait for hours for a full mailbox; that is not an outage.
-_MANY: Final = 20
+_WAITING_MAX: Final = 20
 
 NOTICES: Final = Group(
     "veltrix-notices",
@@ -361,7 +361,7 @@ NOTICES: Final = Group(
             severity=Severity.CRITICAL,
             expr=(
                 "max(veltrix_notice_oldest_pending_seconds) > 600\n"
-                f"and sum(max by (channel) (veltrix_notices_waiting)) > {_MANY}"
+                f"and sum(max by (channel) (veltrix_notices_waiting)) > {_WAITING_MAX}"
             ),
             hold="2m",
             summary="Notices are not sent.",

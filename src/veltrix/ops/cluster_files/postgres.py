@@ -13,7 +13,7 @@ SUPERUSER: Final = "postgres"
 REPLICATION: Final = "replicator"
 SCOPE: Final = "veltrix"
 # Detect lost connections quickly: the system default of two hours would delay a failover.
-_SILENCE: Final = {
+_CONNECTION_TIMEOUTS: Final = {
     "tcp_keepalives_idle": "3",
     "tcp_keepalives_interval": "1",
     "tcp_keepalives_count": "3",
@@ -109,7 +109,7 @@ def shared_settings() -> dict[str, Any]:
             "use_slots": True,
             "parameters": {
                 **parameters(),
-                **_SILENCE,
+                **_CONNECTION_TIMEOUTS,
                 "synchronous_commit": "on",
                 "wal_level": "replica",
                 "hot_standby": "on",

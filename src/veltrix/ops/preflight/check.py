@@ -34,11 +34,11 @@ async def examine(loaded: Loaded, *, processes: int | None = None) -> Verdict:
     config = loaded.config
     findings = [
         *judge_configuration(config),
-        *judge_open_files(config, _open_files(config)),
+        *judge_open_files(config, _open_file_limit(config)),
         *judge_files(loaded),
         *judge_disks(config),
         *judge_backups(config),
-        *await _mail_server(config),
+        *await _check_mail_server(config),
     ]
     if config.clustered:
         findings += await examine_engines(config, processes)
@@ -46,7 +46,7 @@ async def examine(loaded: Loaded, *, processes: int | None = None) -> Verdict:
     return Verdict(tuple(sorted(unique, key=lambda finding: _SEVERITY[finding.level])))
 
 
-def _open_files(config: Config) -> int:
+def _open_file_limit(config: Config) -> int:
     """Return the running platform's open-file limit, or -1 if it is unlimited or unknown.
 
     A service does not inherit this command's limit, so that is used only for a cluster, where no other is
@@ -64,7 +64,7 @@ def _open_files(config: Config) -> int:
         return -1  # `veltrix serve` reports a low limit when it starts
 
 
-async def _mail_server(config: Config) -> list[Finding]:
+async def _check_mail_server(config: Config) -> list[Finding]:
     """Connect to the mail server and log in, as the platform does."""
     if config.notification.channel != "smtp":
         return []
@@ -101,11 +101,11 @@ async def examine_engines(config: Config, processes: int | None) -> list[Finding
                 str(error),
             )
         ]
-    checks = (_kafka(config), _postgres(config, processes), _etcd(config))
+    checks = (_check_kafka(config), _check_postgres(config, processes), _check_etcd(config))
     return [finding for findings in await asyncio.gather(*checks) for finding in findings]
 
 
-async def _kafka(config: Config) -> list[Finding]:
+async def _check_kafka(config: Config) -> list[Finding]:
     from veltrix.adapters.kafka.inspection import inspect_kafka
     from veltrix.app.engines import kafka_settings
     from veltrix.ops.preflight.kafka import judge_kafka
@@ -114,7 +114,7 @@ async def _kafka(config: Config) -> list[Finding]:
     return list(judge_kafka(config, settings, await inspect_kafka(settings, TIMEOUT_S)))
 
 
-async def _postgres(config: Config, processes: int | None) -> list[Finding]:
+async def _check_postgres(config: Config, processes: int | None) -> list[Finding]:
     from veltrix.adapters.postgres.inspection import inspect_servers
     from veltrix.app.engines import AUDIT_ROLE, REGISTRATION_ROLE, postgres_settings
     from veltrix.ops.preflight.postgres import judge_pools, judge_postgres
@@ -133,7 +133,7 @@ async def _postgres(config: Config, processes: int | None) -> list[Finding]:
     return list(findings())
 
 
-async def _etcd(config: Config) -> list[Finding]:
+async def _check_etcd(config: Config) -> list[Finding]:
     from veltrix.adapters.etcd.inspection import inspect_etcd
     from veltrix.app.engines import etcd_settings
     from veltrix.ops.preflight.etcd import judge_etcd, judge_patroni

@@ -29,15 +29,15 @@ FAILOVER_S: Final = 20.0
 SPARE_FILES: Final = 1_000
 
 
-def remote(endpoints: Iterable[str]) -> list[str]:
+def remote_endpoints(endpoints: Iterable[str]) -> list[str]:
     """The "host:port" endpoints that are not on this machine."""
     return [endpoint for endpoint in endpoints if not is_loopback(endpoint.rpartition(":")[0] or endpoint)]
 
 
 def judge_configuration(config: Config) -> Iterator[Finding]:
     """Check all settings."""
-    yield from _web(config)
-    yield from _mail(config)
+    yield from _check_http(config)
+    yield from _check_mail(config)
     if not config.clustered:
         yield advice(
             "single_machine",
@@ -48,10 +48,10 @@ def judge_configuration(config: Config) -> Iterator[Finding]:
         )
         yield from judge_safeguards(config)
         return
-    yield from _in_clear(config)
-    yield from _one_of_each(config)
-    yield from _copies(config)
-    yield from _times(config)
+    yield from _check_transport_security(config)
+    yield from _check_single_addresses(config)
+    yield from _check_replication(config)
+    yield from _check_timeouts(config)
 
 
 def judge_safeguards(config: Config) -> Iterator[Finding]:
@@ -74,7 +74,7 @@ def judge_safeguards(config: Config) -> Iterator[Finding]:
         )
 
 
-def _web(config: Config) -> Iterator[Finding]:
+def _check_http(config: Config) -> Iterator[Finding]:
     http, operations = config.http, config.operations
     url = http.public_url
     secure = url is not None and url.startswith("https://")
@@ -123,7 +123,7 @@ def _web(config: Config) -> Iterator[Finding]:
         )
 
 
-def _mail(config: Config) -> Iterator[Finding]:
+def _check_mail(config: Config) -> Iterator[Finding]:
     smtp = config.smtp
     if config.notification.channel == "spool":
         yield danger(
@@ -160,9 +160,9 @@ def _mail(config: Config) -> Iterator[Finding]:
         )
 
 
-def _in_clear(config: Config) -> Iterator[Finding]:
+def _check_transport_security(config: Config) -> Iterator[Finding]:
     kafka, postgres, etcd = config.kafka, config.postgres, config.etcd
-    if "tls" not in kafka.security and (exposed := remote(kafka.bootstrap_servers)):
+    if "tls" not in kafka.security and (exposed := remote_endpoints(kafka.bootstrap_servers)):
         yield danger(
             "kafka_in_clear",
             "kafka.security",
@@ -170,7 +170,11 @@ def _in_clear(config: Config) -> Iterator[Finding]:
             "commands can be read and changed on the network",
             'add TLS listeners to the brokers, and set it to "sasl+tls" (or "tls" with a certificate)',
         )
-    if "sasl" not in kafka.security and kafka.certificate_file is None and remote(kafka.bootstrap_servers):
+    if (
+        "sasl" not in kafka.security
+        and kafka.certificate_file is None
+        and remote_endpoints(kafka.bootstrap_servers)
+    ):
         yield danger(
             "kafka_nobody",
             "kafka.username, kafka.certificate_file",
@@ -179,7 +183,7 @@ def _in_clear(config: Config) -> Iterator[Finding]:
             'set security = "sasl+tls" with username and password_file, or use a client certificate',
         )
     hosts = [*postgres.hosts, *(postgres.vault_hosts or ())]
-    if postgres.tls != "verify-full" and (exposed := remote(hosts)):
+    if postgres.tls != "verify-full" and (exposed := remote_endpoints(hosts)):
         yield danger(
             "postgres_in_clear",
             "postgres.tls",
@@ -189,7 +193,11 @@ def _in_clear(config: Config) -> Iterator[Finding]:
             else "the server's identity is not verified: a man-in-the-middle attack is possible",
             'set it to "verify-full", with ca_file',
         )
-    if etcd.ca_file is None and etcd.certificate_file is None and (exposed := remote(etcd.endpoints)):
+    if (
+        etcd.ca_file is None
+        and etcd.certificate_file is None
+        and (exposed := remote_endpoints(etcd.endpoints))
+    ):
         yield danger(
             "etcd_in_clear",
             "etcd.ca_file",
@@ -197,7 +205,7 @@ def _in_clear(config: Config) -> Iterator[Finding]:
             "partition ownership can be read and changed on the network",
             "add https listeners to the members, and set ca_file",
         )
-    if etcd.username is None and etcd.certificate_file is None and remote(etcd.endpoints):
+    if etcd.username is None and etcd.certificate_file is None and remote_endpoints(etcd.endpoints):
         yield danger(
             "etcd_nobody",
             "etcd.username, etcd.certificate_file",
@@ -207,7 +215,7 @@ def _in_clear(config: Config) -> Iterator[Finding]:
         )
 
 
-def _one_of_each(config: Config) -> Iterator[Finding]:
+def _check_single_addresses(config: Config) -> Iterator[Finding]:
     vault_hosts = config.postgres.vault_hosts or config.postgres.hosts
     for key, addresses in (
         ("kafka.bootstrap_servers", config.kafka.bootstrap_servers),
@@ -227,7 +235,7 @@ def _one_of_each(config: Config) -> Iterator[Finding]:
             )
 
 
-def _copies(config: Config) -> Iterator[Finding]:
+def _check_replication(config: Config) -> Iterator[Finding]:
     kafka = config.kafka
     if kafka.replication < 3:
         yield danger(
@@ -255,7 +263,7 @@ def _copies(config: Config) -> Iterator[Finding]:
         )
 
 
-def _times(config: Config) -> Iterator[Finding]:
+def _check_timeouts(config: Config) -> Iterator[Finding]:
     kafka, postgres, etcd = config.kafka, config.postgres, config.etcd
     if kafka.delivery_timeout_s < LEADER_ELECTION_S:
         yield advice(
@@ -369,9 +377,9 @@ def judge_disks(config: Config) -> Iterator[Finding]:
             )
 
 
-_OTHERS: Final = stat.S_IRWXG | stat.S_IRWXO
-_WITH_KEYS: Final = ("kafka", "postgres", "etcd")
-_WITH_PASSWORDS: Final = ("smtp", "openid", *_WITH_KEYS)
+_GROUP_AND_OTHER_BITS: Final = stat.S_IRWXG | stat.S_IRWXO
+_SECTIONS_WITH_KEYS: Final = ("kafka", "postgres", "etcd")
+_SECTIONS_WITH_PASSWORDS: Final = ("smtp", "openid", *_SECTIONS_WITH_KEYS)
 
 
 def judge_files(loaded: Loaded) -> Iterator[Finding]:
@@ -382,7 +390,9 @@ def judge_files(loaded: Loaded) -> Iterator[Finding]:
             mode = stat.S_IMODE(path.stat().st_mode)
         except OSError:
             continue  # reported by the code that needs the file
-        if mode & _OTHERS and not _of_service(path, mode, config.data.directory):
+        if mode & _GROUP_AND_OTHER_BITS and not _is_shared_only_with_service(
+            path, mode, config.data.directory
+        ):
             safe_mode = "700" if path.is_dir() else "600"
             yield danger(
                 "readable_secret",
@@ -393,7 +403,7 @@ def judge_files(loaded: Loaded) -> Iterator[Finding]:
             )
 
 
-def _of_service(path: Path, mode: int, data: Path) -> bool:
+def _is_shared_only_with_service(path: Path, mode: int, data: Path) -> bool:
     """Whether the file belongs to root, and only the service's group may also read it."""
     try:
         file_stat, data_stat = path.stat(), data.stat()
@@ -409,14 +419,14 @@ def _of_service(path: Path, mode: int, data: Path) -> bool:
 def _secret_files(loaded: Loaded) -> Iterator[tuple[Path, str]]:
     config = loaded.config
     configured = [key for key in _secret_keys(config) if loaded.origins[key].source is Source.FILE]
-    inline_secrets = [key for key in configured if not _by_file(config, key)]
+    inline_secrets = [key for key in configured if not _has_password_file(config, key)]
     if loaded.file is not None and inline_secrets:
         yield loaded.file, f"contains {', '.join(inline_secrets)}"
-    for section in _WITH_PASSWORDS:
+    for section in _SECTIONS_WITH_PASSWORDS:
         path = getattr(config, section).password_file
         if path is not None:
             yield path, f"{section}.password_file"
-    for section in _WITH_KEYS:
+    for section in _SECTIONS_WITH_KEYS:
         path = getattr(config, section).key_file
         if path is not None:
             yield path, f"{section}.key_file"
@@ -433,6 +443,6 @@ def _secret_keys(config: Config) -> Iterator[str]:
                 yield key
 
 
-def _by_file(config: Config, key: str) -> bool:
+def _has_password_file(config: Config, key: str) -> bool:
     """Whether a password was read from its own file."""
     return getattr(getattr(config, key.partition(".")[0]), "password_file", None) is not None

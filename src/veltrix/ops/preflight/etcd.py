@@ -11,15 +11,15 @@ from urllib.parse import urlsplit
 from veltrix.adapters.etcd.inspection import Inspection, Server
 from veltrix.config import Config
 from veltrix.ops.findings import Finding, advice, danger, judge_clock, unknown
-from veltrix.ops.preflight.configuration import remote
+from veltrix.ops.preflight.configuration import remote_endpoints
 
-TESTED: Final = (3, 4)
+MIN_VERSION: Final = (3, 4)
 
 
 def judge_etcd(config: Config, inspection: Inspection) -> Iterator[Finding]:
     """Check etcd's members."""
     for server in inspection.servers:
-        yield from _server(server)
+        yield from _check_server(server)
     if inspection.error:
         yield unknown(
             "etcd_unreachable",
@@ -29,7 +29,7 @@ def judge_etcd(config: Config, inspection: Inspection) -> Iterator[Finding]:
             "start it, or correct etcd.endpoints and the login; then check again",
         )
         return
-    yield from _members(inspection)
+    yield from _check_members(inspection)
     if inspection.least_lease_s is not None and inspection.least_lease_s > config.etcd.lease_ttl_s:
         yield danger(
             "lease_ttl",
@@ -40,7 +40,7 @@ def judge_etcd(config: Config, inspection: Inspection) -> Iterator[Finding]:
         )
 
 
-def _server(server: Server) -> Iterator[Finding]:
+def _check_server(server: Server) -> Iterator[Finding]:
     name = f"etcd's member at {server.address}"
     if server.error:
         yield danger(
@@ -59,7 +59,7 @@ def _server(server: Server) -> Iterator[Finding]:
             "its alarms cannot be checked; etcd restricts its status from 3.6 on",
             "look at them as root (etcdctl alarm list)",
         )
-    elif _version(server.version) < TESTED:
+    elif _parse_version(server.version) < MIN_VERSION:
         yield danger(
             "etcd_version", name, server.version, "Veltrix supports etcd 3.4 and newer", "upgrade it"
         )
@@ -75,7 +75,7 @@ def _server(server: Server) -> Iterator[Finding]:
         yield from judge_clock(name, server.clock_ahead_s, 0.0)
 
 
-def _version(text: str) -> tuple[int, int]:
+def _parse_version(text: str) -> tuple[int, int]:
     major, _, rest = text.partition(".")
     try:
         return int(major), int(rest.partition(".")[0])
@@ -83,7 +83,7 @@ def _version(text: str) -> tuple[int, int]:
         return (0, 0)
 
 
-def _members(inspection: Inspection) -> Iterator[Finding]:
+def _check_members(inspection: Inspection) -> Iterator[Finding]:
     voting = [member for member in inspection.members if not member.learner]
     if len(voting) < 3:
         yield danger(
@@ -105,7 +105,7 @@ def _members(inspection: Inspection) -> Iterator[Finding]:
         url
         for member in inspection.members
         for url in (*member.client_urls, *member.peer_urls)
-        if url.startswith("http://") and remote([urlsplit(url).netloc])
+        if url.startswith("http://") and remote_endpoints([urlsplit(url).netloc])
     ]
     if unencrypted:
         yield danger(
@@ -117,7 +117,7 @@ def _members(inspection: Inspection) -> Iterator[Finding]:
         )
 
 
-PATRONI_TESTED: Final = 4
+PATRONI_MIN_VERSION: Final = 4
 TTL_MAX_S: Final = 30
 RESTART_MAX_S: Final = 10
 _EDIT: Final = "patronictl edit-config"
@@ -160,12 +160,12 @@ def judge_patroni(config: Config, inspection: Inspection) -> Iterator[Finding]:
     for hosts in dict.fromkeys((config.postgres.hosts, config.postgres.vault_hosts)):
         patroni = patroni_of(inspection, hosts)
         if patroni is not None:
-            yield from _patroni_mode(patroni)
-            yield from _patroni_times(config, patroni)
-            yield from _patroni_members(patroni)
+            yield from _check_patroni_mode(patroni)
+            yield from _check_patroni_timeouts(config, patroni)
+            yield from _check_patroni_members(patroni)
 
 
-def _patroni_mode(patroni: Patroni) -> Iterator[Finding]:
+def _check_patroni_mode(patroni: Patroni) -> Iterator[Finding]:
     settings, name = patroni.settings, f"of Patroni's {patroni.scope}"
     mode = str(settings.get("synchronous_mode", False)).lower()
     if mode in ("false", "off"):
@@ -194,7 +194,7 @@ def _patroni_mode(patroni: Patroni) -> Iterator[Finding]:
         )
 
 
-def _patroni_times(config: Config, patroni: Patroni) -> Iterator[Finding]:
+def _check_patroni_timeouts(config: Config, patroni: Patroni) -> Iterator[Finding]:
     settings, name = patroni.settings, f"of Patroni's {patroni.scope}"
     ttl_s = float(settings.get("ttl", 30))
     loop_s, retry_s = float(settings.get("loop_wait", 10)), float(settings.get("retry_timeout", 10))
@@ -233,16 +233,17 @@ def _patroni_times(config: Config, patroni: Patroni) -> Iterator[Finding]:
         )
 
 
-def _patroni_members(patroni: Patroni) -> Iterator[Finding]:
+def _check_patroni_members(patroni: Patroni) -> Iterator[Finding]:
     for name, member in patroni.members.items():
         version = str(member.get("version", ""))
         major = version.partition(".")[0]
-        if major.isdecimal() and int(major) < PATRONI_TESTED:
+        if major.isdecimal() and int(major) < PATRONI_MIN_VERSION:
             yield danger(
                 "patroni_version",
                 f"Patroni of {name}",
                 version,
-                f"Veltrix needs synchronous_mode: quorum, which Patroni has since version {PATRONI_TESTED}",
+                "Veltrix needs synchronous_mode: quorum, which Patroni has since version "
+                f"{PATRONI_MIN_VERSION}",
                 "upgrade it",
             )
     if len(patroni.members) < 3:

@@ -10,14 +10,14 @@ from veltrix.adapters.kafka.settings import KafkaSettings
 from veltrix.adapters.kafka.topics import Topic, unsafe_settings, wanted_settings
 from veltrix.config import Config
 from veltrix.ops.findings import Finding, advice, danger, unknown
-from veltrix.ops.preflight.configuration import remote
+from veltrix.ops.preflight.configuration import remote_endpoints
 
-BROKERS: Final = 3
+MIN_BROKERS: Final = 3
 SESSION_MAX_MS: Final = 6_000
 PREPARE: Final = "run veltrix cluster prepare"
 LOST_LOG: Final = "stop all services, then run veltrix cluster prepare and veltrix restore --new-log"
 
-_SETTINGS: Final = {
+_SETTING_RISKS: Final = {
     "unclean.leader.election.enable": (
         "unclean_election",
         "a broker without the newest records can become leader: acknowledged commands are lost, and offsets "
@@ -58,20 +58,20 @@ def judge_kafka(config: Config, settings: KafkaSettings, cluster: Cluster) -> It
             "and the login",
         )
         return
-    yield from _brokers(cluster)
+    yield from _check_broker_count(cluster)
     for node in cluster.nodes:
-        yield from _node(config, node)
+        yield from _check_broker(config, node)
     topics = cluster.topics
     wanted = wanted_settings(settings, config.kafka.min_insync)
     for topic in (topics.commands, topics.facts, topics.replies):
-        yield from _topic(config, topic, wanted[topic.name], log=topic is topics.commands)
-    yield from _counts(config, topics.commands, topics.facts, topics.replies)
+        yield from _check_topic(config, topic, wanted[topic.name], log=topic is topics.commands)
+    yield from _check_partition_counts(config, topics.commands, topics.facts, topics.replies)
 
 
-def _brokers(cluster: Cluster) -> Iterator[Finding]:
+def _check_broker_count(cluster: Cluster) -> Iterator[Finding]:
     assert cluster.topics is not None
     count = len(cluster.topics.brokers)
-    if count < BROKERS:
+    if count < MIN_BROKERS:
         yield danger(
             "kafka_brokers",
             "brokers of Kafka",
@@ -81,7 +81,7 @@ def _brokers(cluster: Cluster) -> Iterator[Finding]:
         )
 
 
-def _node(config: Config, node: Node) -> Iterator[Finding]:
+def _check_broker(config: Config, node: Node) -> Iterator[Finding]:
     name = f"broker {node.id} ({node.address})"
     if not node.settings:
         yield unknown(
@@ -114,7 +114,7 @@ def _node(config: Config, node: Node) -> Iterator[Finding]:
             "unclean_election",
             f"unclean.leader.election.enable of {name}",
             "true",
-            _SETTINGS["unclean.leader.election.enable"][1],
+            _SETTING_RISKS["unclean.leader.election.enable"][1],
             "set it to false",
         )
     if int(settings.get("min.insync.replicas", "1")) < min(2, config.kafka.min_insync):
@@ -125,11 +125,11 @@ def _node(config: Config, node: Node) -> Iterator[Finding]:
             "a topic that is created without Veltrix gets this value and loses records if one broker fails",
             "set it to 2 on all brokers; the topics of Veltrix have their own value",
         )
-    yield from _failure_detection(config, node, name)
-    yield from _access(node, name)
+    yield from _check_failure_detection(config, node, name)
+    yield from _check_access(node, name)
 
 
-def _failure_detection(config: Config, node: Node, name: str) -> Iterator[Finding]:
+def _check_failure_detection(config: Config, node: Node, name: str) -> Iterator[Finding]:
     """Check how soon Kafka detects a lost broker."""
     session_ms = int(node.settings.get("broker.session.timeout.ms", "9000"))
     if session_ms > SESSION_MAX_MS:
@@ -150,7 +150,7 @@ def _failure_detection(config: Config, node: Node, name: str) -> Iterator[Findin
         )
 
 
-def _access(node: Node, name: str) -> Iterator[Finding]:
+def _check_access(node: Node, name: str) -> Iterator[Finding]:
     """Check for unencrypted listeners and missing authorization."""
     settings = node.settings
     protocols = dict(
@@ -162,7 +162,7 @@ def _access(node: Node, name: str) -> Iterator[Finding]:
     for listener in settings.get("listeners", "").split(","):
         protocol, _, address = listener.partition("://")
         if "SSL" not in protocols.get(protocol, protocol).replace("SASL_SSL", "SSL") and (
-            remote([address]) or address.startswith(":")
+            remote_endpoints([address]) or address.startswith(":")
         ):
             unencrypted.append(listener)
     if unencrypted:
@@ -173,7 +173,7 @@ def _access(node: Node, name: str) -> Iterator[Finding]:
             "commands can be read on the network",
             "use TLS (SSL or SASL_SSL), also for controllers, or listen on loopback only",
         )
-    if not settings.get("authorizer.class.name") and remote([node.address]):
+    if not settings.get("authorizer.class.name") and remote_endpoints([node.address]):
         yield danger(
             "kafka_authorizer",
             f"authorizer.class.name of {name}",
@@ -183,7 +183,7 @@ def _access(node: Node, name: str) -> Iterator[Finding]:
         )
 
 
-def _topic(config: Config, topic: Topic, wanted: dict[str, str], *, log: bool) -> Iterator[Finding]:
+def _check_topic(config: Config, topic: Topic, wanted: dict[str, str], *, log: bool) -> Iterator[Finding]:
     if not topic.exists:
         yield danger(
             "topic_missing",
@@ -224,11 +224,13 @@ def _topic(config: Config, topic: Topic, wanted: dict[str, str], *, log: bool) -
         )
     for setting, value in unsafe_settings(topic, wanted).items():
         present = topic.settings.get(setting)
-        code, reason = _SETTINGS[setting]
+        code, reason = _SETTING_RISKS[setting]
         yield danger(code, f"{setting} of {topic.name}", f"{present}; should be {value}", reason, PREPARE)
 
 
-def _counts(config: Config, commands: Topic, facts: Topic, replies: Topic) -> Iterator[Finding]:
+def _check_partition_counts(
+    config: Config, commands: Topic, facts: Topic, replies: Topic
+) -> Iterator[Finding]:
     wanted = (
         (commands, config.log.partitions),
         (facts, config.log.partitions),

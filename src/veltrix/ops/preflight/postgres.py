@@ -12,7 +12,7 @@ from veltrix.config import Config
 from veltrix.config.model import is_loopback
 from veltrix.ops.findings import Finding, advice, danger, judge_clock, unknown
 
-TESTED: Final = 15
+MIN_VERSION: Final = 15
 KEEPALIVE_MAX_S: Final = 60
 SENDER_MAX_MS: Final = 10_000
 _WEAK_COMMITS: Final = {
@@ -42,7 +42,7 @@ def judge_postgres(
                 "run veltrix cluster prepare",
             )
         else:
-            yield from _server(server)
+            yield from _check_server(server)
     primaries = [server for server in servers if server.primary and not server.error]
     if not primaries:
         yield unknown(
@@ -70,20 +70,20 @@ def judge_postgres(
                 "run veltrix cluster prepare",
             )
         if not judged_already:
-            yield from _replication(server, len(servers), database)
-            yield from _statement_timeouts(server)
-        yield from _roles(server, database)
+            yield from _check_replication(server, len(servers), database)
+            yield from _check_statement_timeouts(server)
+        yield from _check_roles(server, database)
 
 
-def _server(server: Server) -> Iterator[Finding]:
+def _check_server(server: Server) -> Iterator[Finding]:
     """Check settings that matter on primaries and standbys."""
     name = f"PostgreSQL at {server.address}"
-    if server.version < TESTED:
+    if server.version < MIN_VERSION:
         yield danger(
             "postgres_version",
             name,
             server.version,
-            f"Veltrix supports PostgreSQL {TESTED} and newer",
+            f"Veltrix supports PostgreSQL {MIN_VERSION} and newer",
             "upgrade",
         )
     for setting in ("fsync", "full_page_writes"):
@@ -111,7 +111,7 @@ def _server(server: Server) -> Iterator[Finding]:
             "a stolen password hash is enough to log in",
             "set it to scram-sha-256, and set all passwords again",
         )
-    yield from _timeouts(server, name)
+    yield from _check_timeouts(server, name)
     for rule in server.weak_rules or ():
         yield danger(
             "postgres_weak_login",
@@ -123,7 +123,7 @@ def _server(server: Server) -> Iterator[Finding]:
     yield from judge_clock(name, server.clock_ahead_s, server.clock_slack_s)
 
 
-def _timeouts(server: Server, name: str) -> Iterator[Finding]:
+def _check_timeouts(server: Server, name: str) -> Iterator[Finding]:
     """Check how soon a lost client or standby is noticed."""
     idle_s = server.number("tcp_keepalives_idle")
     if idle_s == 0 or idle_s > KEEPALIVE_MAX_S:
@@ -145,7 +145,7 @@ def _timeouts(server: Server, name: str) -> Iterator[Finding]:
         )
 
 
-def _replication(server: Server, hosts: int, database: str) -> Iterator[Finding]:
+def _check_replication(server: Server, hosts: int, database: str) -> Iterator[Finding]:
     name = f"the primary {server.address} ({database})"
     names = server.settings.get("synchronous_standby_names", "")
     if hosts < 2 and not server.standbys:
@@ -173,7 +173,7 @@ def _replication(server: Server, hosts: int, database: str) -> Iterator[Finding]
             "synchronous_mode: quorum and synchronous_mode_strict: true in Patroni (patronictl edit-config)",
         )
     else:
-        yield from _synchronous(server, names, name)
+        yield from _check_synchronous_standbys(server, names, name)
     for role, level in _commit_levels(server):
         if level in _WEAK_COMMITS:
             yield danger(
@@ -185,7 +185,7 @@ def _replication(server: Server, hosts: int, database: str) -> Iterator[Finding]
             )
 
 
-def _synchronous(server: Server, names: str, name: str) -> Iterator[Finding]:
+def _check_synchronous_standbys(server: Server, names: str, name: str) -> Iterator[Finding]:
     """Compare the required number of synchronous standbys with those connected."""
     match = re.fullmatch(r"\s*(?:(?:ANY|FIRST)?\s*(\d+)\s*\((.*)\)|(.*))\s*", names, re.IGNORECASE)
     assert match is not None, "the last alternative matches everything"
@@ -219,7 +219,7 @@ def _commit_levels(server: Server) -> Iterator[tuple[str, str]]:
             yield role, override
 
 
-def _roles(server: Server, database: str) -> Iterator[Finding]:
+def _check_roles(server: Server, database: str) -> Iterator[Finding]:
     role = server.role
     if role.superuser or role.owns or role.powers:
         power = "superuser" if role.superuser else "owner" if role.owns else ", ".join(role.powers)
@@ -241,7 +241,7 @@ def _roles(server: Server, database: str) -> Iterator[Finding]:
         )
 
 
-def _statement_timeouts(server: Server) -> Iterator[Finding]:
+def _check_statement_timeouts(server: Server) -> Iterator[Finding]:
     """Check for roles without a statement timeout."""
     default = server.settings.get("statement_timeout", "0")
     unlimited = [

@@ -15,7 +15,7 @@ from veltrix.app.problems.cluster_backup import backup_checks
 from veltrix.app.problems.destinations import alert_destinations
 from veltrix.app.problems.monitor import Checks
 from veltrix.app.problems.services import check_mail
-from veltrix.app.problems.storage import StorageChecks, replica_evidence
+from veltrix.app.problems.storage import StorageChecks, describe_replica
 from veltrix.app.service_settings import mail_budget_of
 from veltrix.config import Config
 from veltrix.config.trial import is_trial
@@ -23,7 +23,7 @@ from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
 from veltrix.ops.findings import CheckResult, failed, of_findings, ok, skipped, warning
 from veltrix.ops.preflight.configuration import judge_safeguards
-from veltrix.ops.stores import opened_paths
+from veltrix.ops.stores import opened_trace_stores
 from veltrix.ports.errors import PortError
 
 _PASSED: Final = {ProblemKind.DATABASE: "all pages were read, and their structure is intact"}
@@ -37,7 +37,7 @@ async def examine_problems(config: Config) -> list[CheckResult]:
             reason = "it uses no mail server, payment provider, replica or alerts"
             return [*results, skipped("trial copy", reason, "check these on the live server")]
         if config.replica.url and all(result.name != ProblemKind.REPLICA for result in results):
-            results.append(_replica_without_problem(config))
+            results.append(_check_replica_status(config))
         return results + of_findings(judge_safeguards(config))
     from veltrix.adapters.postgres import PostgresTables
     from veltrix.app.engines import command_pool
@@ -46,15 +46,15 @@ async def examine_problems(config: Config) -> list[CheckResult]:
         return await _examine(config, backup_checks(config, PostgresTables(ledger), PostgresTables(vault)))
 
 
-def _replica_without_problem(config: Config) -> CheckResult:
+def _check_replica_status(config: Config) -> CheckResult:
     """Check the replica's status. Any error fails the check, whereas an alert waits for replica lag."""
     status = Status.load(config.data.directory)
     if status is None or config.replica.url not in status.urls:
         return failed(ProblemKind.REPLICA, "replica.url is not in use yet", "restart Veltrix")
     if status.error:
         remedy = "check the storage in replica.url, its credentials, and the network to it"
-        return failed(ProblemKind.REPLICA, f"{replica_evidence(status)} ({status.error})", remedy)
-    return ok(ProblemKind.REPLICA, replica_evidence(status))
+        return failed(ProblemKind.REPLICA, f"{describe_replica(status)} ({status.error})", remedy)
+    return ok(ProblemKind.REPLICA, describe_replica(status))
 
 
 async def _examine(config: Config, storage: Checks) -> list[CheckResult]:
@@ -75,7 +75,7 @@ async def _examine(config: Config, storage: Checks) -> list[CheckResult]:
 
 
 async def _check_mail(config: Config) -> AsyncIterator[Diagnosis]:
-    async with opened_paths(config) as (_, _, deliveries, _):
+    async with opened_trace_stores(config) as (_, _, deliveries, _):
         async for problem in check_mail(deliveries, SystemClock(), mail_budget_of(config)):
             yield problem
 

@@ -51,7 +51,7 @@ def download(data: DataDirectory, replica: Replica, at: str, key: bytes, step: S
             latest = (staging / LOG).rename(staging / "latest.db")
             litestream = _download_earlier_log(replica, sessions, at, staging)
             state = replace(state, erasures=later_erasures(staging / LOG, latest))
-        _download_others(litestream, staging, step)
+        _download_other_databases(litestream, staging, step)
         _refuse_damaged(data, staging)
         if master_key_mark(staging / VAULT) != derive(key, "mark"):
             raise Mismatch("this is not the master key of the replica; give the key that was saved with it")
@@ -149,7 +149,7 @@ def _manifest(staging: Path) -> Manifest:
     return manifest
 
 
-def _download_others(litestream: Litestream, staging: Path, step: Step) -> None:
+def _download_other_databases(litestream: Litestream, staging: Path, step: Step) -> None:
     """Download the other databases at the transactions listed in the log's manifest.
 
     If compaction has merged that transaction away, the vault uses the next state, because it needs the keys

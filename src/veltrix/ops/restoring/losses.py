@@ -38,7 +38,7 @@ async def unreadable_data(config: Config) -> list[OpenItem]:
     ]
 
 
-async def name_lost_period(report: RestoreReport, repeat: tuple[str, ...], session: RestoreSession) -> None:
+async def report_lost_period(report: RestoreReport, repeat: tuple[str, ...], session: RestoreSession) -> None:
     if restore := await session.base.stores.restores.last():
         since, until = format_timestamp(restore.backup_ms), format_timestamp(restore.restored_ms)
         report.lost_period = LostPeriod(since, until, repeat)

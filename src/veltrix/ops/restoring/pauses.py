@@ -22,8 +22,8 @@ from veltrix.records.restores import Pause, RestoreStore
 if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
 
-_RESUME: Final = "The organizer resumes each under Needs you in the console."
-_SAID: Final = {
+_RESUME_REMEDY: Final = "The organizer resumes each under Needs you in the console."
+_MESSAGES: Final = {
     Pause.SALES: "sales are paused",
     Pause.DRAW: "the draw waits, because it may have run already",
 }
@@ -42,7 +42,7 @@ async def pause_events(session: RestoreSession, *, all_sales: bool) -> None:
         pages = event_pages(queries, organizer, limits.PAGE_MAX_ROWS)
         events = [view.event async for page in pages for view in page]
         try:
-            affected = await _with_unknown_payments(base.stores.unaccounted, organizer, events)
+            affected = await _events_with_unknown_payments(base.stores.unaccounted, organizer, events)
         except DecryptionError:  # the master key was lost, and `open_items` reports it
             affected = set()
         for event in events:
@@ -54,7 +54,7 @@ async def pause_events(session: RestoreSession, *, all_sales: bool) -> None:
                 await submit(base, event, CloseEvent(), "pause", restore)
 
 
-async def _with_unknown_payments(
+async def _events_with_unknown_payments(
     store: UnaccountedStore, organizer: str, events: Sequence[Event]
 ) -> set[str]:
     if not all(record.value.is_complete for record in await store.comparisons.load_all(organizer)):
@@ -72,7 +72,7 @@ async def paused_events(stores: ReadOnlyStores) -> list[OpenItem]:
     if await restores.last() is None:
         return []
     return [
-        event_item(pause.value, event, _SAID[pause], _RESUME)
+        event_item(pause.value, event, _MESSAGES[pause], _RESUME_REMEDY)
         for organizer in await stores.queries.organizers(limits.ORGANIZERS_CHECKED_MAX)
         for event, pause in await restores.paused(stores.queries, organizer)
     ]

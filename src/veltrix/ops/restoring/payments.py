@@ -37,7 +37,7 @@ _REMEDIES: Final = {
     UnaccountedKind.REFUNDED_TICKET: f"the organizer cancels each ticket, or marks it handled on {_PAGE}",
     UnaccountedKind.EXCESS_REFUND: f"the organizer asks for the money back, and marks it handled on {_PAGE}",
 }
-_SAID: Final = {
+_MESSAGES: Final = {
     UnaccountedKind.UNKNOWN_PAYMENT: "paid {amount}, which is recorded with no registration",
     UnaccountedKind.REFUNDED_TICKET: "was refunded {amount} for a ticket that is still valid",
     UnaccountedKind.EXCESS_REFUND: "was refunded {amount} more than was left of the payment",
@@ -92,7 +92,7 @@ async def unaccounted_payments(stores: ReadOnlyStores) -> list[OpenItem]:
     for records in await store.unsettled(None):
         item = await describe(stores.queries, stores.vault, payments, records)
         organizer, details = records[0].document.organizer, msgspec.to_builtins(item)
-        items.append(OpenItem(item.kind, organizer, _said(item), _REMEDIES[item.kind], details))
+        items.append(OpenItem(item.kind, organizer, _format_item(item), _REMEDIES[item.kind], details))
     return items
 
 
@@ -105,8 +105,8 @@ def _comparison_item(record: Record[Comparison]) -> OpenItem:
     return OpenItem("not_compared", record.document.organizer, message, _COMPARED_LATER, details)
 
 
-def _said(item: UnaccountedOut) -> str:
+def _format_item(item: UnaccountedOut) -> str:
     person = " ".join(filter(None, (item.name, item.email and f"<{item.email}>"))) or "Somebody"
-    message = _SAID[item.kind].format(amount=amount(item.amount_minor, item.currency, "en"))
+    message = _MESSAGES[item.kind].format(amount=amount(item.amount_minor, item.currency, "en"))
     details = filter(None, (item.provider_id, item.at, item.title, item.registration))
     return printable(f"{person} {message} ({', '.join(details)})")

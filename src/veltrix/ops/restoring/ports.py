@@ -10,7 +10,7 @@ from veltrix.adapters.memory import MemoryFeed
 from veltrix.adapters.sql.journal import SqlJournal
 from veltrix.adapters.sqlite import JournalFile
 from veltrix.adapters.system import SystemClock, SystemEntropy
-from veltrix.app.notification_ports import opened_notification_ports
+from veltrix.app.notification_ports import open_notification_ports
 from veltrix.app.service_settings import payment_providers_of
 from veltrix.commands.settings import Settings
 from veltrix.config import Config
@@ -42,12 +42,12 @@ async def opened_session(
         journal: JournalStore
         if config.clustered:
             from veltrix.adapters.postgres import PostgresLedger, PostgresTables, PostgresVault
-            from veltrix.app.engines import REGISTRATION_ROLE, opened_postgres
+            from veltrix.app.engines import REGISTRATION_ROLE, open_postgres
 
             login = config, "veltrix-restore", REGISTRATION_ROLE, stack
-            postgres = await opened_postgres(*login)
+            postgres = await open_postgres(*login)
             queries, journal = PostgresLedger(postgres), SqlJournal(PostgresTables(postgres))
-            vault = PostgresVault(await opened_postgres(*login, vault=True))
+            vault = PostgresVault(await open_postgres(*login, vault=True))
         else:
             journal = SqlJournal(await JournalFile.open(config.data.directory / "journal.db"))
             stack.push_async_callback(journal.close)
@@ -73,7 +73,7 @@ async def opened_session(
             meters=NoMeters(),
             tracer=OFF,
             payment_providers=providers,
-            notification=await stack.enter_async_context(opened_notification_ports(config)),
+            notification=await stack.enter_async_context(open_notification_ports(config)),
             console=None,
             people=None,
         )

@@ -21,7 +21,7 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import find_payment_references
 from veltrix.domain.notices import has_days_to_pay
 from veltrix.domain.orders.registration import SEATED, PaymentState, Registration
-from veltrix.domain.rules.restores import seats_to_skip
+from veltrix.domain.rules.restores import ticket_numbers_to_skip
 from veltrix.domain.rules_versions import Since
 from veltrix.formatting.formats import local_day
 from veltrix.jobs.system_commands import named_command_id
@@ -46,13 +46,15 @@ if TYPE_CHECKING:
     from veltrix.server.wiring.foundation import Foundation
 
 _CONCURRENT: Final = 50
-_UNPIN: Final = (
+_UNPIN_REMEDY: Final = (
     f"Remove the pin of processing.rules_version (rules {Since.RESTORE_PRECAUTIONS} are needed), and run "
     "veltrix restore again before the start. Otherwise corrections of invoices, links, ticket codes and "
     "payment references may repeat those given since the backup."
 )
-_CONFIRM: Final = "The organizer says under Needs you whether they were sent. Until then, no file has them."
-_DECIDE: Final = "The organizer decides about each on Finances in the console."
+_CONFIRM_REMEDY: Final = (
+    "The organizer says under Needs you whether they were sent. Until then, no file has them."
+)
+_DECIDE_REMEDY: Final = "The organizer decides about each on Finances in the console."
 
 
 async def run(session: RestoreSession) -> None:
@@ -69,12 +71,12 @@ async def take_precautions(base: Foundation, rules_version: int) -> None:
     if rules_version >= Since.RESTORE_PRECAUTIONS:
         await asyncio.gather(
             *(
-                _adopt(base, partition, rules_version)
+                _adopt_rules(base, partition, rules_version)
                 for partition in range(base.ports.log.identity.partitions)
             )
         )
     async for views in event_batches(base.ports.queries):
-        await asyncio.gather(*(_mark(base, view, restore) for view in views))
+        await asyncio.gather(*(_mark_restored(base, view, restore) for view in views))
         for view in views:
             await _extend_holds(base, view.event, restore)
 
@@ -107,7 +109,9 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
             event = view.event
             events_by_organizer.setdefault(event.organizer, []).append(event.id)
             if event.created_ms < restore.restored_ms != view.counters.restored_ms:
-                items.append(event_item("repeated_numbers", event, "numbers may be given twice", _UNPIN))
+                items.append(
+                    event_item("repeated_numbers", event, "numbers may be given twice", _UNPIN_REMEDY)
+                )
             count = await _count_awaited(queries, event, restore)
             if count and not await restores.has_statement(event, restore):
                 message = f"{count} registration(s) wait for a bank transfer that may have arrived"
@@ -116,7 +120,7 @@ async def open_items(stores: ReadOnlyStores) -> list[OpenItem]:
             counted_orders |= orders
             if count := len(orders):
                 message = f"{count} refund(s) by bank transfer may have been sent"
-                items.append(event_item("bank_refunds", event, message, _CONFIRM, registrations=count))
+                items.append(event_item("bank_refunds", event, message, _CONFIRM_REMEDY, registrations=count))
     return await _unclear_transfers(stores, restore, events_by_organizer) + items
 
 
@@ -162,7 +166,9 @@ async def _unclear_transfers(
         )
         if count:
             message = f"{count} bank transfer(s) are unclear"
-            items.append(OpenItem("unclear_transfers", organizer, message, _DECIDE, {"transfers": count}))
+            items.append(
+                OpenItem("unclear_transfers", organizer, message, _DECIDE_REMEDY, {"transfers": count})
+            )
     return items
 
 
@@ -183,7 +189,7 @@ async def _save_restore(base: Foundation) -> Restore:
     return restore
 
 
-async def _adopt(base: Foundation, partition: int, version: int) -> None:
+async def _adopt_rules(base: Foundation, partition: int, version: int) -> None:
     gateway, now_ms = base.submitter.gateway, base.ports.clock.now_ms()
     if not await gateway.has_rules(partition, version):
         identity = command_id(["", "adopt", "", "restore", f"{partition}/{now_ms}"])
@@ -192,10 +198,10 @@ async def _adopt(base: Foundation, partition: int, version: int) -> None:
         await gateway.require_rules(partition, version)
 
 
-async def _mark(base: Foundation, view: EventView, restore: Restore) -> None:
+async def _mark_restored(base: Foundation, view: EventView, restore: Restore) -> None:
     if await base.submitter.gateway.has_rules(view.partition, Since.RESTORE_PRECAUTIONS):
         since_ms = max(view.event.created_ms, view.counters.restored_ms)
-        skip_seats = seats_to_skip(since_ms, restore.restored_ms, view.counters.seats_skipped)
+        skip_seats = ticket_numbers_to_skip(since_ms, restore.restored_ms, view.counters.seats_skipped)
         await submit(base, view.event, MarkRestored(restore.restored_ms, skip_seats), "", restore)
 
 

@@ -26,12 +26,12 @@ from veltrix.ops.backup import (
     copy_file,
     copy_uploads,
     in_order,
-    remember,
+    record_latest_backup,
 )
 from veltrix.ports.errors import Mismatch, Unavailable
 
 
-class _About(msgspec.Struct):
+class _BackupManifest(msgspec.Struct):
     """The content of `backup.json`. Version 0.1.0 did not list the files with their sizes."""
 
     files: dict[str, int] = msgspec.field(default_factory=lambda: {"log.db": 0})
@@ -41,34 +41,34 @@ class _About(msgspec.Struct):
 class _Backup:
     """The directories of a backup and of its keys."""
 
-    place: Path
+    directory: Path
     keys: Path
 
     @property
     def state(self) -> Restoring:
         """The marker that identifies this backup in the data directory."""
-        return Restoring(str(self.place), "" if self.keys == self.place else str(self.keys))
+        return Restoring(str(self.directory), "" if self.keys == self.directory else str(self.keys))
 
     def check(self) -> None:
         """Raise `Mismatch` unless the backup is complete."""
-        if not self.place.is_dir():
+        if not self.directory.is_dir():
             raise Mismatch(
-                f"there is no backup {self.place}; check the path, and whether its disk is mounted"
+                f"there is no backup {self.directory}; check the path, and whether its disk is mounted"
             )
-        finished = self.place / FINISHED
-        if self.place.name.endswith(INCOMPLETE) or not finished.is_file():
-            nested = sorted(manifest.parent.name for manifest in self.place.glob(f"*/{FINISHED}"))
+        finished = self.directory / FINISHED
+        if self.directory.name.endswith(INCOMPLETE) or not finished.is_file():
+            nested = sorted(manifest.parent.name for manifest in self.directory.glob(f"*/{FINISHED}"))
             choice = f"choose one of those in it, such as {nested[-1]}" if nested else "choose another"
-            raise Mismatch(f"{self.place} is not a complete backup: it has no {FINISHED}; {choice}")
+            raise Mismatch(f"{self.directory} is not a complete backup: it has no {FINISHED}; {choice}")
         try:
-            sizes = msgspec.json.decode(finished.read_bytes(), type=_About).files
+            sizes = msgspec.json.decode(finished.read_bytes(), type=_BackupManifest).files
         except msgspec.DecodeError:
             raise Mismatch(f"{finished} is damaged; choose another backup") from None
         for name in (VAULT, MASTER_KEY):
             if not (self.keys / name).is_file():
                 raise Mismatch(f"{self.keys / name} is missing; name the directory that has it with --keys")
         for name, size in sizes.items():
-            file = (self.keys if name == VAULT else self.place) / name
+            file = (self.keys if name == VAULT else self.directory) / name
             actual_size = file.stat().st_size if file.is_file() else -1
             if actual_size < size:
                 problem = f"has {actual_size:,} of {size:,} bytes" if actual_size >= 0 else "is missing"
@@ -76,21 +76,21 @@ class _Backup:
 
     def files(self) -> list[Path]:
         """Return the files to copy, in order. A backup that was opened as a data directory may have a WAL."""
-        databases = in_order(file for file in self.place.glob("*.db") if file.name != VAULT)
+        databases = in_order(file for file in self.directory.glob("*.db") if file.name != VAULT)
         paths = [*databases, self.keys / VAULT]
         return [
             file for path in paths for file in (path, path.with_name(f"{path.name}-wal")) if file.is_file()
         ]
 
 
-def put_back(data: DataDirectory, directory: Path, keys: Path | None, step: Step) -> None:
+def copy_backup(data: DataDirectory, directory: Path, keys: Path | None, step: Step) -> None:
     """Copy a backup into the empty data directory, or finish an interrupted copy.
 
     Raises `Mismatch` with the remedy, before writing anything, if the backup is incomplete or the directory
     has data.
     """
     backup = _Backup(directory.absolute(), (keys or directory).absolute())
-    if _copied(data, backup):
+    if _is_copied(data, backup):
         return
     backup.check()
     try:
@@ -107,25 +107,25 @@ def put_back(data: DataDirectory, directory: Path, keys: Path | None, step: Step
         for done, file in enumerate(files):
             copy_file(file, data.path / file.name)
             step("Copying", done + 1, len(files))
-        copy_uploads(backup.place, data.path)
+        copy_uploads(backup.directory, data.path)
         if data.key_file.exists() and not cmp(data.key_file, backup.keys / MASTER_KEY, shallow=False):
             set_aside(data.key_file)
         copy_file(backup.keys / MASTER_KEY, data.key_file)
         sync_directory(data.key_file.parent)
-        if (backup.place / "spool").is_dir():
+        if (backup.directory / "spool").is_dir():
             try:
-                shutil.copytree(backup.place / "spool", data.path / "spool", dirs_exist_ok=True)
+                shutil.copytree(backup.directory / "spool", data.path / "spool", dirs_exist_ok=True)
             except OSError as error:
-                raise Unavailable(f"{backup.place / 'spool'} cannot be copied: {error}") from error
-        remember(data.path, backup.place)
+                raise Unavailable(f"{backup.directory / 'spool'} cannot be copied: {error}") from error
+        record_latest_backup(data.path, backup.directory)
         data.note_key_saved()
         data.mark(Restoring(backup.state.backup, backup.state.keys, copied=True))
 
 
-def _copied(data: DataDirectory, backup: _Backup) -> bool:
+def _is_copied(data: DataDirectory, backup: _Backup) -> bool:
     """Whether this backup is in the data directory already, and only has to be repaired."""
     state = data.restoring
-    return state is not None and state.copied and state.backup == str(backup.place)
+    return state is not None and state.copied and state.backup == str(backup.directory)
 
 
 def _check_target(data: DataDirectory, backup: _Backup) -> None:
@@ -149,7 +149,7 @@ def _interrupted_before(data: DataDirectory, backup: _Backup) -> bool:
     """
     names = {file.name for file in backup.files()}
     return all(
-        file.name in names and cmp(file, backup.place / file.name, shallow=False)
+        file.name in names and cmp(file, backup.directory / file.name, shallow=False)
         for file in data.path.glob("*.db")
         if file.name != VAULT
     )

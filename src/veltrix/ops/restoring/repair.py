@@ -37,8 +37,8 @@ if TYPE_CHECKING:
     from veltrix.ops.restoring.session import RestoreSession
 
 _POLL_S: Final = 0.02
-_SILENT_S: Final = 30.0
-_KEYS: Final = 1_000
+_STALL_TIMEOUT_S: Final = 30.0
+_KEY_BATCH_SIZE: Final = 1_000
 
 OpenSession = Callable[[Log, Queries, Vault, Replies, Step], AbstractAsyncContextManager["RestoreSession"]]
 
@@ -129,7 +129,7 @@ class ComparingFeed:
     feed: Feed
     published: dict[int, dict[int, bytes]]
     compared: int = 0
-    wrong: str = ""
+    mismatch: str = ""
     _tails: dict[int, int] = field(default_factory=dict)
 
     async def publish(self, partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:
@@ -138,11 +138,11 @@ class ComparingFeed:
         for fact in facts:
             published_fact = known.get(fact.seq)
             if published_fact is not None and published_fact != encode_fact(fact):
-                self.wrong = (
+                self.mismatch = (
                     f"fact {fact.seq} of partition {partition} differs from the published one: the log, the "
                     "ledger or the rules are not the original ones"
                 )
-                raise Unavailable(self.wrong)
+                raise Unavailable(self.mismatch)
             self.compared += published_fact is not None
         new = [fact for fact in facts if fact.seq > tail]
         if new:
@@ -179,7 +179,7 @@ async def repair(stores: Stores, step: Step, *, older_notices: bool = False) -> 
     }
     feed = ComparingFeed(stores.feed, published)
     async with _processing(stores, log, feed, MemoryReplies()) as service:
-        after = await _until_decided(service, step, lambda: feed.wrong)
+        after = await _wait_until_decided(service, step, lambda: feed.mismatch)
     report.compared = feed.compared
     for partition, head in after.items():
         previous_head = before[partition]
@@ -212,7 +212,7 @@ async def run_steps(
     ):
         for run in steps:
             await run(session)
-        await _until_decided(service, step)
+        await _wait_until_decided(service, step)
         ports = session.base.ports
         read_only = ReadOnlyStores(ports.documents, ports.queries, ports.vault, session.base.signer)
         report.counts = dict(session.counts)
@@ -241,7 +241,7 @@ async def _processing(
         await service.stop()
 
 
-async def _until_decided(
+async def _wait_until_decided(
     service: ProcessingService, step: Step, mismatch: Callable[[], str] = str
 ) -> dict[int, Head]:
     """Wait until each partition is decided to its present end."""
@@ -250,7 +250,7 @@ async def _until_decided(
     last_position, total, since_s = -1, sum(ends.values()), clock.monotonic_s()
     while True:
         heads = {partition: await service.ledger.head(partition) for partition in ends}
-        done = {partition: head for partition, head in heads.items() if head and _settled(head, ends)}
+        done = {partition: head for partition, head in heads.items() if head and _is_settled(head, ends)}
         if mismatch() or service.failed:
             raise Mismatch(mismatch() or next(iter(service.failed.values())))
         if len(done) == len(ends):
@@ -258,7 +258,7 @@ async def _until_decided(
         position = sum(head.next_offset + head.relayed_seq for head in heads.values() if head is not None)
         if position != last_position:
             last_position, since_s = position, clock.monotonic_s()
-        elif clock.monotonic_s() - since_s > _SILENT_S:
+        elif clock.monotonic_s() - since_s > _STALL_TIMEOUT_S:
             raise Unavailable(
                 "processing makes no progress; check that all engines answer and that no service runs"
             )
@@ -266,7 +266,7 @@ async def _until_decided(
         await asyncio.sleep(_POLL_S)
 
 
-def _settled(head: Head, ends: dict[int, int]) -> bool:
+def _is_settled(head: Head, ends: dict[int, int]) -> bool:
     """Whether a partition is decided and its facts are published; its erasures are then done, too."""
     return head.next_offset >= ends[head.partition] and head.relayed_seq >= head.next_seq - 1
 
@@ -274,7 +274,7 @@ def _settled(head: Head, ends: dict[int, int]) -> bool:
 async def acquire_partition(stores: Stores, partition: int) -> Grant:
     """Acquire a partition with a term that is newer than the ledger's."""
     try:
-        async with asyncio.timeout(_SILENT_S):
+        async with asyncio.timeout(_STALL_TIMEOUT_S):
             grant = await stores.coordinator.acquire(f"partition/{partition}")
     except TimeoutError:
         raise Unavailable(f"partition {partition} is owned by another process; stop it first") from None
@@ -290,7 +290,7 @@ async def repeat_erasures(stores: Stores, step: Step) -> int:
     async for person_keys in erased_keys(stores.ledger, stores.partitions):
         erasures += 1
         keys += person_keys
-        if len(keys) >= _KEYS:
+        if len(keys) >= _KEY_BATCH_SIZE:
             await stores.vault.destroy(keys)
             keys = []
             step("Repeating erasures", erasures, erasures)

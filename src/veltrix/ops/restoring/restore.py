@@ -50,7 +50,7 @@ from veltrix.domain.identifiers import generation_of
 from veltrix.ops.audit import Step
 from veltrix.ops.restoring.files import replace_files
 from veltrix.ops.restoring.later_erasures import erase_records, find_erased, repeat_later_erasures
-from veltrix.ops.restoring.losses import name_lost_period, unreadable_data
+from veltrix.ops.restoring.losses import report_lost_period, unreadable_data
 from veltrix.ops.restoring.orders import review_orders
 from veltrix.ops.restoring.pauses import pause_events
 from veltrix.ops.restoring.payments import take_over_payments
@@ -77,13 +77,13 @@ CLIENT_NAME: Final = "veltrix-restore"
 
 
 @asynccontextmanager
-async def opened(config: Config, *, new_log: bool = False) -> AsyncIterator[Stores]:
+async def opened_stores(config: Config, *, new_log: bool = False) -> AsyncIterator[Stores]:
     """Open all stores. Raises `Mismatch` while a service runs."""
     async with AsyncExitStack() as stack:
         if config.clustered:
-            yield await _cluster(config, stack, new_log)
+            yield await _open_cluster(config, stack, new_log)
         else:
-            yield await _embedded(config, stack, new_log)
+            yield await _open_embedded(config, stack, new_log)
 
 
 @asynccontextmanager
@@ -92,9 +92,9 @@ async def opened_notices(config: Config) -> AsyncIterator[Notices]:
     async with AsyncExitStack() as stack:
         if config.clustered:
             from veltrix.adapters.postgres import PostgresNotices
-            from veltrix.app.engines import opened_postgres
+            from veltrix.app.engines import open_postgres
 
-            yield PostgresNotices(await opened_postgres(config, CLIENT_NAME, "veltrix_notification", stack))
+            yield PostgresNotices(await open_postgres(config, CLIENT_NAME, "veltrix_notification", stack))
             return
         try:
             stack.enter_context(DataDirectoryLock(config.data.directory))
@@ -108,7 +108,7 @@ async def opened_notices(config: Config) -> AsyncIterator[Notices]:
         yield notices
 
 
-async def _embedded(config: Config, stack: AsyncExitStack, new_log: bool) -> Stores:
+async def _open_embedded(config: Config, stack: AsyncExitStack, new_log: bool) -> Stores:
     data, directory = DataDirectory.of(config), config.data.directory
     data.refuse_unusable()
     data.refuse_lost_files(new_log=new_log)
@@ -128,7 +128,7 @@ async def _embedded(config: Config, stack: AsyncExitStack, new_log: bool) -> Sto
     return Stores(log, ledger, notices, vault, coordinator, MemoryFeed(), no_published_facts)
 
 
-async def _cluster(config: Config, stack: AsyncExitStack, new_log: bool) -> Stores:
+async def _open_cluster(config: Config, stack: AsyncExitStack, new_log: bool) -> Stores:
     from veltrix.adapters.etcd import EtcdCoordinator, newest_term, raise_epoch, record_log
     from veltrix.adapters.etcd.names import Names
     from veltrix.adapters.kafka import KafkaFeed, KafkaLog
@@ -137,14 +137,14 @@ async def _cluster(config: Config, stack: AsyncExitStack, new_log: bool) -> Stor
     from veltrix.app import engines
     from veltrix.app.saved_settings import SavedSettings
 
-    etcd = await engines.opened_etcd(config, stack)
+    etcd = await engines.open_etcd(config, stack)
     running = await etcd.run(etcd.list, Names(etcd.prefix).members)
     if running.entries:
         raise Mismatch(
             f"{len(running.entries)} process(es) of the cluster are running; stop them first, of every kind"
         )
     settings = engines.kafka_settings(config, CLIENT_NAME)
-    ledger = await engines.opened_postgres(config, CLIENT_NAME, "veltrix_processing", stack)
+    ledger = await engines.open_postgres(config, CLIENT_NAME, "veltrix_processing", stack)
     await SavedSettings(etcd, ledger).reconcile()
     terms = [head.term for head in await PostgresLedger(ledger).heads()]
     if terms and max(terms) > await etcd.run(newest_term, etcd):  # etcd was lost too
@@ -161,8 +161,8 @@ async def _cluster(config: Config, stack: AsyncExitStack, new_log: bool) -> Stor
         await etcd.run(record_log, etcd, log.identity)
     feed = await KafkaFeed.open(settings, listen=False)
     stack.push_async_callback(feed.close)
-    notices = await engines.opened_postgres(config, CLIENT_NAME, "veltrix_notification", stack)
-    vault = await engines.opened_postgres(config, CLIENT_NAME, "veltrix_processing", stack, vault=True)
+    notices = await engines.open_postgres(config, CLIENT_NAME, "veltrix_notification", stack)
+    vault = await engines.open_postgres(config, CLIENT_NAME, "veltrix_processing", stack, vault=True)
     coordinator = await EtcdCoordinator.open(etcd, group="processing")
     stack.push_async_callback(coordinator.close)
     return Stores(
@@ -183,7 +183,7 @@ async def restore(config: Config, step: Step, *, pause_sales: bool = False) -> R
     """
     if not config.clustered:
         return await _restore_directory(config, step, pause_sales)
-    async with opened(config) as stores:
+    async with opened_stores(config) as stores:
         backup_ms = await _log_time_ms(stores)
         erase_again = await _begin_erasures(config, stores, step)
         report = await repair(stores, step)
@@ -192,7 +192,7 @@ async def restore(config: Config, step: Step, *, pause_sales: bool = False) -> R
                 *_steps(pause_sales),
                 erase_again,
                 partial(extend_lost_period, [backup_ms]),
-                partial(name_lost_period, report, ("revocations",)),
+                partial(report_lost_period, report, ("revocations",)),
             ]
             await _finish(config, stores, report, step, steps)
         return report
@@ -238,8 +238,8 @@ async def _restore_directory(config: Config, step: Step, pause_sales: bool) -> R
     """
     data, files = DataDirectory.of(config), await replace_files(config)
     outdated = {*files, *outdated_databases(data.path)}
-    async with opened(config) as stores:
-        await _refuse_strangers(stores, renumbered(stores.log))
+    async with opened_stores(config) as stores:
+        await _require_matching_log(stores, renumbered(stores.log))
         state = data.restoring or Restoring()
         state = replace(state, pause_sales=pause_sales or state.pause_sales)
         data.mark(state)
@@ -278,7 +278,7 @@ async def adopt_log(config: Config, step: Step, *, pause_sales: bool = False) ->
 
     Raises `Mismatch` if the log is the ledger's own. Can be run again.
     """
-    async with opened(config, new_log=True) as stores:
+    async with opened_stores(config, new_log=True) as stores:
         all_heads = [await stores.ledger.head(partition) for partition in stores.partitions]
         heads = [head for head in all_heads if head is not None]
         if not heads:
@@ -305,10 +305,10 @@ async def adopt_log(config: Config, step: Step, *, pause_sales: bool = False) ->
             step("Binding partitions", partition + 1, identity.partitions)
         report.erasures = await repeat_erasures(stores, step)
         report.held = await stores.notices.held()
-    if not unfinished(config):  # otherwise `restore` follows
-        async with opened(config) as stores:
+    if not is_restore_unfinished(config):  # otherwise `restore` follows
+        async with opened_stores(config) as stores:
             await audit_stores(stores, report, step)
-            lost_period = partial(name_lost_period, report, ("erasures", "revocations"))
+            lost_period = partial(report_lost_period, report, ("erasures", "revocations"))
             await _finish(config, stores, report, step, [*_steps(pause_sales), lost_period])
             if not config.clustered:
                 await _complete(DataDirectory.of(config))
@@ -330,7 +330,7 @@ async def adopt_keys(config: Config) -> None:
             await vault.close()
 
 
-def unfinished(config: Config) -> bool:
+def is_restore_unfinished(config: Config) -> bool:
     """Whether a restore is incomplete, so that the services must not start yet."""
     return not config.clustered and DataDirectory.of(config).restoring is not None
 
@@ -341,7 +341,7 @@ async def held_notices(config: Config, send: bool | None) -> int:
         return await notices.held() if send is None else await notices.release(send=send)
 
 
-async def _refuse_strangers(stores: Stores, log: Log) -> None:
+async def _require_matching_log(stores: Stores, log: Log) -> None:
     """Raise `Mismatch` if log and ledger do not belong together, before anything is written."""
     check = LogCheck(log, stores.ledger)
     await check.check()

@@ -57,7 +57,7 @@ def plan(
     settings: SettingsChange, ask_password: Callable[[str], str], save_key: Callable[[], None]
 ) -> Iterator[Step]:
     config = settings.config
-    yield from _system(settings)
+    yield from _system_steps(settings)
     for section, path in settings.passwords.items():
         if not path.exists():
             yield Step(
@@ -71,7 +71,7 @@ def plan(
         )
     for key in settings.kept:
         yield Step(f"{key} keeps its value. To change it, edit {SYSTEM_FILE}")
-    yield from _proxy(config)
+    yield from _proxy_steps(config)
     if config.replica.url:
         if not shutil.which("litestream"):
             yield Step(f"Download Litestream {RELEASE}", partial(install_litestream, _BIN / "litestream"))
@@ -87,7 +87,7 @@ def plan(
         yield _command("systemctl start veltrix-backup")
 
 
-def _system(settings: SettingsChange) -> Iterator[Step]:
+def _system_steps(settings: SettingsChange) -> Iterator[Step]:
     config = settings.config
     if missing := [name for name in PACKAGES if "ok installed" not in _package_status(name)]:
         yield _command("apt-get install --yes -o Dpkg::Options::=--force-confold", *missing)
@@ -115,7 +115,7 @@ def _system(settings: SettingsChange) -> Iterator[Step]:
             )
 
 
-def _proxy(config: Config) -> Iterator[Step]:
+def _proxy_steps(config: Config) -> Iterator[Step]:
     """Yield the steps that configure Caddy. A Caddyfile that the operator has edited is never replaced."""
     domain = urlsplit(config.http.url()).netloc
     text = (_SHARED / "proxies/Caddyfile").read_text("utf-8").replace("tickets.example.org", domain)

@@ -66,7 +66,7 @@ CHANGED: Final = "changed"
 REFUSED: Final = "refused"
 _SELECTION_PART_SIZE: Final = 5_000
 _SINGLE_READS_MAX: Final = 1_000
-_PAGE: Final = 25  # small, because other requests wait for a page at each of their queries
+_PAGE_SIZE: Final = 25  # small, because other requests wait for a page at each of their queries
 _VERSION_CONFLICTS: Final = frozenset({"precondition_failed", Refusal.VERSION_CONFLICT.value})
 
 SendTickets = Callable[[CachedEvent, Mapping[str, str]], Awaitable[None]]
@@ -181,7 +181,7 @@ class ActionProgress(DiscontinuationProgress):
 
 _Context = JobContext[ActionParams, ActionProgress]
 DISCONTINUATIONS: Final = frozenset({Action.CANCEL_TICKETS, Action.MOVE_TICKETS})
-ANSWERS: Final = frozenset({Action.APPROVE, Action.DECLINE})
+APPLICATION_DECISIONS: Final = frozenset({Action.APPROVE, Action.DECLINE})
 _REFUND_ACTIONS: Final = frozenset({Action.RETURN_MONEY, Action.RETURN_PART})
 TASK_ACTIONS: Final = {
     Action.RELEASE_OVERDUE: Pending.TRANSFER,
@@ -203,14 +203,15 @@ async def read_registrations(
 ) -> AsyncIterator[list[Registration]]:
     """Load registrations in pages. `ids` and the result are in order of arrival."""
     if len(ids) <= _SINGLE_READS_MAX:
-        for start in range(0, len(ids), _PAGE):
+        for start in range(0, len(ids), _PAGE_SIZE):
             loaded = [
-                await queries.registration(registration_id) for registration_id in ids[start : start + _PAGE]
+                await queries.registration(registration_id)
+                for registration_id in ids[start : start + _PAGE_SIZE]
             ]
             yield [registration for registration in loaded if registration is not None]
         return
     id_set = set(ids)
-    async for page in scan_registrations(queries, Filter(event), _PAGE):
+    async for page in scan_registrations(queries, Filter(event), _PAGE_SIZE):
         if matching := [registration for registration in page if registration.id in id_set]:
             yield matching
 
@@ -291,7 +292,7 @@ class BulkActionOperations:
         if body.action in _REFUND_ACTIONS:
             percent = body.percent if body.action is Action.RETURN_PART else None
             await self._gateway.require_rules(entry.partition, rules_for_refund(entry.event, percent))
-        if body.action in ANSWERS:
+        if body.action in APPLICATION_DECISIONS:
             await self._gateway.require_rules_for(entry.partition, Approve(registration=""))
 
     def _check_message(self, body: ActionBody) -> None:
@@ -459,7 +460,7 @@ class BulkActions:
             return []
         chunk: list[tuple[str, int, Registration | None]] = []
         for registration_id, version in part.value[done % _SELECTION_PART_SIZE :][: limits.JOB_CHUNK]:
-            if len(chunk) % _PAGE == _PAGE - 1:
+            if len(chunk) % _PAGE_SIZE == _PAGE_SIZE - 1:
                 await context.give_way()
             current = await self._ports.queries.registration(registration_id)
             unchanged = current is not None and (
@@ -596,8 +597,8 @@ def _applies(body: ActionBody, event: Event, registration: Registration, day: Da
     """Whether the action would have an effect on this registration. A check-in counts for the `day`."""
     action = body.action
     if action in DISCONTINUATIONS:
-        return ticket_discontinuation.has_category(registration, body.category)
-    if action in ANSWERS:
+        return ticket_discontinuation.has_ticket_type(registration, body.category)
+    if action in APPLICATION_DECISIONS:
         return registration.status is RegistrationStatus.APPLIED
     if action in (Action.CANCEL, Action.RELEASE_UNPAID):
         return registration.status in ACTIVE if action is Action.CANCEL else is_releasable(registration)

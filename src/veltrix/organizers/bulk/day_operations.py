@@ -25,8 +25,8 @@ from veltrix.domain.notices import everyone
 from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.events import with_changed_day
-from veltrix.domain.slots.cancelled_days import seats_on_refunded_days
-from veltrix.domain.slots.schedule import attends_day, seats_in_slots
+from veltrix.domain.slots.cancelled_days import tickets_on_refunded_days
+from veltrix.domain.slots.schedule import attends_day, tickets_in_slots
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.statement import if_changed, remainder_refund_minor, statement_of
 from veltrix.domain.validation.event import Fault
@@ -47,7 +47,7 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import HttpRequest, JsonResponse
 
 _PATH: Final = "/v1/events/{event}/days/{day}"
-_PAGE: Final = 100  # small, because other requests wait meanwhile
+_PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
 _POINTERS: Final = {"starts_local": "/starts_at", "ends_local": "/ends_at", "refund": "/refund"}
 _COMMAND: Final[dict[str, Any]] = {
     "scope": Scope.WRITE,
@@ -139,7 +139,7 @@ class DayOperations:
         if entry.event.status not in (EventStatus.CANCELLED, EventStatus.ENDED):  # the decider refuses these
             spec = self._validated(entry.event, command)
             await self._helper_links.keep_links(entry.event, spec.ends_ms())
-            if isinstance(command, CancelDay) and _has_own_seats(entry.event.spec, command.day):
+            if isinstance(command, CancelDay) and _needs_cancellation_job(entry.event.spec, command.day):
                 await self._slots.start(request, entry.event, SlotCancellationParams([], command))
             if isinstance(command, CancelDay) and command.refund:
                 await self._jobs.start(
@@ -174,8 +174,8 @@ class DayOperations:
         if not day.cancelled:
             day = replace(day, refund=DayRefund(limits.CLOCK_MAX_MS, follows_slots=True))
         notified = Filter(event.id, NoticeKind.DAY_CANCELLED.spec.audience)
-        async for registration in rows_of(registration_pages(self._queries, notified, _PAGE)):
-            _count(impact, event, day, registration)
+        async for registration in rows_of(registration_pages(self._queries, notified, _PAGE_SIZE)):
+            _add_to_impact(impact, event, day, registration)
         return impact
 
     @Operation(
@@ -198,7 +198,9 @@ class DayOperations:
         has_begun = 0 < len(coming) < len(event.spec.scheduled_days())
         impact = CancellationImpact(coming[0].key if has_begun else None, 0, 0, 0, 0, 0, 0)
         unsent = await self._refund_problems.unsent(event.organizer)
-        async for registration in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE)):
+        async for registration in rows_of(
+            registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)
+        ):
             if impact.from_day and (
                 refund_minor := remainder_refund_minor(event, registration, impact.from_day)
             ):
@@ -241,7 +243,7 @@ class DayOperations:
         if view is None or day is None or day.refund is None:  # the cancellation was refused
             return None
         await context.give_way()
-        page = await self._queries.registrations(Filter(context.event, ACTIVE), progress.after, _PAGE)
+        page = await self._queries.registrations(Filter(context.event, ACTIVE), progress.after, _PAGE_SIZE)
         if not page:
             return None
         commands = [
@@ -255,7 +257,7 @@ class DayOperations:
         return 0
 
 
-def _has_own_seats(spec: EventSpec, day: str) -> bool:
+def _needs_cancellation_job(spec: EventSpec, day: str) -> bool:
     """Whether the day has slots, day tickets or a pool of its own, which a job must process.
 
     The job's commands also promote people who were waitlisted only for the day's pool.
@@ -267,7 +269,7 @@ def _has_own_seats(spec: EventSpec, day: str) -> bool:
     )
 
 
-def _count(impact: DayImpact, event: Event, day: Day, registration: Registration) -> None:
+def _add_to_impact(impact: DayImpact, event: Event, day: Day, registration: Registration) -> None:
     if not attends_day(event.spec, day, registration):
         return
     impact.people += len(everyone(registration, NoticeKind.DAY_CANCELLED))
@@ -275,8 +277,8 @@ def _count(impact: DayImpact, event: Event, day: Day, registration: Registration
     spec = event.spec.with_days(day if other.key == day.key else other for other in event.spec.days)
     slots = (find_slot(event.spec, ticket.slot) for ticket in registration.seats)
     day_slots = {slot.key for slot in slots if slot and slot.row.day == day.key}
-    slot_prices = _prices(registration, seats_in_slots(registration, day_slots))
-    day_prices = _prices(registration, seats_on_refunded_days(spec, registration))
+    slot_prices = _prices(registration, tickets_in_slots(registration, day_slots))
+    day_prices = _prices(registration, tickets_on_refunded_days(spec, registration))
     if all_reductions := pending_reductions(spec, day, registration) | day_prices | slot_prices:
         before = statement_of(event, registration)
         without_slots, after = (

@@ -53,7 +53,7 @@ from veltrix.web.requests import HttpRequest, JsonResponse
 from veltrix.web.signatures import Query
 
 _PATH: Final = "/v1/events/{event}/reschedule"
-_PAGE: Final = 100  # small, because other requests wait meanwhile
+_PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
 _FIRST_WAIT_MS: Final = 200
 _WAITS_MAX: Final = 19
 """Each wait for the event's change is twice as long as the last, so the job waits for more than a day."""
@@ -160,7 +160,7 @@ class RescheduleOperations:
             and (view := await self._queries.event(event.id))
             and view.counters.has_entries
         ):
-            _refuse_first(check_entered_draw(event, spec, now_ms))
+            _raise_first_fault(check_entered_draw(event, spec, now_ms))
         if old.series:
             spec = replace(spec, series=edited_occurrence(old.series, old, spec))
         is_refundable = (
@@ -220,12 +220,12 @@ class RescheduleOperations:
         self, impact: RescheduleImpact, event: Event, rows: set[str], *, offers_refund: bool
     ) -> None:
         cancelled = replace(event, status=EventStatus.CANCELLED)
-        async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE)):
+        async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)):
             people = len(everyone(order, NoticeKind.EVENT_CHANGED))
             impact.people += people
             impact.calendars += people if order.status is RegistrationStatus.CONFIRMED else 0
             impact.bookings += sum(
-                row_key_of(ticket.slot) in rows for ticket in order.active_seats() if ticket.slot
+                row_key_of(ticket.slot) in rows for ticket in order.active_tickets() if ticket.slot
             )
             impact.used_tickets += sum(ticket.is_checked_in(None) for ticket in order.tickets())
             impact.payment_deadlines += rescheduled_order(event, order) != order
@@ -243,7 +243,7 @@ class RescheduleOperations:
                 if progress.waits <= _WAITS_MAX
                 else None
             )
-        page = await self._queries.registrations(Filter(context.event, SEATED), progress.after, _PAGE)
+        page = await self._queries.registrations(Filter(context.event, SEATED), progress.after, _PAGE_SIZE)
         if not page:
             return None
         commands = [
@@ -261,13 +261,13 @@ def _validated(old: EventSpec, body: RescheduleBody, now_ms: int) -> EventSpec:
     """Validate the requested times, and return the spec with them. Raises `Problem`."""
     requested = Day("", body.starts_at, body.ends_at or body.starts_at)
     faults = check_period("", requested, old.time_zone)
-    _refuse_first(fault for fault in faults if body.ends_at or fault.field == "starts_local")
+    _raise_first_fault(fault for fault in faults if body.ends_at or fault.field == "starts_local")
     try:
         _, usual_end = shifted_times(old, time_between(old.starts_local, body.starts_at), old.time_zone)
         spec = rescheduled(old, body.starts_at, body.ends_at or usual_end, now_ms)
     except (OverflowError, ValueError):
         raise invalid_body(FieldFault("/starts_at", "time_out_of_range", {"given": body.starts_at})) from None
-    _refuse_first(check_spec(spec))
+    _raise_first_fault(check_spec(spec))
     if old.days and body.ends_at not in (None, usual_end):
         raise invalid_body(FieldFault("/ends_at", "follows_days"))
     if spec.ends_ms() <= now_ms:
@@ -278,7 +278,7 @@ def _validated(old: EventSpec, body: RescheduleBody, now_ms: int) -> EventSpec:
     return spec
 
 
-def _refuse_first(faults: Iterable[Fault]) -> None:
+def _raise_first_fault(faults: Iterable[Fault]) -> None:
     for fault in faults:
         pointer = "/ends_at" if fault.field == "ends_local" else "/starts_at"
         raise invalid_body(FieldFault(pointer, fault.code, fault.params))

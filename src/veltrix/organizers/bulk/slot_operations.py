@@ -20,9 +20,9 @@ from veltrix.domain.events.programme import ProgrammeItem
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.events import finished_refusal
-from veltrix.domain.rules.lookup import addon_seats
-from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
-from veltrix.domain.slots.schedule import closed_slots, overlapping_slots, seats_in_slots
+from veltrix.domain.rules.lookup import active_addons
+from veltrix.domain.slots.cancelled_days import tickets_on_cancelled_days
+from veltrix.domain.slots.schedule import closed_slots, overlapping_slots, tickets_in_slots
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.encoding.encryption import PersonalData
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
@@ -41,8 +41,8 @@ from veltrix.web.signatures import Query
 
 _PATH: Final = "/v1/events/{event}/slots"
 _ITEM: Final = QueryParam("item", "Only the slots of the programme item with this key.", {"type": "string"})
-_SEAT_NUMBERS: Final = 2**32  # a cursor combines an arrival number and a ticket number
-_PAGE: Final = 100  # small, because other requests wait meanwhile
+_TICKET_NUMBERS: Final = 2**32  # a cursor combines an arrival number and a ticket number
+_PAGE_SIZE: Final = 100  # small, because other requests wait meanwhile
 
 
 class SlotCancellationParams(msgspec.Struct):
@@ -93,7 +93,7 @@ class SlotOperations:
         limit = page_size(query)
         after = parse_cursor(query, "slots", event.id, int) or 0
         registrations = await self._queries.registrations(
-            Filter(event.id, ACTIVE), after // _SEAT_NUMBERS - 1, limit + 1
+            Filter(event.id, ACTIVE), after // _TICKET_NUMBERS - 1, limit + 1
         )
         prefix = f"{query['item']}/" if query.get("item") else ""
         orders = [
@@ -106,10 +106,11 @@ class SlotOperations:
             position: row
             for order, names in zip(orders, people, strict=True)
             for row in _bookings(event, order, names)
-            if row.slot.startswith(prefix) and (position := order.arrival * _SEAT_NUMBERS + row.seat) > after
+            if row.slot.startswith(prefix)
+            and (position := order.arrival * _TICKET_NUMBERS + row.seat) > after
         }
         page = sorted(rows)[:limit]
-        last = registrations[limit].arrival * _SEAT_NUMBERS if len(registrations) > limit else None
+        last = registrations[limit].arrival * _TICKET_NUMBERS if len(registrations) > limit else None
         if len(rows) > limit:
             last = page[-1]
         return SlotBookingPage(
@@ -159,7 +160,9 @@ class SlotOperations:
     async def _close(self, event_id: str, keys: Collection[str]) -> bool:
         """Take the slots off sale. Returns False if the event was changed concurrently."""
         event = (await self._view(event_id)).event
-        spec = replace(event.spec, programme=tuple(_closed(item, set(keys)) for item in event.spec.programme))
+        spec = replace(
+            event.spec, programme=tuple(_with_closed_slots(item, set(keys)) for item in event.spec.programme)
+        )
         if spec == event.spec or finished_refusal(event):
             return True
         entry = await self._event_cache.find(event_id)
@@ -176,7 +179,7 @@ class SlotOperations:
             return 0
         await context.give_way()
         event = (await self._view(context.event)).event
-        page = await self._queries.registrations(Filter(event.id, ACTIVE), progress.after, _PAGE)
+        page = await self._queries.registrations(Filter(event.id, ACTIVE), progress.after, _PAGE_SIZE)
         if not page or finished_refusal(event):
             return None
         due = [(order, command) for order in page if (command := _cancellation(event.spec, order))]
@@ -192,7 +195,7 @@ class SlotOperations:
         return 0
 
 
-def _closed(item: ProgrammeItem, keys: Collection[str]) -> ProgrammeItem:
+def _with_closed_slots(item: ProgrammeItem, keys: Collection[str]) -> ProgrammeItem:
     if (row := item.slots) is None:
         return item
     numbers = range(1, row.count + 1)
@@ -202,11 +205,13 @@ def _closed(item: ProgrammeItem, keys: Collection[str]) -> ProgrammeItem:
 
 def _cancellation(spec: EventSpec, registration: Registration) -> Cancel | None:
     """The next command that takes the registration out of cancelled slots and days."""
-    numbers = seats_in_slots(registration, closed_slots(spec, registration))
-    numbers |= seats_on_cancelled_days(spec, registration)
+    numbers = tickets_in_slots(registration, closed_slots(spec, registration))
+    numbers |= tickets_on_cancelled_days(spec, registration)
     if not numbers:
         return None
-    return Cancel(registration.id, None if len(numbers) == len(registration.active_seats()) else min(numbers))
+    return Cancel(
+        registration.id, None if len(numbers) == len(registration.active_tickets()) else min(numbers)
+    )
 
 
 def _bookings(event: Event, registration: Registration, people: PersonalData) -> Iterator[SlotBooking]:
@@ -215,7 +220,7 @@ def _bookings(event: Event, registration: Registration, people: PersonalData) ->
             continue
         attendee, tickets = (
             attendee_out(registration, index, people),
-            [ticket, *addon_seats(registration, ticket.number)],
+            [ticket, *active_addons(registration, ticket.number)],
         )
         timed = [(ticket, slot) for ticket in tickets if (slot := find_slot(event.spec, ticket.slot))]
         visited = {visits.list_key for visits in ticket.visits or ()}

@@ -36,20 +36,20 @@ def validate_discontinuation(spec: EventSpec, type_key: str, to: str | None) -> 
     """Raise `Problem` unless the ticket type exists and `to` is a valid target, or None to cancel."""
     kinds = {candidate.key: (candidate.addon_to is None, candidate.admits) for candidate in spec.categories}
     if type_key not in kinds:
-        raise _unknown_category("/category", type_key, kinds)
+        raise _unknown_ticket_type("/category", type_key, kinds)
     others = [key for key, kind in kinds.items() if kind == kinds[type_key] and key != type_key]
     if to is not None and to not in others:
-        raise _unknown_category("/to", to, others)
+        raise _unknown_ticket_type("/to", to, others)
 
 
-def _unknown_category(field: str, value: str, expected: Iterable[str]) -> Problem:
+def _unknown_ticket_type(field: str, value: str, expected: Iterable[str]) -> Problem:
     return invalid_body(FieldFault(field, "no_category", {"given": value, "expected": ", ".join(expected)}))
 
 
-def has_category(registration: Registration, type_key: str) -> bool:
+def has_ticket_type(registration: Registration, type_key: str) -> bool:
     """Whether a registration has, or is waitlisted for, a ticket of this type."""
     return registration.status in ACTIVE and any(
-        ticket.category == type_key for ticket in registration.active_seats()
+        ticket.category == type_key for ticket in registration.active_tickets()
     )
 
 
@@ -58,7 +58,7 @@ def discontinuation_requests(registration: Registration, type_key: str, to: str)
     path = f"/v1/registrations/{registration.id}"
     numbers = [
         ticket.number
-        for ticket in registration.active_seats()
+        for ticket in registration.active_tickets()
         if ticket.category == type_key and not ticket.part_of
     ]
     if to:
@@ -72,7 +72,7 @@ def discontinuation_refund_minor(event: Event, registration: Registration, type_
     if not before.paid_minor:
         return 0
     target = event.spec.category(to)
-    discontinued = {ticket.number for ticket in registration.active_seats() if ticket.category == type_key}
+    discontinued = {ticket.number for ticket in registration.active_tickets() if ticket.category == type_key}
 
     def change(ticket: Ticket) -> Ticket:
         if ticket.number in discontinued and target is not None:

@@ -54,7 +54,7 @@ from veltrix.schemas.registration_responses import (
     add_details,
     add_holder_balance,
     format_timestamp,
-    hide_former_seats,
+    hide_former_tickets,
     hide_other_attendees,
     registration_out,
     row_out,
@@ -252,7 +252,7 @@ class PersonalDataExportOperations:
                 export.notices += older.notices
             else:
                 presence.guest_in.append(registration)
-                export.seats += self._seats(registration, decrypted, numbers)
+                export.seats += self._export_tickets(registration, decrypted, numbers)
                 export.notices += await self._notices(registration.id, presence.person, ())
         return export, presences
 
@@ -283,12 +283,12 @@ class PersonalDataExportOperations:
             [],
             await self._decisions(entry.event.id, decisions),
             await self._notices(registration.id, person, decisions),
-            list(self._seats(registration, decrypted, ticket_numbers)),
+            list(self._export_tickets(registration, decrypted, ticket_numbers)),
         )
         own_tickets = tuple(ticket for ticket in registration.seats if ticket.number in ticket_numbers)
         return export, Presence(entry, person, [], guest_in=[replace(registration, seats=own_tickets)])
 
-    def _seats(
+    def _export_tickets(
         self, registration: Registration, decrypted: PersonalData, numbers: list[int]
     ) -> Iterator[KeptSeat]:
         """Yield the tickets with these numbers, without data of the contact or of other attendees."""
@@ -329,7 +329,7 @@ class PersonalDataExportOperations:
         for row, data, registration in zip(rows, decrypted, registrations, strict=True):
             if by_link:
                 hide_other_attendees(row, data, registration)
-            hide_former_seats(row, registration)
+            hide_former_tickets(row, registration)
         registration_ids = {registration.id for registration in registrations} | {
             registration_id
             for decided in decisions

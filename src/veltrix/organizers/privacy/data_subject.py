@@ -74,7 +74,7 @@ class Presence:
         refunds = []
         for registration in self.registrations:
             statement = self.statement(registration)
-            if statement.refundable_minor and not registration.is_practice:
+            if statement.refundable_minor and not registration.is_test_mode:
                 refunds.append(NotReturned(registration.id, statement.refundable_minor, statement.currency))
         return refunds
 

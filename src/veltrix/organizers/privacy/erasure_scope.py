@@ -18,7 +18,7 @@ from veltrix.organizers.privacy.data_subject import DataSubject, Presence, earli
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
-from veltrix.registrations.attendee_lookup import email_matcher, find_registrations, seats_of_person
+from veltrix.registrations.attendee_lookup import email_matcher, find_registrations, ticket_numbers_of_person
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 
 
@@ -110,7 +110,7 @@ class ErasureScopes:
                     queue += _purchases(presence)
                 if registration.person != presence.person:
                     (decrypted,) = await decrypt_registrations(self._vault, [registration])
-                    if seats_of_person(registration, decrypted, matches):
+                    if ticket_numbers_of_person(registration, decrypted, matches):
                         presence.guest_in.append(registration)
         return [
             presence

@@ -324,12 +324,12 @@ class ErasureOperations:
             _, end = await self._ports.log.bounds(partition)
             await self._search(partition, 0, end, searches)
             for entry in in_partition:
-                hashes[entry.event.id] = await self._attribute(
+                hashes[entry.event.id] = await self._attribute_in_event(
                     entry, searches[entry.event.id], end, trace, rotations
                 )
         return hashes
 
-    async def _attribute(
+    async def _attribute_in_event(
         self, entry: CachedEvent, search: _KeySearch, first: int, trace: str, rotations: AsyncExitStack
     ) -> str:
         """Attribute the keys in one event, whose log was searched up to `first`, and return the hash to

@@ -41,7 +41,7 @@ async def stored_payloads(
     """The payloads between two offsets, in small batches. Raises `Problem` if some cannot be read now."""
     log_start, _ = await ports.log.bounds(partition)
     if offset < log_start:
-        async for payloads in _in_facts(ports, partition, events, log_start):
+        async for payloads in _payloads_in_facts(ports, partition, events, log_start):
             yield payloads
         offset = log_start
     mentions_event = re.compile("|".join(events).encode()).search
@@ -52,11 +52,16 @@ async def stored_payloads(
             raise Problem("unavailable").retry_after(1)
         offset = records[-1].offset + 1
         for batch in small_batches([record.value for record in records if mentions_event(record.value)]):
-            yield [payload for record in batch for payload in _in_record(record) if payload.event in events]
+            yield [
+                payload
+                for record in batch
+                for payload in _payloads_in_record(record)
+                if payload.event in events
+            ]
             await asyncio.sleep(0)
 
 
-def _in_record(record: bytes) -> Iterator[StoredPayload]:
+def _payloads_in_record(record: bytes) -> Iterator[StoredPayload]:
     try:
         envelope = decode_command(record)
     except WireError:
@@ -68,7 +73,7 @@ def _in_record(record: bytes) -> Iterator[StoredPayload]:
         yield StoredPayload(envelope.event, envelope.box, envelope.person, is_guest=False)
 
 
-async def _in_facts(
+async def _payloads_in_facts(
     ports: Ports, partition: int, events: Collection[str], end: int
 ) -> AsyncIterator[list[StoredPayload]]:
     """Yield each payload from the first fact that contains it, because that fact has its original owner."""

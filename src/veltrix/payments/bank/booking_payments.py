@@ -71,12 +71,12 @@ def payable_amounts(order: OrderOccurrences, registration: Registration) -> dict
     return due | {registration.id: payable_minor(registration)}
 
 
-def amounts_by_hand(order: OrderOccurrences, addressed: BookedOccurrence) -> set[int]:
+def manual_payment_amounts(order: OrderOccurrences, addressed: BookedOccurrence) -> set[int]:
     """The amounts of the order's payments that were recorded by hand."""
     occurrences = {booked.registration.id: booked for booked in (addressed, *order.held, *order.transferred)}
     amounts, old_shares = Counter[str](), list[PaymentLine]()
     for booked in occurrences.values():
-        for line in filter(_is_by_hand, booked.statement.payments):
+        for line in filter(_is_manual, booked.statement.payments):
             if len(occurrences) > 1 and is_converted(booked.registration, line.payment):
                 old_shares.append(line)
             else:
@@ -89,7 +89,7 @@ def _due_elsewhere(order: OrderOccurrences, registration: Registration) -> dict[
     return {key: minor for key, minor in due.items() if minor and key != registration.id}
 
 
-def _is_by_hand(line: PaymentLine) -> bool:
+def _is_manual(line: PaymentLine) -> bool:
     """Whether the payment still holds money, and came neither from a provider nor from a bank statement."""
     is_imported = (
         line.payment.source in (MoneySource.TRANSFER, MoneySource.PROVIDER) and line.payment.reference

@@ -70,7 +70,7 @@ class DebtorIndex:
         for debtor in debtors:
             for invoice in debtor.registration.invoices or ():
                 if not invoice.received:
-                    self._by_invoice[_plain(invoice.full_prefix), invoice.number].append(debtor)
+                    self._by_invoice[_alphanumeric(invoice.full_prefix), invoice.number].append(debtor)
             self._by_amount[debtor.owes_minor].append(debtor)
             if debtor.words:
                 self._by_word[max(debtor.words, key=len)].append(debtor)
@@ -103,7 +103,7 @@ class DebtorIndex:
         """
         debtors = dict[str, Debtor]()
         for match in _NUMBER.finditer(text) if self._by_invoice else ():
-            before, digits = _plain(text[: match.start()]), match[0]
+            before, digits = _alphanumeric(text[: match.start()]), match[0]
             candidates = (
                 ((before + digits[:-count])[-length:] if length else "", int(digits[-count:]))
                 for count in _INVOICE_DIGITS
@@ -135,5 +135,5 @@ def _suggestion(amount_minor: int, debtors: Sequence[Debtor], by: str) -> MatchS
     return MatchSuggestion(split_amount(amount_minor, due), by, debtors[0].registration.event)
 
 
-def _plain(text: str) -> str:
+def _alphanumeric(text: str) -> str:
     return "".join(filter(str.isalnum, text.casefold()))

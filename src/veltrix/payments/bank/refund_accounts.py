@@ -148,7 +148,7 @@ class RefundAccounts:
         Covers all occurrences whose refunds are shown as one sum. Raises `Problem` for an unknown order.
         """
         contact = await self._buyer(registration, order)
-        occurrences = await self._summed(registration, contact)
+        occurrences = await self._refunded_together(registration, contact)
         routes = await self._routes_of(contact, registration, occurrences)
         view = await self._view(
             contact, occurrences, [route for route in routes if not route.bypasses_holder]
@@ -196,14 +196,14 @@ class RefundAccounts:
                 other_accounts(account, (route for _, included in parts for route in included)),
                 is_other_account(account, [route for _, included in parts for route in included]),
                 first.file.id,
-                account is None or await self.has_ended(first.entry),
+                account is None or await self.is_account_outdated(first.entry),
             )
             for first, parts, account in zip(
                 firsts, transfers.values(), await self.accounts_in_files(firsts), strict=True
             )
         ]
 
-    async def has_ended(self, entry: RefundFileEntry) -> bool:
+    async def is_account_outdated(self, entry: RefundFileEntry) -> bool:
         """Whether the entry's account was entered before an address correction, perhaps by a stranger."""
         if not entry.account.entered:
             return False
@@ -222,7 +222,7 @@ class RefundAccounts:
         if (await self.view(registration, order)).is_fixed:
             raise Problem("refund_in_file")
         contact, now_ms = await self._buyer(registration, order), self._clock.now_ms()
-        occurrences = await self._summed(registration, contact)
+        occurrences = await self._refunded_together(registration, contact)
         organizer = occurrences[0].event.organizer
         if any(account.iban == organizer_iban(occurrence.event) for occurrence in occurrences):
             raise invalid_body(FieldFault("/iban", "organizers_iban"))
@@ -258,7 +258,7 @@ class RefundAccounts:
         orders = buyer_orders(registration)
         event = (await self._event_cache.find(registration.event)).event
         payers = {payment.reference: payment.payer for payment in registration.account.payments}
-        paying = await self._paying(event, payers.keys() - {""})
+        paying = await self._paying_accounts(event, payers.keys() - {""})
         owners = {payers[reference] for reference, other in paying.items() if other.iban == account.iban}
         if not owners:
             contacts = [await find_buyer(self._queries, registration, order) for order in orders]
@@ -269,12 +269,12 @@ class RefundAccounts:
             }
         return next((order for order in orders if order in owners), None)
 
-    async def not_remembered(self, organizer: str, references: Collection[str]) -> list[str]:
+    async def references_without_transfer(self, organizer: str, references: Collection[str]) -> list[str]:
         """The references of payments whose bank transfer is not stored."""
         stored = await self._accounts.transfers(organizer, references)
         return [reference for reference in references if reference not in stored]
 
-    async def remember_paying(
+    async def save_incoming_transfer(
         self, registration: Registration, reference: str, transfer: ImportedTransfer
     ) -> None:
         """Store the bank transfer behind the registration's payment with this reference."""
@@ -301,7 +301,7 @@ class RefundAccounts:
             return []
         event = occurrences[0].event
         payers = await self._payers(event, [contact for _, contact in lines])
-        paying = await self._paying(event, {line.payment.reference for line, _ in lines} - {""})
+        paying = await self._paying_accounts(event, {line.payment.reference for line, _ in lines} - {""})
         of_order = {
             contact.order: paying[line.payment.reference]
             for line, contact in lines
@@ -319,7 +319,7 @@ class RefundAccounts:
             routes.append(RefundRoute(line, payer, None if payer.person is None else paid_from))
         return routes
 
-    async def _paying(self, event: Event, references: Collection[str]) -> dict[str, BankAccount]:
+    async def _paying_accounts(self, event: Event, references: Collection[str]) -> dict[str, BankAccount]:
         paying = await self._accounts.paying(event.organizer, references)
         return {
             reference: account
@@ -361,7 +361,9 @@ class RefundAccounts:
             raise Problem("not_found")
         return contact
 
-    async def _summed(self, registration: Registration, contact: BuyerContact) -> list[BookedOccurrence]:
+    async def _refunded_together(
+        self, registration: Registration, contact: BuyerContact
+    ) -> list[BookedOccurrence]:
         if contact.order == order_of(registration):
             return await self._bookings.cancelled_with(registration)
         return [BookedOccurrence(registration, (await self._event_cache.find(registration.event)).event)]

@@ -260,7 +260,7 @@ class RefundFileOperations:
         order = query.get("order", "")
         if order and subject.link is not None:
             raise Problem("organizers_only")
-        account = account_of(body.account_holder, body.iban)
+        account = parse_bank_account(body.account_holder, body.iban)
         await self._accounts.enter(
             subject.registration, account, order or subject.order, by_organizer=subject.link is None
         )
@@ -285,7 +285,7 @@ class RefundFileOperations:
         self, request: HttpRequest, key: ApiKey, _body: RefundFileBody, event: Event
     ) -> RefundFileOut:
         _debtor_account(event)
-        record = await self._files.make(event, key.sees, request.derive("file", 8))
+        record = await self._files.create(event, key.sees, request.derive("file", 8))
         if record is None:
             raise Problem("no_refund_by_file")
         request.result = record.id
@@ -453,7 +453,9 @@ class RefundFileOperations:
         if not entries[0].account.entered and account.iban in await self._accounts.own.ibans(event):
             return True
         for entry in entries:
-            if not await self._files.is_still_owed(record.id, entry) or await self._accounts.has_ended(entry):
+            if not await self._files.is_still_owed(
+                record.id, entry
+            ) or await self._accounts.is_account_outdated(entry):
                 return True
         return False
 
@@ -489,7 +491,7 @@ class RefundFileOperations:
         return registration
 
 
-def account_of(holder: str, iban: str) -> BankAccount:
+def parse_bank_account(holder: str, iban: str) -> BankAccount:
     """Validate an account as it was typed. Raises `Problem`."""
     parsed_iban = parse_iban(iban) or ""
     faults = list(check_line("/account_holder", holder))

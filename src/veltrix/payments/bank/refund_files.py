@@ -78,7 +78,7 @@ class RefundFiles:
         self._searched_partitions = 0
         """How many partitions had the journal at the last search for files of the old rules."""
 
-    async def make(
+    async def create(
         self, event: Event, can_see: Callable[[str], bool], random_id: bytes
     ) -> Record[RefundFile] | None:
         """Create a file with all owed refunds that can be sent, or return None if there are none.
@@ -130,7 +130,7 @@ class RefundFiles:
                 for part in refund.parts
             ]
             if sent:
-                await _concurrently(self._record_again(part) for part in parts)
+                await _run_concurrently(self._record_again(part) for part in parts)
             elif parts:
                 lines = (route.line for part in parts for route in part.routes)
                 await self._unconfirmed.mark_unsent(event.organizer, lines, self._ports.clock.now_ms())
@@ -258,19 +258,21 @@ class RefundFiles:
         """Submit the commands that the file's state calls for. The caller holds the lock."""
         file, file_id = deepcopy(record.value), record.id
         if file.state is FileState.OPEN:
-            await _concurrently(self._reserve(file_id, entry) for entry in file.entries if not entry.reserved)
+            await _run_concurrently(
+                self._reserve(file_id, entry) for entry in file.entries if not entry.reserved
+            )
             if file.draft:
                 file.entries, file.draft = [entry for entry in file.entries if entry.reserved], False
                 file.state = FileState.OPEN if file.entries else FileState.DISCARDED
         elif file.state is FileState.SENDING:
             is_repeated = await self._unconfirmed.has_file(record)
-            await _concurrently(
+            await _run_concurrently(
                 self._record_transfer(file_id, entries, after_restore=is_repeated)
                 for entries in file.transfers()
             )
             file.state, file.sent_ms = FileState.SENT, self._ports.clock.now_ms()
         elif file.state is FileState.DISCARDED and record.document.due_ms:
-            await _concurrently(self._release(file_id, entry) for entry in file.entries if entry.reserved)
+            await _run_concurrently(self._release(file_id, entry) for entry in file.entries if entry.reserved)
         if file == record.value and not record.document.due_ms:
             return record
         return await self._save(record, file, 0)
@@ -298,12 +300,14 @@ class RefundFiles:
             tuple(line.payment.id for line in lines),
             owed_only=owed_minor >= entry.amount_minor,
         )
-        entry.reserved = await self._submit(occurrence, "begin refund file", _name(file, entry), command)
+        entry.reserved = await self._submit(occurrence, "begin refund file", _entry_key(file, entry), command)
 
     async def _release(self, file: str, entry: RefundFileEntry) -> None:
         occurrence = await self._occurrence(entry)
-        command = _ending(file, entry, occurrence.registration, RefundStatus.CANCELLED, announced=False)
-        await self._submit(occurrence, "discard refund file", _name(file, entry), command)
+        command = _end_refund_command(
+            file, entry, occurrence.registration, RefundStatus.CANCELLED, announced=False
+        )
+        await self._submit(occurrence, "discard refund file", _entry_key(file, entry), command)
 
     async def _record_transfer(
         self, file: str, entries: Sequence[RefundFileEntry], *, after_restore: bool
@@ -317,7 +321,7 @@ class RefundFiles:
         )
         for entry, occurrence in zip(entries, occurrences, strict=True):
             registration = occurrence.registration
-            command: EndRefund | RecordRefund = _ending(
+            command: EndRefund | RecordRefund = _end_refund_command(
                 file, entry, registration, RefundStatus.SENT, announced=announced
             )
             if not entry.reserved:
@@ -331,10 +335,12 @@ class RefundFiles:
                     announced=announced,
                 )
             command = dataclasses.replace(command, after_restore=after_restore or UNSET)
-            entry.refused = not await self._submit(occurrence, "refund file", _name(file, entry), command)
+            entry.refused = not await self._submit(
+                occurrence, "refund file", _entry_key(file, entry), command
+            )
         if announced and not after_restore:
             occurrences.sort(key=lambda occurrence: occurrence.event.spec.starts_ms())
-            once = f"{_name(file, entries[0])} {entries[0].listed}"
+            once = f"{_entry_key(file, entries[0])} {entries[0].listed}"
             sent_minor = sum(entry.amount_minor for entry in entries)
             await self._mails.notify_refund(occurrences[0].event.organizer, once, occurrences, sent_minor)
 
@@ -359,10 +365,12 @@ class RefundFiles:
         partition = (await self._event_cache.find(occurrence.event.id)).partition
         await self._gateway.require_rules(partition, Since.JOURNAL)
         await self._stop_using_account(file, entry, occurrence)
-        command = _ending(file, entry, occurrence.registration, RefundStatus.FAILED, announced=False)
+        command = _end_refund_command(
+            file, entry, occurrence.registration, RefundStatus.FAILED, announced=False
+        )
         if not entry.reserved:
             command = dataclasses.replace(command, refund=_recorded_refund(file, entry, occurrence))
-        if not await self._submit(occurrence, "return refund file", _name(file, entry), command):
+        if not await self._submit(occurrence, "return refund file", _entry_key(file, entry), command):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
 
     async def _stop_using_account(
@@ -409,13 +417,13 @@ def is_file_id(text: str) -> bool:
     return re.fullmatch(f"{_PREFIX}[0-9a-f]{{16}}", text) is not None
 
 
-def _name(file: str, entry: RefundFileEntry) -> str:
+def _entry_key(file: str, entry: RefundFileEntry) -> str:
     """Return a key that is unique among the entries of one registration."""
     return f"{file}/{entry.transfer}" if entry.transfer else file
 
 
 def _refund_id(file: str, entry: RefundFileEntry) -> str:
-    return refund_id(entry.registration, _name(file, entry))
+    return refund_id(entry.registration, _entry_key(file, entry))
 
 
 def _has_begun(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> bool:
@@ -445,7 +453,7 @@ def _lines(entry: RefundFileEntry, occurrence: BookedOccurrence) -> list[Payment
     ]
 
 
-def _ending(
+def _end_refund_command(
     file: str, entry: RefundFileEntry, registration: Registration, status: RefundStatus, *, announced: bool
 ) -> EndRefund:
     identity, source = _refund_id(file, entry), MoneySource.TRANSFER
@@ -454,7 +462,7 @@ def _ending(
     )
 
 
-async def _concurrently(steps: Iterable[Awaitable[None]]) -> None:
+async def _run_concurrently(steps: Iterable[Awaitable[None]]) -> None:
     """Run the steps, some at a time. After a failure, no step is left running without the lock."""
     remaining = iter(steps)
 

@@ -18,7 +18,7 @@ def for_old_rules(refunds: Iterable[BankRefund]) -> Iterator[BankRefund]:
         registrations = {refund.registration.id, *(part.occurrence.registration.id for part in refund.parts)}
         if used.isdisjoint(registrations):
             used |= registrations
-            yield refund._replace(parts=[_of_one_payment(part) for part in refund.parts])
+            yield refund._replace(parts=[_limit_to_one_payment(part) for part in refund.parts])
 
 
 def reference_to_take_from(part: RefundPart) -> str:
@@ -31,7 +31,7 @@ def reference_to_take_from(part: RefundPart) -> str:
     return max(named, key=lambda line: line.owed_minor).payment.reference if named else ""
 
 
-def _of_one_payment(part: RefundPart) -> RefundPart:
+def _limit_to_one_payment(part: RefundPart) -> RefundPart:
     if not (reference := reference_to_take_from(part)):
         return part
     routes = [route for route in part.routes if route.line.payment.reference == reference]

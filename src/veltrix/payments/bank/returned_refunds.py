@@ -50,7 +50,9 @@ class ReturnedRefunds:
             for plan in plans
             if plan.payment.currency == SEPA_CURRENCY and not plan.partial and not plan.doubtful
         ]
-        index = await self._sent(scope.organizer, {plan.payment.amount_minor for plan in plans})
+        index = await self._index_sent_transfers(
+            scope.organizer, {plan.payment.amount_minor for plan in plans}
+        )
         for plan in sorted(plans, key=lambda plan: not plan.matches):
             payment, iban = plan.payment, iban_of(plan.payment)
             candidates = [
@@ -75,7 +77,9 @@ class ReturnedRefunds:
             raise Problem("unknown_payment")
         await self._files.mark_returned(record, refund.transfer)
 
-    async def _sent(self, organizer: str, amounts: set[int]) -> dict[tuple[int, str], list[_Transfer]]:
+    async def _index_sent_transfers(
+        self, organizer: str, amounts: set[int]
+    ) -> dict[tuple[int, str], list[_Transfer]]:
         """Index the sent transfers by (amount, registration) and (amount, IBAN), oldest first."""
         index = defaultdict[tuple[int, str], list[_Transfer]](list)
         for record in reversed([file async for file in self._store.files(organizer, (FileState.SENT,))]):

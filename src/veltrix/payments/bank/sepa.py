@@ -24,13 +24,13 @@ _NAMESPACE: Final = "urn:iso:std:iso:20022:tech:xsd:pain.001.001.09"
 _NAME_CHARS: Final = 70
 _TEXT_CHARS: Final = 140
 _UNKNOWN: Final = "NOTPROVIDED"
-_SIGNS: Final = str.maketrans({"&": "+", "_": "-", "@": "(at)"})
+_REPLACEMENTS: Final = str.maketrans({"&": "+", "_": "-", "@": "(at)"})
 _OUTSIDE_EEA: Final = frozenset({"AD", "AL", "CH", "GB", "GI", "MC", "MD", "ME", "MK", "RS", "SM", "VA"})
 """SEPA countries, by the beginning of their IBANs. Those of the Crown Dependencies begin with GB."""
 _NUMBER_LAST: Final = re.compile(r"(?P<street>\D+?),? (?P<number>\d[\d/-]{0,9} ?[A-Za-z]?)")
 _NUMBER_FIRST: Final = re.compile(r"(?P<number>\d[\d/-]{0,9}[A-Za-z]?),? (?P<street>\D+)")
-_REFUSED: Final = re.compile(r"[^A-Za-z0-9/?:().,'+ -]+")
-_TWICE: Final = re.compile(r"([ /])\1+")
+_UNSUPPORTED: Final = re.compile(r"[^A-Za-z0-9/?:().,'+ -]+")
+_REPEATED_SEPARATOR: Final = re.compile(r"([ /])\1+")
 
 
 class SepaCreditTransfer(NamedTuple):
@@ -71,12 +71,12 @@ def credit_transfers(
     sums = {"NbOfTxs": str(len(transfers)), "CtrlSum": _euros(sum(transfer.cents for transfer in transfers))}
     name = {"Nm": sepa_text(sender.name, _NAME_CHARS) or _UNKNOWN}
     head = {"MsgId": message_id, "CreDtTm": created.replace(tzinfo=None).isoformat(timespec="seconds")}
-    _add(top, "GrpHdr", head | sums | {"InitgPty": name})
+    _add_element(top, "GrpHdr", head | sums | {"InitgPty": name})
     agent = {"BICFI": sender.bic} if sender.bic else {"Othr": {"Id": _UNKNOWN}}
     debtor: dict[str, object] = dict(name)
     if sender.address and any(needs_address(sender.iban, transfer.iban) for transfer in transfers):
-        debtor["PstlAdr"] = _structured(sender.address)
-    group = _add(
+        debtor["PstlAdr"] = _address_elements(sender.address)
+    group = _add_element(
         top,
         "PmtInf",
         {"PmtInfId": message_id, "PmtMtd": "TRF"}
@@ -91,12 +91,14 @@ def credit_transfers(
         },
     )
     for transfer in transfers:
-        element = _add(group, "CdtTrfTxInf", {"PmtId": {"EndToEndId": transfer.reference}})
+        element = _add_element(group, "CdtTrfTxInf", {"PmtId": {"EndToEndId": transfer.reference}})
         amount = ElementTree.SubElement(ElementTree.SubElement(element, "Amt"), "InstdAmt", Ccy="EUR")
         amount.text = _euros(transfer.cents)
-        _add(element, "Cdtr", {"Nm": sepa_text(transfer.name, _NAME_CHARS) or _UNKNOWN})
-        _add(element, "CdtrAcct", {"Id": {"IBAN": transfer.iban}})
-        _add(element, "RmtInf", {"Ustrd": sepa_text(transfer.text, _TEXT_CHARS) or transfer.reference})
+        _add_element(element, "Cdtr", {"Nm": sepa_text(transfer.name, _NAME_CHARS) or _UNKNOWN})
+        _add_element(element, "CdtrAcct", {"Id": {"IBAN": transfer.iban}})
+        _add_element(
+            element, "RmtInf", {"Ustrd": sepa_text(transfer.text, _TEXT_CHARS) or transfer.reference}
+        )
     xml: bytes = ElementTree.tostring(root, "utf-8", xml_declaration=True)
     return xml
 
@@ -104,11 +106,11 @@ def credit_transfers(
 def sepa_text(text: str, max_chars: int) -> str:
     """Convert a text to the SEPA character set, and truncate it."""
     without_emoji = "".join(" " if unicodedata.category(char) in ("So", "Sk") else char for char in text)
-    plain = transliterate(without_emoji).translate(_SIGNS)
-    return _TWICE.sub(r"\1", _REFUSED.sub(" ", plain)).strip(" /")[:max_chars].strip(" /")
+    plain = transliterate(without_emoji).translate(_REPLACEMENTS)
+    return _REPEATED_SEPARATOR.sub(r"\1", _UNSUPPORTED.sub(" ", plain)).strip(" /")[:max_chars].strip(" /")
 
 
-def _structured(address: PostalAddress) -> dict[str, str]:
+def _address_elements(address: PostalAddress) -> dict[str, str]:
     """Return an address's XML elements. An unrecognized building number stays in the street name."""
     street = sepa_text(address.street, _NAME_CHARS)
     parts = _NUMBER_LAST.fullmatch(street) or _NUMBER_FIRST.fullmatch(street)
@@ -123,12 +125,12 @@ def _structured(address: PostalAddress) -> dict[str, str]:
     return {name: text for name, text in elements.items() if text}
 
 
-def _add(parent: ElementTree.Element, name: str, content: dict[str, object]) -> ElementTree.Element:
+def _add_element(parent: ElementTree.Element, name: str, content: dict[str, object]) -> ElementTree.Element:
     """Append an element whose children are built from a nested dict."""
     element = ElementTree.SubElement(parent, name)
     for key, value in content.items():
         if isinstance(value, dict):
-            _add(element, key, value)
+            _add_element(element, key, value)
         else:
             ElementTree.SubElement(element, key).text = str(value)
     return element

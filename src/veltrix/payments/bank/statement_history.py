@@ -117,7 +117,7 @@ class SeenPaymentStore:
         record = await self._records.get(organizer, key)
         return None if record is None else record.value
 
-    async def around(self, organizer: str, days: Iterable[str]) -> dict[str, Record[SeenPayment]]:
+    async def load_for_days(self, organizer: str, days: Iterable[str]) -> dict[str, Record[SeenPayment]]:
         """Load, by key, the stored payments that could duplicate a payment on one of these days."""
         subjects, undated = set(map(_subject, days)), _subject("")
         records: dict[str, Record[SeenPayment]] = {}

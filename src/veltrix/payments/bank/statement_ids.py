@@ -86,17 +86,17 @@ class IdAllocator:
     def command_id(self, group: IdGroup, key: str) -> str:
         return command_id((self._organizer, "bank payment", group.event, group.registration, key))
 
-    def at(self, group: IdGroup, position: int) -> PaymentIds:
+    def ids_at(self, group: IdGroup, position: int) -> PaymentIds:
         key = group.key(position)
         return PaymentIds(
             self.command_id(group, key) if group.registration else "", question_id(group.event, key)
         )
 
-    async def of_earlier_releases(self, group: IdGroup, rows: int) -> list[PaymentIds]:
+    async def legacy_ids(self, group: IdGroup, rows: int) -> list[PaymentIds]:
         """Return the group's ids that earlier releases used. At least `rows` positions are searched."""
         unclaimed = list[PaymentIds]()
         for position in count(1):
-            ids = self.at(group, position)
+            ids = self.ids_at(group, position)
             if not self._claimed.isdisjoint(ids):
                 continue
             if ids.question in self._questions or await self.is_recorded(ids.command):
@@ -109,7 +109,7 @@ class IdAllocator:
         """Claim and return the group's first unused ids."""
         while True:
             self._last_position[group] += 1
-            ids = self.at(group, self._last_position[group])
+            ids = self.ids_at(group, self._last_position[group])
             if (
                 self._claimed.isdisjoint(ids)
                 and ids.question not in self._questions

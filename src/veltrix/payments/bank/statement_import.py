@@ -18,7 +18,7 @@ from veltrix.observability.logging import get_logger
 from veltrix.payments.bank.organizer_accounts import organizer_iban
 from veltrix.payments.bank.statement_history import SeenPaymentStore
 from veltrix.payments.bank.statement_matching import Balance
-from veltrix.payments.bank.statement_plan import Action, Plan, plans_to, run_concurrently
+from veltrix.payments.bank.statement_plan import Action, Plan, plans_with_action, run_concurrently
 from veltrix.payments.bank.statement_planner import StatementPlan, StatementPlanner, unpaid_reservations
 from veltrix.payments.bank.statement_recording import (
     BankTransferRecorder,
@@ -157,7 +157,9 @@ class StatementImporter:
             if not dry_run:
                 await self._apply(request, planned, reports)
                 await run_concurrently(lambda order: self._recorder.release(request, order), unpaid)
-                events = [ALL_EVENTS] if scope.includes("") else [event.id for event in scope.own_events()]
+                events = (
+                    [ALL_EVENTS] if scope.includes("") else [event.id for event in scope.events_in_scope()]
+                )
                 await self._restores.note_statement(scope.organizer, events, self._clock.now_ms())
                 await self._times.note(scope.organizer, events, self._clock.now_ms())
         report = build_report(scope, list(reports.values()), statement.ignored, dry_run=dry_run)
@@ -179,7 +181,7 @@ class StatementImporter:
                     await self._questions.set_payment_key(record, key)
         # Payments for one booking are recorded in order, because each is split by what is still due.
         by_balance: dict[Balance, list[Plan]] = defaultdict(list)
-        for plan in plans_to(Action.RECORD, plans):
+        for plan in plans_with_action(Action.RECORD, plans):
             by_balance[plan.matches[0].balance].append(plan)
 
         async def record_in_order(group: list[Plan]) -> None:
@@ -187,9 +189,11 @@ class StatementImporter:
                 await self._record(request, plan, reports[plan.payment.key])
 
         await run_concurrently(record_in_order, by_balance.values())
-        await self._recorder.complete(request.organizer_key.organizer, plans_to(Action.KNOWN, plans))
+        await self._recorder.save_missing_transfers(
+            request.organizer_key.organizer, plans_with_action(Action.KNOWN, plans)
+        )
         await run_concurrently(
-            lambda plan: self._ask(request, plan), [plan for plan in plans if plan.question]
+            lambda plan: self._queue_for_review(request, plan), [plan for plan in plans if plan.question]
         )
 
     async def _record(self, request: HttpRequest, plan: Plan, report: BankPayment) -> None:
@@ -209,7 +213,7 @@ class StatementImporter:
             report.status = updated.status.value
             report.balance = balance_out(updated, statement_of(event, updated))
 
-    async def _ask(self, request: HttpRequest, plan: Plan) -> None:
+    async def _queue_for_review(self, request: HttpRequest, plan: Plan) -> None:
         payment, parts = plan.payment, plan.suggestion.parts
         if plan.action is Action.ASK and plan.reason is not None:
             reason = plan.reason if plan.refund is None else Reason.RECORDED_BEFORE
@@ -224,4 +228,4 @@ class StatementImporter:
                 request.organizer_key.organizer, plan.home, plan.question, question, plan.payer,
                 registrations, self._clock.now_ms(),
             )  # fmt: skip
-        await self._recorder.mark(request, parts, plan.question, answered=False)
+        await self._recorder.mark_under_review(request, parts, plan.question, answered=False)

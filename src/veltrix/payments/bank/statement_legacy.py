@@ -61,7 +61,7 @@ class LegacyImports:
         return [
             group
             for group in groups
-            if (first := self._ids.at(group, 1).question) in self._questions
+            if (first := self._ids.ids_at(group, 1).question) in self._questions
             and (self._scope.includes(group.event) or self._questions.is_recorded([first]))
         ]
 
@@ -77,7 +77,7 @@ class LegacyImports:
                     plan.seen.command = command
 
     async def _claim_ids(self, group: IdGroup, plans: list[Plan]) -> None:
-        unclaimed = await self._ids.of_earlier_releases(group, len(plans))
+        unclaimed = await self._ids.legacy_ids(group, len(plans))
         waiting = [ids for ids in unclaimed if ids.question in self._questions.open]
         settled = [ids for ids in unclaimed if ids.question not in self._questions.open]
         others = await self._claim_open_questions(plans, waiting)

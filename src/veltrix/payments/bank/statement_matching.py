@@ -18,7 +18,11 @@ from veltrix.domain.money.payment_reference import payers_by_number
 from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.domain.statement import payable_minor, statement_of
 from veltrix.formatting.name_matching import phonetic_key
-from veltrix.payments.bank.booking_payments import BookingTransferAllocator, amounts_by_hand, payable_amounts
+from veltrix.payments.bank.booking_payments import (
+    BookingTransferAllocator,
+    manual_payment_amounts,
+    payable_amounts,
+)
 from veltrix.payments.bank.match_suggestions import Debtor, DebtorIndex
 from veltrix.payments.bank.statement_scope import StatementScope, currency_of
 from veltrix.payments.bank.statements.reader import StatementPayment
@@ -104,7 +108,7 @@ class PaymentMatcher:
         """The registrations in the scope that have an amount due or expired unpaid, by currency. A booking is
         represented by its first occurrence."""
         debtors, skipped = defaultdict[str, list[Debtor]](list), set(excluded)
-        for event in sorted(scope.own_events(), key=lambda event: event.spec.starts_ms()):
+        for event in sorted(scope.events_in_scope(), key=lambda event: event.spec.starts_ms()):
             if not scope.event and (event.spec.payment is None or event.status is EventStatus.CANCELLED):
                 continue
             for criteria in (
@@ -162,7 +166,7 @@ class PaymentMatcher:
             _paid_together(order, registration),
             sum(payable.values()),
             statement_of(event, registration).paid_minor,
-            amounts_by_hand(order, BookedOccurrence(registration, event)),
+            manual_payment_amounts(order, BookedOccurrence(registration, event)),
         )
 
 

@@ -41,9 +41,9 @@ _MEDIA_TYPES: Final = (
     *("text/plain", "application/xml", "text/xml", "application/zip"),
 )
 _UPLOAD_PREFIX: Final = "pay_"
-_SIGNS: Final = {"": "", "point": ".", "comma": ","}
-_MONEY: Final = (StatementField.AMOUNT, StatementField.CREDIT)
-_SEVERAL: Final = (StatementField.TEXT, StatementField.PAYER)
+_DECIMAL_SEPARATORS: Final = {"": "", "point": ".", "comma": ","}
+_AMOUNT_FIELDS: Final = (StatementField.AMOUNT, StatementField.CREDIT)
+_REPEATABLE_FIELDS: Final = (StatementField.TEXT, StatementField.PAYER)
 
 
 class BankUploadOut(msgspec.Struct):
@@ -254,10 +254,10 @@ class StatementOperations:
     ) -> BankReport:
         scope = await self._scope(request)
         upload = await self._find_upload(request, scope)
-        if faults := list(_faults(body)):
+        if faults := list(_validate_columns(body)):
             raise invalid_body(*faults)
         raw = b"".join([part async for part in self._files.read(scope.organizer, upload.file)])
-        reading = self._reader.read(raw, scope, body.columns, _SIGNS[body.decimal])
+        reading = self._reader.read(raw, scope, body.columns, _DECIMAL_SEPARATORS[body.decimal])
         statement = await cancel_on_disconnect(request, reading)
         request.is_dry_run = body.dry_run or not records
         return await self._importer.run(request, scope, statement, dry_run=request.is_dry_run)
@@ -280,12 +280,12 @@ def _upload_out(upload: str, overview: FileOverview) -> BankUploadOut:
     return BankUploadOut(upload, overview.rows, overview.columns, [field.value for field in StatementField])
 
 
-def _faults(body: BankColumns) -> Iterator[FieldFault]:
+def _validate_columns(body: BankColumns) -> Iterator[FieldFault]:
     known, chosen = [field.value for field in StatementField], list(body.columns.values())
     for column, field in body.columns.items():
         if field not in known:
             yield FieldFault(f"/columns/{column}", "wrong_value", {"expected": ", ".join(known)})
-        elif chosen.count(field) > 1 and field not in _SEVERAL:
+        elif chosen.count(field) > 1 and field not in _REPEATABLE_FIELDS:
             yield FieldFault(f"/columns/{column}", "twice")
-    if not set(_MONEY) & set(chosen):
+    if not set(_AMOUNT_FIELDS) & set(chosen):
         yield FieldFault("/amount", "not_chosen")

@@ -75,7 +75,7 @@ class Plan:
         return BankPayerDetails(self.payment.text, self.payment.payer, self.payment.account)
 
 
-def plans_to(action: Action, plans: Iterable[Plan]) -> list[Plan]:
+def plans_with_action(action: Action, plans: Iterable[Plan]) -> list[Plan]:
     return [plan for plan in plans if plan.action is action]
 
 

@@ -26,7 +26,7 @@ from veltrix.payments.bank.statement_history import SeenPayment, SeenPaymentStor
 from veltrix.payments.bank.statement_ids import IdAllocator, IdGroup
 from veltrix.payments.bank.statement_legacy import LegacyImports
 from veltrix.payments.bank.statement_matching import PaymentMatcher, ReferenceMatches
-from veltrix.payments.bank.statement_plan import Action, Plan, plans_to, run_concurrently
+from veltrix.payments.bank.statement_plan import Action, Plan, plans_with_action, run_concurrently
 from veltrix.payments.bank.statement_scope import StatementScope, currency_of
 from veltrix.payments.bank.statements.reader import StatementPayment
 from veltrix.payments.bank.statements.transactions import IgnoredRow, IgnoreReason
@@ -74,7 +74,7 @@ class StatementPlanner:
         self._returned = returned
 
     async def plan(self, scope: StatementScope, payments: Sequence[StatementPayment]) -> StatementPlan:
-        history = await self._history.around(scope.organizer, {payment.day for payment in payments})
+        history = await self._history.load_for_days(scope.organizer, {payment.day for payment in payments})
         questions = await self._questions.index(scope.organizer)
         matches = await self._matcher.match(scope, payments)
         ids = IdAllocator(
@@ -93,14 +93,14 @@ class StatementPlanner:
             if plan.action is Action.KNOWN:
                 _apply_reversal(plan, scope, questions)
 
-        await run_concurrently(recognize, plans_to(Action.RECORD, plans))
-        await legacy.recognize(plans_to(Action.RECORD, plans))
-        await run_concurrently(recognize, plans_to(Action.RECORD, plans))
-        _doubt_similar(plans, history)
-        await self._returned.recognize(scope, plans_to(Action.RECORD, plans), questions)
-        currencies = {scope.currency, *map(currency_of, scope.own_events())}
-        for plan in plans_to(Action.RECORD, plans):
-            _judge(plan, scope, currencies)
+        await run_concurrently(recognize, plans_with_action(Action.RECORD, plans))
+        await legacy.recognize(plans_with_action(Action.RECORD, plans))
+        await run_concurrently(recognize, plans_with_action(Action.RECORD, plans))
+        _flag_possible_duplicates(plans, history)
+        await self._returned.recognize(scope, plans_with_action(Action.RECORD, plans), questions)
+        currencies = {scope.currency, *map(currency_of, scope.events_in_scope())}
+        for plan in plans_with_action(Action.RECORD, plans):
+            _classify(plan, scope, currencies)
         await self._suggest(scope, plans, questions)
         await _reserve_ids(plans, ids, questions)
         return StatementPlan(plans, history, questions)
@@ -110,7 +110,7 @@ class StatementPlanner:
 
         Registrations that the file already references are not suggested for other payments.
         """
-        unclear, debtors = plans_to(Action.ASK, plans), dict[str, DebtorIndex]()
+        unclear, debtors = plans_with_action(Action.ASK, plans), dict[str, DebtorIndex]()
         if any(not plan.matches for plan in unclear):
             balances = {match.balance for plan in plans for match in plan.matches}
             named = (registration for balance in balances for registration in balance.registrations)
@@ -200,7 +200,7 @@ def _wait_for(plan: Plan, record: Record[UnmatchedPayment]) -> None:
     plan.suggestion = MatchSuggestion(tuple(question.suggestion), question.by)
 
 
-def _doubt_similar(plans: Sequence[Plan], history: Mapping[str, Record[SeenPayment]]) -> None:
+def _flag_possible_duplicates(plans: Sequence[Plan], history: Mapping[str, Record[SeenPayment]]) -> None:
     """Compare new payments with those of earlier imports, and of earlier files in the same archive."""
     similar, files = SimilarPayments(), defaultdict[int, dict[str, Plan]](dict)
     for key, record in history.items():
@@ -210,7 +210,9 @@ def _doubt_similar(plans: Sequence[Plan], history: Mapping[str, Record[SeenPayme
             files[file][plan.payment.key] = plan
     for file, plans_by_key in sorted(files.items()):
         new = [
-            plan for plan in plans_to(Action.RECORD, plans_by_key.values()) if plan.payment.files[0] == file
+            plan
+            for plan in plans_with_action(Action.RECORD, plans_by_key.values())
+            if plan.payment.files[0] == file
         ]
         for plan in new:
             plan.doubtful |= similar.has_similar(plan.seen, plans_by_key)
@@ -218,7 +220,7 @@ def _doubt_similar(plans: Sequence[Plan], history: Mapping[str, Record[SeenPayme
             similar.add(plan.payment.key, plan.seen)
 
 
-def _judge(plan: Plan, scope: StatementScope, currencies: set[str]) -> None:
+def _classify(plan: Plan, scope: StatementScope, currencies: set[str]) -> None:
     """Turn an ambiguous payment into a question, or else apply it to the balance for later rows."""
     plan.reason = _reason_to_ask(plan, scope, currencies)
     if plan.reason is not None:
@@ -268,7 +270,7 @@ async def _reserve_ids(plans: Sequence[Plan], ids: IdAllocator, questions: Quest
     """Give new commands and questions their ids. If an event would have too many questions, those with a
     suggestion are kept first."""
     waiting, kept = Counter(record.document.event for record in questions.open.values()), set[str]()
-    for plan in sorted(plans_to(Action.ASK, plans), key=lambda plan: not plan.suggestion.parts):
+    for plan in sorted(plans_with_action(Action.ASK, plans), key=lambda plan: not plan.suggestion.parts):
         waiting[plan.home] += 1
         if waiting[plan.home] <= limits.PAYMENT_QUESTIONS_MAX:
             kept.add(plan.payment.key)
@@ -315,7 +317,9 @@ def _events_of_account(scope: StatementScope, plans: Sequence[Plan]) -> list[Eve
 
     If there are several accounts, the payments' references identify the statement's.
     """
-    events = [event for event in scope.own_events() if event.status in (EventStatus.OPEN, EventStatus.CLOSED)]
+    events = [
+        event for event in scope.events_in_scope() if event.status in (EventStatus.OPEN, EventStatus.CLOSED)
+    ]
     ibans = set(map(organizer_iban, events)) - {""}
     if len(ibans) > 1:
         ibans = {organizer_iban(scope.events[match.named.event]) for plan in plans for match in plan.matches}

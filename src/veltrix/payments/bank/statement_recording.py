@@ -77,36 +77,40 @@ class BankTransferRecorder:
             updated = await self._queries.registration(registration.id)
         else:
             await self._submitter.announcer.announce(key.organizer, registration, command)
-            outcome = await decided(self._clock, self._submitter.gateway, request, entry, identity, command)
+            outcome = await submit_and_wait(
+                self._clock, self._submitter.gateway, request, entry, identity, command
+            )
             if outcome.decision.outcome is not Outcome.ACCEPTED:
                 raise self._submitter.refused(request, outcome)
             updated = None if outcome.own is None else outcome.own.fact.registration
-        await self._refund_accounts.remember_paying(updated or registration, command.reference, transfer)
+        await self._refund_accounts.save_incoming_transfer(
+            updated or registration, command.reference, transfer
+        )
         return updated
 
-    async def complete(self, organizer: str, known: Iterable[Plan]) -> None:
+    async def save_missing_transfers(self, organizer: str, known: Iterable[Plan]) -> None:
         """Remember the transfers of payments whose import was interrupted after it had recorded them.
 
         A transfer is stored only under its payer's key, so that it never outlives their erasure.
         """
         plans = {imported_reference(plan.payment.key): plan for plan in known if plan.matches}
-        for reference in await self._refund_accounts.not_remembered(organizer, plans):
+        for reference in await self._refund_accounts.references_without_transfer(organizer, plans):
             plan = plans[reference]
             registration = plan.matches[0].current
             arrivals = statement_of(await self.find_event(registration.event), registration).arrivals
             payer = next((payment.payer for payment in arrivals if payment.reference == reference), None)
             if payer is not None and await find_buyer(self._queries, registration, payer):
                 transfer = imported_transfer(plan.payer, plan.payment.day, plan.payment.key)
-                await self._refund_accounts.remember_paying(registration, reference, transfer)
+                await self._refund_accounts.save_incoming_transfer(registration, reference, transfer)
 
     async def release(self, request: HttpRequest, order: Registration) -> None:
         """End an overdue reservation, unless it has changed."""
         entry = await self._event_cache.find(order.event)
         identity = command_id((entry.event.organizer, "overdue", order.id, str(order.version)))
         gateway, command = self._submitter.gateway, ReleaseHold(order.id)
-        await decided(self._clock, gateway, request, entry, identity, command, order.version)
+        await submit_and_wait(self._clock, gateway, request, entry, identity, command, order.version)
 
-    async def mark(
+    async def mark_under_review(
         self, request: HttpRequest, parts: Iterable[Part], question: str, *, answered: bool
     ) -> None:
         """Hold the suggested registrations' seats during a payment's review; `answered` ends that."""
@@ -125,7 +129,7 @@ class BankTransferRecorder:
                 )
             )
             command = QuestionPayment(registration.id, question, answered)
-            await decided(self._clock, self._submitter.gateway, request, entry, identity, command)
+            await submit_and_wait(self._clock, self._submitter.gateway, request, entry, identity, command)
 
 
 def imported_transfer(payer: BankPayerDetails | None, day: str, payment_key: str) -> ImportedTransfer:
@@ -148,7 +152,7 @@ def transfer_command(
     )
 
 
-async def decided(
+async def submit_and_wait(
     clock: Clock,
     gateway: CommandGateway,
     request: HttpRequest,

@@ -46,7 +46,7 @@ class StatementScope(EventScope):
     home: str
     currency: str
 
-    def own_events(self) -> list[Event]:
+    def events_in_scope(self) -> list[Event]:
         return [event for event in self.events.values() if self.includes(event.id)]
 
 

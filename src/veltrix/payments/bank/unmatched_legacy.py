@@ -39,7 +39,7 @@ async def close_leftover_questions(
             continue
         key = _key_of(record.id, IdGroup.of_question(record.value, payer, record.document.event), index)
         if key and index.is_recorded(question_id(event, key) for event in index.legacy_events):
-            await recorder.mark(request, record.value.suggestion, record.id, answered=True)
+            await recorder.mark_under_review(request, record.value.suggestion, record.id, answered=True)
             await store.close(record, None, now_ms, dismissed=False)
             closed.add(record.id)
     return closed

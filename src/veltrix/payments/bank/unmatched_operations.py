@@ -446,7 +446,7 @@ class UnmatchedPaymentOperations:
                 raise invalid_body(FieldFault(f"/parts/{index}/registration", "no_registration"))
             # A real payment turns test-mode tickets into real ones, which are confirmed already.
             is_partial = amount_minor < statement_of(event, current).total_minor and not body.accept_less
-            if current.is_practice and is_partial:
+            if current.is_test_mode and is_partial:
                 raise invalid_body(FieldFault(f"/parts/{index}/amount_minor", "practice_underpaid"))
             parts[current.id] = Part(current.id, amount_minor)
         return list(parts.values())
@@ -480,7 +480,7 @@ class UnmatchedPaymentOperations:
         dismissed: bool,
         refund: SentRefund | None = None,
     ) -> None:
-        await self._recorder.mark(request, question.value.suggestion, question.id, answered=True)
+        await self._recorder.mark_under_review(request, question.value.suggestion, question.id, answered=True)
         await self._questions.close(
             question, events, self._ports.clock.now_ms(), dismissed=dismissed, refund=refund
         )

@@ -136,14 +136,14 @@ class OnlineAccountingOperations:
         returns="The sums, by currency",
         problems=("unknown_event",),
     )
-    async def of_event(self, event: Event) -> EventBooks:
+    async def event_totals(self, event: Event) -> EventBooks:
         sums = dict[tuple[bool, str], BookSum]()
-        async for page in self.paid(event.organizer, event.id):
+        async for page in self.paid_pages(event.organizer, event.id):
             for record in page:
                 payment = record.value
                 is_test = payment.mode is PaymentMode.TEST
                 empty = BookSum(payment.currency, practice=is_test or UNSET)
-                add(sums.setdefault((is_test, payment.currency), empty), payment)
+                add_payment_to_total(sums.setdefault((is_test, payment.currency), empty), payment)
         return EventBooks(sorted(sums.values(), key=lambda total: total.practice is True))
 
     @Operation(
@@ -174,7 +174,7 @@ class OnlineAccountingOperations:
     async def payouts(self, request: HttpRequest, query: Query) -> PayoutList:
         """List payouts. A cursor within a provider's page has the form `<provider cursor>~<our cursor>`."""
         after, _, within = query.pop("cursor", "").partition("~")
-        page = await told(self._payout_page(await self._payout_accounts(request), after))
+        page = await call_provider(self._payout_page(await self._payout_accounts(request), after))
         payouts, rest = paginate(
             page.items, attrgetter("id"), request, query | ({"cursor": within} if within else {})
         )
@@ -193,7 +193,7 @@ class OnlineAccountingOperations:
     )
     async def payout(self, request: HttpRequest, organizer: str, payout_id: str) -> PayoutShown:
         """Return a payout with its totals by event and kind."""
-        account, payout = await told(self.find_payout(request, payout_id))
+        account, payout = await call_provider(self.find_payout(request, payout_id))
         parts: dict[tuple[str, MovementKind], PayoutPart] = {}
         pages, rest_minor = 0, payout.amount_minor
         async for page in self.movements(account, payout):
@@ -232,7 +232,7 @@ class OnlineAccountingOperations:
         for index, account in enumerate(accounts[finished:], finished):
             try:
                 page = await self.provider(account).payouts(
-                    account.opened, after if index == finished else ""
+                    account.credentials, after if index == finished else ""
                 )
             except Rejected:
                 if index == 0:
@@ -248,12 +248,12 @@ class OnlineAccountingOperations:
         refusals = []
         for account in await self._payout_accounts(request):
             try:
-                return account, await self.provider(account).payout(account.opened, payout_id)
+                return account, await self.provider(account).payout(account.credentials, payout_id)
             except Rejected as refusal:
                 refusals.append(refusal)
         raise refusals[0]
 
-    def paid(self, organizer: str, event: str) -> AsyncIterator[list[Record[PaymentRecord]]]:
+    def paid_pages(self, organizer: str, event: str) -> AsyncIterator[list[Record[PaymentRecord]]]:
         return paid_records(self._payments.records, organizer, event)
 
     async def movements(
@@ -262,7 +262,7 @@ class OnlineAccountingOperations:
         """Yield the payout's items in pages. Raises `Problem`."""
         provider, after = self.provider(account), ""
         while payout.is_itemized:
-            page = await told(provider.movements(account.opened, payout.id, after))
+            page = await call_provider(provider.movements(account.credentials, payout.id, after))
             yield page.items
             if not page.after:
                 return
@@ -300,7 +300,7 @@ async def paid_records(
         yield [record for record in page if record.value.stage is Stage.PAID]
 
 
-async def told(call: Awaitable[T]) -> T:
+async def call_provider(call: Awaitable[T]) -> T:
     """Await a call to the provider, and convert its errors to `Problem`."""
     try:
         return await call
@@ -310,7 +310,7 @@ async def told(call: Awaitable[T]) -> T:
         raise Problem("payment_provider_unavailable").retry_after(limits.PROVIDER_RETRY_S) from error
 
 
-def add(total: BookSum, payment: PaymentRecord) -> None:
+def add_payment_to_total(total: BookSum, payment: PaymentRecord) -> None:
     total.payments += 1
     total.paid_minor += payment.amount_minor
     total.refunded_minor += payment.sent_minor

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.events.operations import load_own_event
-from veltrix.payments.online.accounting import OnlineAccountingOperations, told
+from veltrix.payments.online.accounting import OnlineAccountingOperations, call_provider
 from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.ports.access import Scope
@@ -42,12 +42,16 @@ _DELIMITER: Final = QueryParam(
     {"type": "string", "enum": [*_DELIMITERS], "default": "comma"},
 )
 _FILE: Final = {200: BodySchema(None, xlsx_export.XLSX, "The rows; also as `text/csv`", also=(_CSV,))}
-_KINDS: Final = {"time": ColumnType.TIME, "amount_minor": ColumnType.PRICE, "fee_minor": ColumnType.PRICE}
-_OF_EVENT: Final = (
+_COLUMN_TYPES: Final = {
+    "time": ColumnType.TIME,
+    "amount_minor": ColumnType.PRICE,
+    "fee_minor": ColumnType.PRICE,
+}
+_EVENT_COLUMNS: Final = (
     *("time", "kind", "amount_minor", "fee_minor", "currency", "state"),
     *("registration", "payment", "provider_id"),
 )
-_OF_PAYOUT: Final = (
+_PAYOUT_COLUMNS: Final = (
     *("time", "kind", "amount_minor", "fee_minor", "currency"),
     *("event_title", "event", "payment", "provider_id"),
 )
@@ -75,15 +79,17 @@ class OnlineAccountingExports:
         answers=_FILE,
         problems=("unknown_event",),
     )
-    async def of_event(self, request: HttpRequest, query: Query) -> StreamingResponse:
+    async def download_event_payments(self, request: HttpRequest, query: Query) -> StreamingResponse:
         file_format, event = _format_of(query), (await load_own_event(self._event_cache, request)).event
 
         async def rows() -> Rows:
-            async for page in self._books.paid(event.organizer, event.id):
-                yield [row for record in page if not record.value.is_test for row in _rows_of(record)]
+            async for page in self._books.paid_pages(event.organizer, event.id):
+                yield [row for record in page if not record.value.is_test for row in _payment_rows(record)]
 
         name = f"{event.spec.slug}-online-payments"
-        return await self._answer(request, query, name, _OF_EVENT, rows(), file_format, event.spec.time_zone)
+        return await self._file_response(
+            request, query, name, _EVENT_COLUMNS, rows(), file_format, event.spec.time_zone
+        )
 
     @Operation(
         "GET",
@@ -96,24 +102,26 @@ class OnlineAccountingExports:
         answers=_FILE,
         problems=("no_payment_account", "no_payouts", "payment_provider_unavailable"),
     )
-    async def of_payout(
+    async def download_payout(
         self, request: HttpRequest, organizer: str, payout_id: str, query: Query
     ) -> StreamingResponse:
         file_format = _format_of(query)
-        account, payout = await told(self._books.find_payout(request, payout_id))
-        rows = self._moved(organizer, account, payout)
-        return await self._answer(request, query, f"payout-{payout.id}", _OF_PAYOUT, rows, file_format, "UTC")
+        account, payout = await call_provider(self._books.find_payout(request, payout_id))
+        rows = self._payout_rows(organizer, account, payout)
+        return await self._file_response(
+            request, query, f"payout-{payout.id}", _PAYOUT_COLUMNS, rows, file_format, "UTC"
+        )
 
-    async def _moved(self, organizer: str, account: StoredProviderAccount, payout: Payout) -> Rows:
+    async def _payout_rows(self, organizer: str, account: StoredProviderAccount, payout: Payout) -> Rows:
         async for page in self._books.movements(account, payout):
             events = await self._books.events_of(organizer, page)
             titles = {event_id: await self._books.title_of(event_id) for event_id in set(events)}
             yield [
-                _row_of(movement, event, titles[event] or "")
+                _movement_row(movement, event, titles[event] or "")
                 for movement, event in zip(page, events, strict=True)
             ]
 
-    async def _answer(
+    async def _file_response(
         self,
         request: HttpRequest,
         query: Query,
@@ -136,7 +144,7 @@ class OnlineAccountingExports:
         headings = texts(request.language, "console")["book_columns"]
         spec = SheetSpec(
             [
-                Column(_column(column), _KINDS.get(column, ColumnType.TEXT), headings[column])
+                Column(_column(column), _COLUMN_TYPES.get(column, ColumnType.TEXT), headings[column])
                 for column in columns
             ],
             time_zone,
@@ -178,7 +186,7 @@ def _column(name: str) -> str:
     return name.removesuffix("_minor")
 
 
-def _rows_of(record: Record[PaymentRecord]) -> Iterator[list[Any]]:
+def _payment_rows(record: Record[PaymentRecord]) -> Iterator[list[Any]]:
     """Yield the rows for a payment, its refunds and its chargeback."""
     payment = record.value
     currency_cells, id_cells = [payment.currency], [record.id, payment.reference or payment.provider_id]
@@ -218,7 +226,7 @@ def _rows_of(record: Record[PaymentRecord]) -> Iterator[list[Any]]:
         ]
 
 
-def _row_of(item: Movement, event: str, title: str) -> list[Any]:
+def _movement_row(item: Movement, event: str, title: str) -> list[Any]:
     return [
         format_timestamp(item.at_ms),
         item.kind.value,

@@ -22,7 +22,7 @@ from veltrix.formatting.codes import parse_secret
 from veltrix.payments.online.account_numbers import AccountNumbers, live_account_id
 from veltrix.payments.online.records import TEST_SUFFIX
 from veltrix.payments.online.test_mode_cleanup import TestModeCleanup
-from veltrix.payments.online.test_mode_provider import PRACTICE
+from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
@@ -84,7 +84,7 @@ class StoredProviderAccount(msgspec.Struct):
     @property
     def id(self) -> str:
         """The account's id in payments and the journal. All test keys of a provider share one id."""
-        has_test_key = self.test and self.provider != PRACTICE
+        has_test_key = self.test and self.provider != TEST_MODE_PROVIDER
         return self.provider + TEST_SUFFIX if has_test_key else live_account_id(self.provider, self.number)
 
     @property
@@ -97,23 +97,23 @@ class StoredProviderAccount(msgspec.Struct):
         has_same_token = self.has_payouts_token and self.books_secret == other.books_secret
         return self.secret == other.secret or (has_same_token and not self.test)
 
-    def all_at(self, provider: str) -> list[StoredProviderAccount]:
+    def accounts_at(self, provider: str) -> list[StoredProviderAccount]:
         return [account for account in self.by_id.values() if account.provider == provider]
 
-    def at(self, account_id: str) -> StoredProviderAccount:
+    def resolve(self, account_id: str) -> StoredProviderAccount:
         """Return the account with this id, or else the newest at the same provider.
 
         If there is none, return one with an invalid key, so that another provider's key is never sent.
         """
         provider = account_id.partition("-")[0]
         return self.by_id.get(account_id) or next(
-            iter(self.all_at(provider)), StoredProviderAccount(provider, _FORGOTTEN)
+            iter(self.accounts_at(provider)), StoredProviderAccount(provider, _FORGOTTEN)
         )
 
-    def succeed(self, previous: StoredProviderAccount) -> None:
+    def inherit_from(self, previous: StoredProviderAccount) -> None:
         """Keep the keys of the previous account and its predecessors."""
         for account in previous.by_id.values():
-            if account.id not in (self.id, PRACTICE):
+            if account.id not in (self.id, TEST_MODE_PROVIDER):
                 kept = msgspec.structs.replace(account, former={}, replaced=[])
                 if account.provider not in (self.provider, *self.former):
                     self.former[account.provider] = kept
@@ -121,7 +121,7 @@ class StoredProviderAccount(msgspec.Struct):
                     self.replaced.append(kept)
 
     @property
-    def opened(self) -> ProviderAccount:
+    def credentials(self) -> ProviderAccount:
         """The account in the form that provider adapters take."""
         return ProviderAccount(self.secret, self.notice_secret, tuple(self.methods), self.books_secret)
 
@@ -232,12 +232,12 @@ class AccountStore:
         provider = self.providers[account.provider]
         return msgspec.structs.replace(
             account,
-            reads_disputes=await is_permitted(provider, account.opened, Permission.DISPUTES),
+            reads_disputes=await is_permitted(provider, account.credentials, Permission.DISPUTES),
             reads_balance=account.id == just_read
-            or await is_permitted(provider, account.opened, Permission.BALANCE),
+            or await is_permitted(provider, account.credentials, Permission.BALANCE),
         )
 
-    async def caution(self, organizer: str) -> str:
+    async def payment_warning(self, organizer: str) -> str:
         """Return the message key for why real online payments are off, or "" if they are on.
 
         Cached briefly.
@@ -245,7 +245,13 @@ class AccountStore:
         account = await self.recent.get(organizer, _ID)
         if not account.provider:
             return NOT_SET_UP
-        return "practice_event" if account.provider == PRACTICE else "test_event" if account.test else ""
+        return (
+            "practice_event"
+            if account.provider == TEST_MODE_PROVIDER
+            else "test_event"
+            if account.test
+            else ""
+        )
 
     async def sells_online(self, organizer: str) -> bool:
         """Whether the organizer accepts online payments, including test mode. Cached for a few seconds."""
@@ -256,7 +262,7 @@ class AccountStore:
         if event.spec.payment is None or event.spec.payment.online is None:
             return False
         account = await self.of(event.organizer)
-        return account is None or account.provider != PRACTICE
+        return account is None or account.provider != TEST_MODE_PROVIDER
 
 
 class ProviderAccounts:
@@ -272,7 +278,7 @@ class ProviderAccounts:
         self._clock = clock
         self._settings = settings
         self._store = store
-        self._practice_tickets = test_mode_cleanup
+        self._test_mode_cleanup = test_mode_cleanup
 
     @Operation(
         "GET",
@@ -285,7 +291,7 @@ class ProviderAccounts:
         problems=("no_payment_account",),
     )
     async def read(self, request: HttpRequest, organizer: str) -> AccountOut:
-        return await self._shown(request, await self._known(organizer))
+        return await self._account_out(request, await self._require_account(organizer))
 
     @Operation(
         "PUT",
@@ -318,34 +324,34 @@ class ProviderAccounts:
             checked_ms=now_ms,
             books_secret=parse_secret(body.books_secret),
         )
-        if body.provider == PRACTICE:
+        if body.provider == TEST_MODE_PROVIDER:
             account.secret = organizer  # test-mode payments are looked up by this secret
         elif not (account.secret and account.secret.isascii()):
             raise invalid_body(FieldFault("/secret", "provider_key"))
         with _refused_as("/secret", "provider_key_refused"):
-            key_info = await provider.check(account.opened)
+            key_info = await provider.check(account.credentials)
             if before is not None and before.shares_secret(account):
                 account.number = before.number
             elif not key_info.test:
                 account.number = await self._store.numbers.assign(
-                    organizer, account.provider, provider, account.opened, key_info.id, now_ms
+                    organizer, account.provider, provider, account.credentials, key_info.id, now_ms
                 )
         if account.has_payouts_token:
             with _refused_as("/books_secret", "payouts_token_refused"):
                 await provider.payouts(ProviderAccount("", books_secret=account.books_secret))
         account.name, account.test = key_info.name, key_info.test
         if existing is not None:
-            account.succeed(existing.value)
+            account.inherit_from(existing.value)
         await self._complete_secrets(
-            organizer, account, existing.value.at(account.id) if existing else account
+            organizer, account, existing.value.resolve(account.id) if existing else account
         )
         account = await self._store.with_permissions(account)
         if not await self._store.records.put(organizer, _ID, existing, account, now_ms, due_ms=1):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
         self._store.recent.invalidate(organizer, _ID)
-        if existing is not None and existing.value.provider == PRACTICE != account.provider:
-            await self._practice_tickets.end(organizer)
-        return await self._shown(request, account)
+        if existing is not None and existing.value.provider == TEST_MODE_PROVIDER != account.provider:
+            await self._test_mode_cleanup.end(organizer)
+        return await self._account_out(request, account)
 
     @Operation(
         "DELETE",
@@ -362,8 +368,8 @@ class ProviderAccounts:
         if not await self._store.records.remove(organizer, _ID):
             raise Problem("no_payment_account")
         self._store.recent.invalidate(organizer, _ID)
-        if existing is not None and existing.value.provider == PRACTICE:
-            await self._practice_tickets.end(organizer)
+        if existing is not None and existing.value.provider == TEST_MODE_PROVIDER:
+            await self._test_mode_cleanup.end(organizer)
 
     async def _complete_secrets(
         self, organizer: str, account: StoredProviderAccount, earlier: StoredProviderAccount
@@ -376,7 +382,7 @@ class ProviderAccounts:
             provider = self._store.providers[account.provider]
             with suppress(PortError):  # the organizer can create it by hand
                 account.notice_secret = await provider.register_webhook(
-                    account.opened, self._notice_url(organizer, account)
+                    account.credentials, self._notice_url(organizer, account)
                 )
         account.notice_secret = account.notice_secret or earlier.notice_secret
         if (earlier.id, earlier.notice_secret) == (account.id, account.notice_secret):
@@ -389,13 +395,13 @@ class ProviderAccounts:
     def _notice_url(self, organizer: str, account: StoredProviderAccount) -> str:
         return f"{self._settings.current.base_url}/payment-notices/{account.provider}/{organizer}"
 
-    async def _known(self, organizer: str) -> StoredProviderAccount:
+    async def _require_account(self, organizer: str) -> StoredProviderAccount:
         account = await self._store.of(organizer)
         if account is None:
             raise Problem("no_payment_account")
         return account
 
-    async def _shown(self, request: HttpRequest, account: StoredProviderAccount) -> AccountOut:
+    async def _account_out(self, request: HttpRequest, account: StoredProviderAccount) -> AccountOut:
         organizer = request.organizer_key.organizer
         response = AccountOut(
             account.provider,
@@ -408,6 +414,6 @@ class ProviderAccounts:
             account.reads_disputes,
             account.reads_balance,
         )
-        if account.provider == PRACTICE:
-            response.practised = await self._practice_tickets.count(organizer)
+        if account.provider == TEST_MODE_PROVIDER:
+            response.practised = await self._test_mode_cleanup.count(organizer)
         return response

@@ -58,7 +58,7 @@ from veltrix.payments.online.refunds import OnlineRefundProcessor
 from veltrix.payments.online.refunds_legacy import too_late_minor
 from veltrix.payments.online.requested_polls import RequestedPolls
 from veltrix.payments.online.test_mode_cleanup import TestModeCleanup
-from veltrix.payments.online.test_mode_provider import PRACTICE
+from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.payments.online.throttle import Endpoint, ProviderThrottle
 from veltrix.payments.online.unaccounted import UnaccountedStore
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
@@ -78,10 +78,10 @@ from veltrix.web.problems import Problem
 _log = get_logger("registration")
 
 _SOON_MS: Final = 2_000
-_PATIENCE_S: Final = 2.0
+_MAX_WAIT_S: Final = 2.0
 """How long a person's request waits for the throttle."""
-_JUST_LOOKED_MS: Final = 5_000
-_PAGE_LEAST_MS: Final = 31 * 60_000
+_MIN_POLL_GAP_MS: Final = 5_000
+_MIN_OPEN_MS: Final = 31 * 60_000
 _TAKEOVER_ROUNDS: Final = 8
 """An upper bound for the steps needed to withdraw a requested refund and book the provider's."""
 _UNDECIDED_MS: Final = 60_000
@@ -118,7 +118,7 @@ class OnlinePayments:
         self.records = records
         self.accounts = accounts
         self.purchases = purchases
-        self.practice_tickets = test_cleanup
+        self.test_cleanup = test_cleanup
         self.failures = failures
         self._unaccounted = UnaccountedStore(ports.documents, ports.queries, links.signer, ports.entropy)
         submit, clock = purchases.submit, ports.clock
@@ -173,7 +173,7 @@ class OnlinePayments:
         opened = opened_of(together[0])
         existing = None if opened is None else await self.records.get(organizer, opened.id)
         if existing is not None:
-            existing = await self._soon(existing)
+            existing = await self._expedite(existing)
             if await self.is_outdated(existing):  # the provider has not said whether it was paid
                 raise Problem("unavailable").retry_after(limits.PROVIDER_RETRY_S)
             if existing.value.stage is not Stage.CLOSED and not existing.value.is_abandoned:
@@ -200,7 +200,7 @@ class OnlinePayments:
         if not value.dates:
             command = OpenPayment(registration.id, record.id, record.value.practice)
             await submit(command)  # if refused, `_open` forgets the record
-        return await self._soon(record)
+        return await self._expedite(record)
 
     async def return_to(self, record: Record[PaymentRecord], url: str) -> Record[PaymentRecord]:
         """Set the URL to which the payer is redirected after returning from the provider."""
@@ -212,14 +212,14 @@ class OnlinePayments:
             record = latest
         return record
 
-    async def _soon(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+    async def _expedite(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Advance the payment now, or leave it queued for `run` if the provider is busy."""
         throttle = self._throttle(record.document.organizer)
         if record.value.stage is not Stage.WAITING:
-            throttle.left(record.id)
+            throttle.dequeue(record.id)
             return await (self.advance(record) if await self.is_outdated(record) else self.check(record))
-        if throttle.waits(record.id) or throttle.is_crowded or throttle.wait_s > _PATIENCE_S:
-            throttle.joined(record.id)
+        if throttle.is_queued(record.id) or throttle.is_crowded or throttle.wait_s > _MAX_WAIT_S:
+            throttle.enqueue(record.id)
             return record
         with throttle.opening():
             return await self.advance(record)
@@ -248,7 +248,7 @@ class OnlinePayments:
         opened = opened_of(registration)
         record = None if opened is None else await self.records.get(organizer, opened.id)
         if record is not None and record.value.stage is not Stage.WAITING:
-            self._throttle(organizer).left(record.id)
+            self._throttle(organizer).dequeue(record.id)
         return record if record is not None and record.value.is_of_holder(registration) else None
 
     async def is_outdated(self, record: Record[PaymentRecord]) -> bool:
@@ -265,7 +265,7 @@ class OnlinePayments:
         """How long it takes until the provider opens this payment."""
         if record.value.stage is not Stage.WAITING:
             return 0.0
-        return self._throttle(record.document.organizer).joined(record.id)
+        return self._throttle(record.document.organizer).enqueue(record.id)
 
     async def advance(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Run the payment's next step, and return the updated record. `run` retries after an outage."""
@@ -283,13 +283,13 @@ class OnlinePayments:
         organizer, now_ms = record.document.organizer, self._ports.clock.now_ms()
         account = await self.accounts.of(organizer)
         bought = await self.purchases.of(record.value)
-        if record.value.practice and (account is None or account.provider != PRACTICE):
-            return await self.practice_tickets.delete(record)
+        if record.value.practice and (account is None or account.provider != TEST_MODE_PROVIDER):
+            return await self.test_cleanup.delete(record)
         if account is None or not bought:
             return await self._store(record, record.value, now_ms + _DAY_MS)
         live_rate = None if account.test else self._rates.get(account.provider)
         self._throttle(organizer).limit = live_rate or RateLimit()
-        account = account.at(record.value.account_id)
+        account = account.resolve(record.value.account_id)
         try:
             if record.value.stage is Stage.WAITING:
                 return await self._open(record, bought, account)
@@ -342,12 +342,12 @@ class OnlinePayments:
         account = await self.accounts.of(record.document.organizer)
         if account is None:
             raise Problem("no_payment_account")
-        account = account.at(record.value.account_id)
-        await self._throttle(record.document.organizer).turn(Endpoint.STATUS)
+        account = account.resolve(record.value.account_id)
+        await self._throttle(record.document.organizer).acquire(Endpoint.STATUS)
         provider = self.accounts.providers[record.value.provider]
-        status = await provider.look(account.opened, record.value.provider_id)
+        status = await provider.look(account.credentials, record.value.provider_id)
         if record.value.stage is Stage.OPEN and status.state is ProviderPaymentState.PAID:
-            record = await self._paid(record, await self.purchases.of(record.value), status)
+            record = await self._mark_paid(record, await self.purchases.of(record.value), status)
         if record.value.stage is not Stage.PAID:
             return record
         value, now_ms = deepcopy(record.value), self._ports.clock.now_ms()
@@ -376,7 +376,7 @@ class OnlinePayments:
             return
         quiet_ms = now_ms - max(record.value.looked_ms, record.document.created_ms)
         is_due = is_due_or_leased(record, now_ms)
-        if quiet_ms >= _JUST_LOOKED_MS and not is_due and self._throttle(organizer).wait_s <= _PATIENCE_S:
+        if quiet_ms >= _MIN_POLL_GAP_MS and not is_due and self._throttle(organizer).wait_s <= _MAX_WAIT_S:
             await self.records.change(record, record.value, due_ms=now_ms)
             self.work.wake()
 
@@ -400,7 +400,7 @@ class OnlinePayments:
         now_ms = self._ports.clock.now_ms()
         while (record := await self.records.get(organizer, payment)) is not None:
             for registration, version in (versions or {}).items():
-                record.value.saw(registration, version)
+                record.value.note_version(registration, version)
             due_ms = now_ms
             if versions is None:
                 # Anybody can repeat an unsigned webhook, so only the first one gives priority.
@@ -429,7 +429,7 @@ class OnlinePayments:
         if record.value.stage is Stage.OPEN:
             return min(now_ms, record.document.due_ms or now_ms)
         wait_s = self._throttle(record.document.organizer).wait_s
-        if record.value.stage is not Stage.PAID or wait_s <= _PATIENCE_S:
+        if record.value.stage is not Stage.PAID or wait_s <= _MAX_WAIT_S:
             return now_ms
         after_rush_ms = now_ms + round(wait_s * 1000)
         return min(after_rush_ms, record.document.due_ms or after_rush_ms)
@@ -442,14 +442,16 @@ class OnlinePayments:
             value.had_webhook
             or is_old
             or not value.provider_id
-            or account.at(value.account_id).id != account.id
+            or account.resolve(value.account_id).id != account.id
         ):
             return False
         if value.stage is not Stage.OPEN:
             return value.stage is Stage.PAID
-        await self._throttle(record.document.organizer).turn(Endpoint.STATUS)
+        await self._throttle(record.document.organizer).acquire(Endpoint.STATUS)
         try:
-            status = await self.accounts.providers[value.provider].look(account.opened, value.provider_id)
+            status = await self.accounts.providers[value.provider].look(
+                account.credentials, value.provider_id
+            )
         except PortError:  # the provider repeats a refused webhook
             return False
         return status.state is ProviderPaymentState.PAID
@@ -521,20 +523,20 @@ class OnlinePayments:
     ) -> Record[PaymentRecord]:
         """Open the payment at the provider, once the decider knows it."""
         if record.value.problem:  # the provider has refused, and closing was not decided in time
-            return await self._closed(record, record.value.problem)
-        now_ms, bought = self._ports.clock.now_ms(), await self.purchases.begun(record, registrations)
+            return await self._close(record, record.value.problem)
+        now_ms, bought = self._ports.clock.now_ms(), await self.purchases.hold(record, registrations)
         if not bought:
             young = now_ms < record.document.created_ms + _UNDECIDED_MS
             if bought is None or (young and not record.value.dates):
                 return await self._store(record, record.value, now_ms + _SOON_MS)
-            record = await self._closed(record)
+            record = await self._close(record)
             if record.value.stage is Stage.CLOSED:  # the next try may have its id
                 await self.records.remove(record.document.organizer, record.id)
             return record
         if not await self._all_wanted(record, bought):  # somebody gave up while they waited
-            return await self._closed(record)
+            return await self._close(record)
         value = deepcopy(record.value)
-        if value.closes_ms < now_ms + _PAGE_LEAST_MS:  # somebody waited long, and the provider would refuse
+        if value.closes_ms < now_ms + _MIN_OPEN_MS:  # somebody waited long, and the provider would refuse
             value.closes_ms, value.attempt = now_ms + limits.PROVIDER_PAGE_MINUTES * 60_000, value.attempt + 1
             record = await self._store(record, value, record.document.due_ms)
         parts = {
@@ -547,15 +549,15 @@ class OnlinePayments:
         value.dates = parts if value.dates else {}
         opening = await self._opening(record, value, bought[0])
         throttle = self._throttle(record.document.organizer)
-        await throttle.turn(Endpoint.CHECKOUT)
-        throttle.left(record.id)
+        await throttle.acquire(Endpoint.CHECKOUT)
+        throttle.dequeue(record.id)
         if (latest := await self._latest(record)).value.stage is not Stage.WAITING:
             return latest
         try:
-            page = await self.accounts.providers[value.provider].open(account.opened, opening)
+            page = await self.accounts.providers[value.provider].open(account.credentials, opening)
         except Rejected as error:
             _log.warning("payment_not_opened", payment=record.id, error=str(error))
-            return await self._closed(record, problem=str(error))
+            return await self._close(record, problem=str(error))
         value.account = account.id
         value.stage, value.provider_id, value.url = Stage.OPEN, page.id, page.url
         due_ms = next_poll_ms(record, bought, self._ports.clock.now_ms())
@@ -597,24 +599,24 @@ class OnlinePayments:
         its hold can end, another checkout can begin, and money that still arrives is a late payment."""
         value = deepcopy(record.value)
         provider = self.accounts.providers[value.provider]
-        await self._throttle(record.document.organizer).turn(Endpoint.STATUS)
+        await self._throttle(record.document.organizer).acquire(Endpoint.STATUS)
         if (latest := await self._latest(record)).value.stage is not Stage.OPEN:
             return latest
         must_close = not value.is_abandoned and not await self._all_wanted(record, bought)
         if must_close:
-            status = await provider.close(account.opened, value.provider_id)
+            status = await provider.close(account.credentials, value.provider_id)
         else:
-            status = await provider.look(account.opened, value.provider_id)
+            status = await provider.look(account.credentials, value.provider_id)
         if status.state is ProviderPaymentState.PAID:
             is_recorded = any(order.account and record.id in order.account.test_payments for order in bought)
             if not is_recorded and await self._is_obsolete_test(record):
-                return await self._closed(record)
-            return await self._paid(record, bought, status)
+                return await self._close(record)
+            return await self._mark_paid(record, bought, status)
         if status.state is ProviderPaymentState.CLOSED:
-            return await self._closed(record)
+            return await self._close(record)
         value.looked_ms = self._ports.clock.now_ms()
         if must_close:
-            if not await self.purchases.closed(record):
+            if not await self.purchases.record_closed(record):
                 return await self._store(record, value, value.looked_ms + _SOON_MS)
             value.is_abandoned, value.url = True, ""
         return await self._store(
@@ -628,9 +630,11 @@ class OnlinePayments:
         now_ms, value = self._ports.clock.now_ms(), deepcopy(record.value)
         if now_ms < value.looked_ms + _DAY_MS:
             return record
-        await self._throttle(record.document.organizer).turn(Endpoint.STATUS)
+        await self._throttle(record.document.organizer).acquire(Endpoint.STATUS)
         try:
-            status = await self.accounts.providers[value.provider].look(account.opened, value.provider_id)
+            status = await self.accounts.providers[value.provider].look(
+                account.credentials, value.provider_id
+            )
         except Rejected as error:  # such as with the key of another account
             _log.warning("payment_not_read", payment=record.id, error=str(error))
             value.set_mode(is_test=value.has_test_id or None)
@@ -658,11 +662,11 @@ class OnlinePayments:
             return record
         return await self._store(record, value, document.due_ms)
 
-    async def _paid(
+    async def _mark_paid(
         self, record: Record[PaymentRecord], bought: Sequence[Registration], status: ProviderPayment
     ) -> Record[PaymentRecord]:
         """Record the money, and request a refund of any late part. The payment stays due if work remains."""
-        recorded = await self.purchases.paid(record, bought, status.paid_minor)
+        recorded = await self.purchases.record_paid(record, bought, status.paid_minor)
         if recorded is None:
             return await self._store(record, record.value, self._ports.clock.now_ms() + _SOON_MS)
         await self.statements.add_payment(record, status)
@@ -699,7 +703,7 @@ class OnlinePayments:
         value.update_from(status, now_ms)
         late = list[tuple[Holding, int]]()
         for registration, amount_minor, decided in recorded:
-            after = value.decided(decided)
+            after = value.note_decision(decided)
             if (
                 value.is_test
                 and after is not None
@@ -729,11 +733,11 @@ class OnlinePayments:
             return [holding_of(event, registration, payment_id)]
         return list((await self.failures.holdings.follow(payment_id, [registration], ())).values())
 
-    async def _closed(self, record: Record[PaymentRecord], problem: str = "") -> Record[PaymentRecord]:
+    async def _close(self, record: Record[PaymentRecord], problem: str = "") -> Record[PaymentRecord]:
         """Record that the checkout is closed."""
         now_ms, value = self._ports.clock.now_ms(), deepcopy(record.value)
         value.problem = problem
-        if not (value.is_abandoned or await self.purchases.closed(record)):
+        if not (value.is_abandoned or await self.purchases.record_closed(record)):
             return await self._store(record, value, now_ms + _SOON_MS)
         value.stage, value.url = Stage.CLOSED, ""
         expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * _DAY_MS
@@ -783,7 +787,7 @@ class OnlinePayments:
 
     async def wait_for_throttle(self, organizer: str) -> None:
         """Wait until the organizer's provider takes another request."""
-        await self._throttle(organizer).turn(Endpoint.OTHER)
+        await self._throttle(organizer).acquire(Endpoint.OTHER)
 
     def _throttle(self, organizer: str) -> ProviderThrottle:
         if organizer not in self._throttles:

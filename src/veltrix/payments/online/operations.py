@@ -28,9 +28,9 @@ from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.payer import payer_of
 from veltrix.payments.online.purchases import opened_of
 from veltrix.payments.online.records import OnlineRefund, PaymentMode, PaymentRecord, RefundReason, Stage
-from veltrix.payments.online.throttle import ask_again_s
+from veltrix.payments.online.throttle import retry_after_s
 from veltrix.payments.online.webhook_monitor import PAYMENT_ID, WebhookMonitor
-from veltrix.payments.operations import check_refunded_seat
+from veltrix.payments.operations import check_refunded_ticket
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import DisputeStatus, RefundState
@@ -243,7 +243,7 @@ class OnlinePaymentOperations:
     def _checkout_response(self, record: Record[PaymentRecord]) -> JsonResponse[PaymentShown]:
         response = json_response(payment_out(record))
         if record.value.stage is Stage.WAITING:
-            response.headers.append((b"retry-after", b"%d" % ask_again_s(self._payments.wait_s(record))))
+            response.headers.append((b"retry-after", b"%d" % retry_after_s(self._payments.wait_s(record))))
         return response
 
     async def _validate_return_url(self, subject: RegistrationAccess, url: str) -> None:
@@ -346,7 +346,7 @@ class OnlinePaymentOperations:
                     raise Problem("key_reused")
                 return record, True
         if body.seat:
-            await check_refunded_seat(self._gateway, subject, body.seat)
+            await check_refunded_ticket(self._gateway, subject, body.seat)
         left_minor = min(holding.unsent_minor, record.value.returnable_minor)
         amount_minor = left_minor if body.amount_minor is None else body.amount_minor
         if not 0 < amount_minor <= left_minor:
@@ -454,7 +454,7 @@ class OnlinePaymentOperations:
         if value.mode is PaymentMode.UNKNOWN:
             if account := await accounts.of(event.organizer):
                 with suppress(Rejected):
-                    key = account.at(value.account_id).opened
+                    key = account.resolve(value.account_id).credentials
                     value.set_mode(
                         is_test=(
                             await accounts.providers[value.provider].look(key, value.provider_id)
@@ -509,7 +509,7 @@ class OnlinePaymentOperations:
         body = await request.body(limits.PROVIDER_NOTICE_MAX_BYTES)
         organizer = request.params["organizer"]
         stored = await self._payments.accounts.of(organizer)
-        accounts = stored.all_at(request.params["provider"]) if stored else []
+        accounts = stored.accounts_at(request.params["provider"]) if stored else []
         if not accounts:
             self._webhooks.junk()
             raise Problem("not_found")
@@ -542,7 +542,7 @@ class OnlinePaymentOperations:
         provider = self._payments.accounts.providers[account.provider]
         try:
             return account, await provider.noticed(
-                account.opened, request.headers, body, self._clock.now_ms()
+                account.credentials, request.headers, body, self._clock.now_ms()
             )
         except Rejected:
             if not earlier:

@@ -68,7 +68,7 @@ class UnsendableMoney:
             if percent:
                 owed_minor -= holding_of(event, registration, stuck.record.id).line.owed_minor
             failed_minor = 0 if percent else min(owed_minor, stuck.failed_minor)
-            is_taken = stuck.record.value.is_taken(owed_minor - failed_minor)
+            is_taken = stuck.record.value.is_charged_back(owed_minor - failed_minor)
             unsent_minor += owed_minor if is_taken else failed_minor
         return after_minor - (before_minor if percent else 0), unsent_minor
 
@@ -239,7 +239,7 @@ class PaymentProblemIndex:
             for refund in value.refunds:
                 refund.seen = refund.seen or refund.id in settled
             for registration, version in draft.value.versions.items():
-                value.saw(registration, version)
+                value.note_version(registration, version)
             if (changed := await self._payments.change(latest, value)) is not None:
                 return await self.update(changed)
         return None
@@ -260,7 +260,7 @@ class PaymentProblemIndex:
                 decided = await self._submit(draft, command, f"{name}/{registration.version}")
             if decided is None or decided.decision.outcome is not Outcome.ACCEPTED:
                 return False
-            after = draft.value.decided(decided) or registration
+            after = draft.value.note_decision(decided) or registration
             failure.holding = holding_of(failure.holding.event, after, draft.id)
         returned = replace_fields(refund, amount_minor=amount_minor, seen=True)
         await self._refunds.notify_payer(draft, returned, failure.holding)

@@ -20,11 +20,11 @@ _AT_MOLLIE: Final = (
     "AED AUD BRL CAD CHF CZK DKK EUR GBP HKD HUF ILS ISK JPY MXN MYR NOK NZD PHP PLN RON RUB SEK SGD THB TWD "
     "USD ZAR"
 )
-_REFUSED: Final = {_STRIPE: frozenset(_NOT_AT_STRIPE.split())}
+_UNSUPPORTED_CURRENCIES: Final = {_STRIPE: frozenset(_NOT_AT_STRIPE.split())}
 """The currencies that each provider rejects."""
-_TAKEN: Final = {"mollie": frozenset(_AT_MOLLIE.split())}
+_SUPPORTED_CURRENCIES: Final = {"mollie": frozenset(_AT_MOLLIE.split())}
 """The accepted currencies of the providers that have a fixed list."""
-_LEAST_MINOR: Final = {
+_MINIMUM_MINOR: Final = {
     _STRIPE: {
         **dict.fromkeys(("AUD", "BRL", "CAD", "CHF", "EUR", "INR", "JPY", "NZD", "SGD", "USD"), 50),
         **dict.fromkeys(("AED", "MYR", "PLN", "RON"), 200),
@@ -55,11 +55,14 @@ class UnpayablePrice(NamedTuple):
 
 def refused_price(provider: str, prices: Iterable[tuple[int, str]]) -> UnpayablePrice | None:
     """Return the first of the (minor units, currency) prices that the provider rejects, if any."""
-    supported, unsupported = _TAKEN.get(provider), _REFUSED.get(provider, frozenset())
+    supported, unsupported = (
+        _SUPPORTED_CURRENCIES.get(provider),
+        _UNSUPPORTED_CURRENCIES.get(provider, frozenset()),
+    )
     for price_minor, currency in prices:
         if currency in unsupported or (supported is not None and currency not in supported):
             return UnpayablePrice("currency", price_minor, currency)
-        minimum_minor = _LEAST_MINOR.get(provider, {}).get(currency, 1)
+        minimum_minor = _MINIMUM_MINOR.get(provider, {}).get(currency, 1)
         if price_minor < minimum_minor:
             return UnpayablePrice("least", price_minor, currency, minimum_minor)
         coin = coin_minor(currency)
@@ -70,9 +73,11 @@ def refused_price(provider: str, prices: Iterable[tuple[int, str]]) -> Unpayable
 
 def trial_price_minor(currency: str) -> int:
     """A round price that is above the providers' minimum, also in a currency with small units."""
-    if minimum_minor := _LEAST_MINOR[_STRIPE].get(currency):
+    if minimum_minor := _MINIMUM_MINOR[_STRIPE].get(currency):
         return 20 * minimum_minor
-    return (500 if currency in _TAKEN["mollie"] else 50_000) * int(10 ** MINOR_DIGITS[currency])
+    return (500 if currency in _SUPPORTED_CURRENCIES["mollie"] else 50_000) * int(
+        10 ** MINOR_DIGITS[currency]
+    )
 
 
 def describe_refusal(provider: str, refusal: UnpayablePrice, fmt: Formatter) -> str:

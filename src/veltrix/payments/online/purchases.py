@@ -33,10 +33,10 @@ from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
 from veltrix.series.bookings.mails import BookingMails
 
-_LONGER: Final = "opened"
-_EXTENDED_MS: Final = 60_000
+_EXTEND_COMMAND: Final = "opened"
+_EXTEND_INTERVAL_MS: Final = 60_000
 """How often a hold is extended while the provider fails to open its checkout."""
-_WAITED_MS: Final = 10_000
+_LONG_WAIT_MS: Final = 10_000
 """A payer who waited this long for the checkout gets an expiring hold extended, to have time to pay."""
 
 
@@ -128,7 +128,7 @@ class Purchases:
         """The registrations of other holders that a payment pays for."""
         return await self._load([*value.transferred])
 
-    async def begun(
+    async def hold(
         self, record: Record[PaymentRecord], bought: Sequence[Registration]
     ) -> list[Registration] | None:
         """Hold all registrations for the payment, and return them.
@@ -142,8 +142,8 @@ class Purchases:
             if opened is None and record.value.dates:
                 after = await self._open(record, registration, "open")
             elif opened is not None and opened.id == record.id and self._needs_time(record, registration):
-                minute = self._ports.clock.now_ms() // _EXTENDED_MS  # the provider may fail for long
-                after = await self._open(record, registration, f"{_LONGER}/{minute}")
+                minute = self._ports.clock.now_ms() // _EXTEND_INTERVAL_MS  # the provider may fail for long
+                after = await self._open(record, registration, f"{_EXTEND_COMMAND}/{minute}")
             if after is None:
                 return None
             opened = opened_of(after)
@@ -152,7 +152,7 @@ class Purchases:
             held.append(after)
         return held
 
-    async def paid(
+    async def record_paid(
         self, record: Record[PaymentRecord], bought: Sequence[Registration], paid_minor: int
     ) -> list[RecordedPaymentResult] | None:
         """Record each registration's share of the payment. Returns None if a command is not decided yet."""
@@ -175,7 +175,7 @@ class Purchases:
             )
             if record.value.is_test and await self.can_decide(registration.event, replace(body, test=True)):
                 body = replace(body, test=True)
-            decided = await self.submit(record, body, _named("paid", record, registration.id))
+            decided = await self.submit(record, body, _command_name("paid", record, registration.id))
             if decided is None:
                 return None
             recorded.append(RecordedPaymentResult(registration, amount_minor, decided))
@@ -185,11 +185,11 @@ class Purchases:
             await self._send_paid_mail(record, recorded)
         return recorded
 
-    async def closed(self, record: Record[PaymentRecord]) -> bool:
+    async def record_closed(self, record: Record[PaymentRecord]) -> bool:
         """Record that the checkout is closed. False if that is not decided yet."""
         for registration in [*record.value.dates] or [record.value.registration]:
             body = ClosePayment(registration, record.id)
-            if await self.submit(record, body, _named("closed", record, registration)) is None:
+            if await self.submit(record, body, _command_name("closed", record, registration)) is None:
                 return False
         return True
 
@@ -217,23 +217,23 @@ class Purchases:
     ) -> Registration | None:
         """Hold a registration for the payment. Returns its new state, or None if that is not decided."""
         booking = registration.booking if is_incomplete(registration) else UNSET
-        longer = True if name.startswith(_LONGER) else UNSET
+        longer = True if name.startswith(_EXTEND_COMMAND) else UNSET
         body = OpenPayment(registration.id, record.id, record.value.practice, booking, longer)
-        decided = await self.submit(record, body, _named(name, record, registration.id))
+        decided = await self.submit(record, body, _command_name(name, record, registration.id))
         if decided is None:
             return None
         if decided.decision.outcome is not Outcome.ACCEPTED:
             return (
                 None if longer else registration
             )  # somebody else has closed it, and the record says so soon
-        return record.value.decided(decided) or registration
+        return record.value.note_decision(decided) or registration
 
     def _needs_time(self, record: Record[PaymentRecord], registration: Registration) -> bool:
         """Whether somebody waited for the provider, and would have too little time to pay now."""
         now_ms, ends_ms = self._ports.clock.now_ms(), registration.hold_deadline_ms
         waited_ms = now_ms - record.document.created_ms
         soon_ms = now_ms + limits.PAYMENT_LEAST_S * 1000
-        return waited_ms >= _WAITED_MS and ends_ms is not None and ends_ms <= soon_ms
+        return waited_ms >= _LONG_WAIT_MS and ends_ms is not None and ends_ms <= soon_ms
 
     async def _send_paid_mail(
         self, record: Record[PaymentRecord], recorded: Sequence[RecordedPaymentResult]
@@ -286,6 +286,6 @@ def _opened_id(registration: Registration) -> str:
     return "" if opened is None else opened.id
 
 
-def _named(name: str, record: Record[PaymentRecord], registration: str) -> str:
+def _command_name(name: str, record: Record[PaymentRecord], registration: str) -> str:
     """The name of a command, with the registration where there are several."""
     return name if registration == record.value.registration else f"{name}/{registration}"

@@ -11,10 +11,10 @@ import msgspec
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.payments.online.accounting import OnlineAccountingOperations, paid_records, told
+from veltrix.payments.online.accounting import OnlineAccountingOperations, call_provider, paid_records
 from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.records import PAYMENT, PaymentRecord, Stage
-from veltrix.payments.online.unaccounted import UnaccountedStore, derived_id, record_of
+from veltrix.payments.online.unaccounted import UnaccountedStore, derived_id, find_payment_record
 from veltrix.ports.access import Scope
 from veltrix.ports.payment_books import BookedProvider, KnownPayment
 from veltrix.ports.payment_provider import RefundState
@@ -121,7 +121,7 @@ class Reconciliation:
         used = set[str]()
         async for page in paid_records(self._records, scope.organizer, scope.event):
             used.update(
-                account.at(record.value.account_id).id
+                account.resolve(record.value.account_id).id
                 for record in page
                 if scope.since_ms <= record.document.created_ms <= scope.until_ms
             )
@@ -140,12 +140,12 @@ class Reconciliation:
         organizer, event, since_ms, until_ms = scope
         provider, seen, after = self._providers[account.provider], set[str](), ""
         while True:
-            page = await told(provider.payments(account.opened, since_ms, until_ms, after))
+            page = await call_provider(provider.payments(account.credentials, since_ms, until_ms, after))
             differences, count = list[DifferenceOut](), 0
             for listed in page.items:
                 if not listed.payment.startswith(PAYMENT):
                     continue  # of the organizer's other shops
-                record = await record_of(self._records, organizer, listed)
+                record = await find_payment_record(self._records, organizer, listed)
                 if record is None or not event or record.document.event == event:
                     is_settled = record is None and await self._is_settled(organizer, listed)
                     differences += [] if is_settled else _differences(record, listed)
@@ -161,7 +161,7 @@ class Reconciliation:
                 for record in records
                 if since_ms <= record.document.created_ms < until_ms - limits.COMPARED_LATER_MS
                 and record.value.provider_id not in seen
-                and current.at(record.value.account_id).id == account.id
+                and current.resolve(record.value.account_id).id == account.id
                 and (account.test or not record.value.is_test)
             ]
             yield lost, len(lost)
@@ -207,8 +207,8 @@ class ReconciliationOperations:
                 raise Problem("unknown_event")
             query["event"] = event.id
         scope, provider = await self._reconciliation.scope(organizer, query), self._books.provider(account)
-        await told(
-            provider.payments(account.opened, scope.until_ms, scope.until_ms)
+        await call_provider(
+            provider.payments(account.credentials, scope.until_ms, scope.until_ms)
         )  # fail before the stream starts
         pages = self._reconciliation.differences(scope, account, request.language)
 

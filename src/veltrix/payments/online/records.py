@@ -19,7 +19,7 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.jobs.system_commands import named_command_id
-from veltrix.payments.online.test_mode_provider import PRACTICE
+from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.ports.documents import Documents
 from veltrix.ports.payment_provider import DisputeStatus, ProviderPayment, RefundState
 from veltrix.ports.system import Entropy
@@ -235,7 +235,7 @@ class PaymentRecord(msgspec.Struct):
     @property
     def practice(self) -> bool | UnsetType:
         """True in the built-in test mode, and otherwise UNSET, as commands expect it."""
-        return True if self.provider == PRACTICE else UNSET
+        return True if self.provider == TEST_MODE_PROVIDER else UNSET
 
     @property
     def has_unread_webhook(self) -> bool:
@@ -258,14 +258,14 @@ class PaymentRecord(msgspec.Struct):
         order = order_of(registration)
         return self.orders.get(registration.id, order) == order
 
-    def decided(self, command: DecidedCommand) -> Registration | None:
+    def note_decision(self, command: DecidedCommand) -> Registration | None:
         """Remember the registration's version after a command of ours, and return the registration."""
         after = None if command.own is None else command.own.fact.registration
         if after is not None:
-            self.saw(after.id, after.version)
+            self.note_version(after.id, after.version)
         return after
 
-    def saw(self, registration: str, version: int) -> None:
+    def note_version(self, registration: str, version: int) -> None:
         """Remember that a registration's money changed with this version."""
         self.versions[registration] = max(self.versions.get(registration, 0), version)
 
@@ -310,7 +310,7 @@ class PaymentRecord(msgspec.Struct):
         """Whether some of its money cannot be refunded automatically, even if that was dismissed."""
         return self.withdrawn_minor > 0 or any(refund.is_unsettled for refund in self.refunds)
 
-    def is_taken(self, amount_minor: int) -> bool:
+    def is_charged_back(self, amount_minor: int) -> bool:
         """Whether a chargeback leaves too little to refund this amount."""
         return self.withdrawn_minor > 0 and amount_minor > self.returnable_minor
 

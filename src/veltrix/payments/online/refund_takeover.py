@@ -134,7 +134,7 @@ class RefundTakeover:
             cancel = end_command(draft, refund, holding.registration, RefundStatus.CANCELLED)
             if (decided := await self._submit(draft, cancel, f"{refund.id}/{cancel.status}")) is None:
                 return
-            draft.value.decided(decided)
+            draft.value.note_decision(decided)
         is_decided = refund.reason is RefundReason.DECIDED
         if refund.recorded and not is_decided:
             draft.value.refunds.remove(refund)
@@ -185,7 +185,7 @@ class RefundTakeover:
         )
         refund.awaits_balance, refund.is_external = remote.awaits_balance, not remote.order
         draft.value.refunds.append(refund)
-        draft.value.saw(registration.id, registration.version)
+        draft.value.note_version(registration.id, registration.version)
         return refund
 
     async def _book(self, draft: Draft, refund: OnlineRefund, holding: Holding) -> bool:
@@ -197,13 +197,13 @@ class RefundTakeover:
             if (decided := await self._submit(draft, begin, refund.id)) is None:
                 return False
             refund.recorded = decided.decision.outcome is Outcome.ACCEPTED
-            after = draft.value.decided(decided) or after
+            after = draft.value.note_decision(decided) or after
         is_sending = holding_of(event, after, draft.id).has_refund(refund.id, RefundStatus.SENDING)
         if refund.recorded and is_sending and not refund.awaits_balance:
             end = replace(end_command(draft, refund, after, RefundStatus.SENT), announced=True)
             if (decided := await self._submit(draft, end, f"{refund.id}/{end.status}")) is None:
                 return False
-            after = draft.value.decided(decided) or after
+            after = draft.value.note_decision(decided) or after
         if not refund.recorded or has_refunded_ticket(event, after):
             await self._report(draft, refund, event.id)
         return True
@@ -234,7 +234,7 @@ def resume_from_accounts(draft: Draft, holdings: Holdings) -> None:
                 draft.value.refunds.append(
                     OnlineRefund(refund.id, refund.amount_minor, reason, refund.at_ms, registration_id, state)
                 )
-                draft.value.saw(registration_id, holding.registration.version)
+                draft.value.note_version(registration_id, holding.registration.version)
 
 
 def _available(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], int]:
@@ -249,7 +249,7 @@ def _available(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], int]:
         free_minor = refundable_minor = line.owed_minor + line.undecided_minor
         if not holding.is_gone:
             after = if_cancelled(
-                event, registration, {ticket.number for ticket in registration.active_seats()}, at_ms
+                event, registration, {ticket.number for ticket in registration.active_tickets()}, at_ms
             )
             refundable_minor = max(free_minor, holding_of(event, after, line.payment.id).line.owed_minor)
         available[registration_id, 0] = free_minor

@@ -42,7 +42,7 @@ _log = get_logger("registration")
 
 _SOON_MS: Final = 2_000
 _LEASE_MS: Final = round(limits.WORK_LEASE_S * 1000)
-_TAKEN: Final = "the bank has taken the money back"
+_CHARGED_BACK: Final = "the bank has taken the money back"
 
 
 class OnlineRefundProcessor:
@@ -85,7 +85,7 @@ class OnlineRefundProcessor:
             f"{payment_id}-{number}-{now_ms:x}", amount_minor, reason, now_ms, registration.id
         )
         payment.refunds.append(refund)
-        payment.saw(registration.id, registration.version)
+        payment.note_version(registration.id, registration.version)
         return refund
 
     def add_late(self, payment: PaymentRecord, payment_id: str, late: Sequence[tuple[Holding, int]]) -> None:
@@ -195,7 +195,7 @@ class OnlineRefundProcessor:
         await self._throttle(draft.document.organizer)
         provider = self._accounts.providers[payment.provider]
         try:
-            listed = await provider.refunds(account.opened, payment.reference, payment.currency)
+            listed = await provider.refunds(account.credentials, payment.reference, payment.currency)
         except Rejected as error:
             if not _requested(payment):
                 raise
@@ -223,10 +223,10 @@ class OnlineRefundProcessor:
         await self._throttle(draft.document.organizer)
         provider = self._accounts.providers[draft.value.provider]
         try:
-            await provider.cancel_refund(account.opened, draft.value.reference, refund.id)
+            await provider.cancel_refund(account.credentials, draft.value.reference, refund.id)
         except Rejected:  # the index of waiting refunds warns the organizer
             return refund
-        return replace(refund, state=RefundState.FAILED, detail=_TAKEN, awaits_balance=False)
+        return replace(refund, state=RefundState.FAILED, detail=_CHARGED_BACK, awaits_balance=False)
 
     async def _record_listed(
         self,
@@ -260,7 +260,7 @@ class OnlineRefundProcessor:
         for failure in await self._failures.of(draft, holdings):
             refund, registration = failure.refund, failure.holding.registration
             refund.registration = registration.id
-            draft.value.saw(registration.id, registration.version)
+            draft.value.note_version(registration.id, registration.version)
             if failure.is_legacy:
                 if await self._failures.legacy.enter(draft, refund, failure.holding, failure.owed_minor):
                     return None
@@ -292,13 +292,13 @@ class OnlineRefundProcessor:
         for registration_id in ids:
             registration, is_taken = (
                 holdings[registration_id].registration,
-                payment.is_taken(owed[registration_id]),
+                payment.is_charged_back(owed[registration_id]),
             )
             refund = self.add(
                 payment, draft.id, owed[registration_id], _reason_for(registration), registration
             )
             if is_taken:
-                refund.state, refund.detail = RefundState.FAILED, _TAKEN
+                refund.state, refund.detail = RefundState.FAILED, _CHARGED_BACK
         if _may_combine(payment, holdings, owed):
             _combine(_requested(payment))
         return len(ids)
@@ -340,14 +340,14 @@ class OnlineRefundProcessor:
         """Order the refund that has these parts. None if it must be repeated."""
         payment, order_id, attempt = draft.value, parts[0].order_id, parts[0].attempt
         if parts[0].not_before_ms and payment.is_overdrawn:
-            return ProviderRefund("", RefundState.FAILED, _TAKEN)
+            return ProviderRefund("", RefundState.FAILED, _CHARGED_BACK)
         if parts[0].not_before_ms > self._clock.now_ms():
             return None
         amount_minor = payment.ordered_minor(order_id)
         order = RefundOrder(order_id, attempt, draft.id, payment.reference, amount_minor, payment.currency)
         await self._throttle(draft.document.organizer)
         try:
-            return await self._accounts.providers[payment.provider].refund(account.opened, order)
+            return await self._accounts.providers[payment.provider].refund(account.credentials, order)
         except RefundPostponed as error:
             if error.until_ms <= self._clock.now_ms():  # an earlier attempt is still in progress
                 raise
@@ -455,7 +455,7 @@ def _are_outdated(holdings: Mapping[str, Holding], payment: PaymentRecord) -> bo
 
 
 def _holding_after(draft: Record[PaymentRecord], holding: Holding, decided: DecidedCommand) -> Holding:
-    after = draft.value.decided(decided)
+    after = draft.value.note_decision(decided)
     return holding if after is None else holding_of(holding.event, after, draft.id)
 
 

@@ -78,7 +78,7 @@ class LegacyFailures:
             end = replace(end_command(record, refund, registration, RefundStatus.FAILED), announced=True)
             decided = await self._submit(record, end, f"{refund.id}/entered")
         if decided is not None:
-            record.value.decided(decided)
+            record.value.note_decision(decided)
         return True
 
 

@@ -31,7 +31,7 @@ from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.purchases import opened_of
 from veltrix.payments.online.records import PAYMENT, PaymentRecord, Stage
-from veltrix.payments.online.test_mode_provider import PRACTICE
+from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.payments.online.unaccounted import (
     Comparison,
     Unaccounted,
@@ -39,7 +39,7 @@ from veltrix.payments.online.unaccounted import (
     UnaccountedState,
     UnaccountedStore,
     derived_id,
-    record_of,
+    find_payment_record,
 )
 from veltrix.payments.sales_pauses import SalesPauses
 from veltrix.ports.errors import PortError, Rejected
@@ -99,19 +99,19 @@ class PaymentTakeover:
         value = Comparison(since_ms, now_ms + limits.COMPARED_LATER_MS)
         for account in await self._payments.accounts.records.due(now_ms, limits.ORGANIZERS_CHECKED_MAX):
             organizer = account.document.organizer
-            for account_id in sorted(account.value.by_id.keys() - {PRACTICE}):
+            for account_id in sorted(account.value.by_id.keys() - {TEST_MODE_PROVIDER}):
                 await comparisons.update(organizer, account_id, lambda _: value, now_ms, due_ms=now_ms)
 
     async def compare_page(self, record: Record[Comparison]) -> Record[Comparison] | None:
         """Compare the next page. None once nothing is left to do."""
         organizer, value = record.document.organizer, record.value
         account = await self._payments.accounts.of(organizer)
-        if account is None or not account.all_at(account.at(record.id).provider):
+        if account is None or not account.accounts_at(account.resolve(record.id).provider):
             return await self._end(record)
         try:
-            after = await self._compare(organizer, account.at(record.id), value)
+            after = await self._compare(organizer, account.resolve(record.id), value)
         except (PortError, Problem) as error:
-            if isinstance(error, Rejected) and account.at(record.id) is not account:
+            if isinstance(error, Rejected) and account.resolve(record.id) is not account:
                 return await self._end(record)  # the organizer has left this provider, and closed the account
             if str(error) != value.problem:
                 failed = replace(value, problem=str(error))
@@ -130,7 +130,7 @@ class PaymentTakeover:
         self, organizer: str, account: StoredProviderAccount, listed: KnownPayment, origin: Origin
     ) -> None:
         """Record a payment with a registration. Raises `Problem` if that must be repeated."""
-        record = await record_of(self._payments.records, organizer, listed)
+        record = await find_payment_record(self._payments.records, organizer, listed)
         if record is None:
             registration = await self._queries.registration(origin.registration)
             assert registration is not None, "registrations are never deleted"
@@ -153,11 +153,11 @@ class PaymentTakeover:
     async def _compare(self, organizer: str, account: StoredProviderAccount, value: Comparison) -> str:
         provider = self._payments.accounts.providers[account.provider]
         await self._payments.wait_for_throttle(organizer)
-        page = await provider.payments(account.opened, value.since_ms, value.until_ms, value.after)
+        page = await provider.payments(account.credentials, value.since_ms, value.until_ms, value.after)
         for listed in page.items:
             if not listed.payment.startswith(PAYMENT):
                 continue  # of another shop
-            if (record := await record_of(self._payments.records, organizer, listed)) is None:
+            if (record := await find_payment_record(self._payments.records, organizer, listed)) is None:
                 await self._take_over_unknown(organizer, account, listed, is_late=value.is_complete)
             elif await self._differs(record, listed):
                 await self._take_over(record)
@@ -274,7 +274,7 @@ class PaymentTakeover:
         await records.put(
             organizer, identity, earlier, value, listed.at_ms, event=own.event, due_ms=due_ms, expires_ms=0
         )
-        if (record := await record_of(records, organizer, listed)) is None:
+        if (record := await find_payment_record(records, organizer, listed)) is None:
             raise Problem("unavailable").retry_after(1)
         return record
 
@@ -285,7 +285,7 @@ def _origin(signer: Signer, return_url: str) -> Origin | None:
         return None
     at_door = match[1] == "pay"
     link = signer.read_payer(match[2]) if at_door else signer.read_link(match[2])
-    is_valid = signer.payer_holds if at_door else signer.link_holds
+    is_valid = signer.verify_payer if at_door else signer.verify_link
     for holder in range(1, HOLDERS_TRIED + 1):
         if link is not None and is_valid(link, holder):
             return Origin(link.registration, holder, at_door, match[3] or "")

@@ -20,7 +20,7 @@ from veltrix.ports.payment_provider import ProviderPaymentState
 from veltrix.ports.system import Clock
 from veltrix.records.store import Record, RecordStore
 
-_SOON_MS: Final = 2_000
+_RETRY_DELAY_MS: Final = 2_000
 
 
 class TestModeCleanup:
@@ -28,7 +28,7 @@ class TestModeCleanup:
         self, records: RecordStore[PaymentRecord], practice: BuiltInTestProvider, submit: Submit, clock: Clock
     ) -> None:
         self._records = records
-        self._practice = practice
+        self._test_provider = practice
         self._submit = submit
         self._clock = clock
 
@@ -37,7 +37,7 @@ class TestModeCleanup:
         return len(
             {
                 record.value.registration
-                async for record in self._of(organizer)
+                async for record in self._scan_test_payments(organizer)
                 if record.value.stage is Stage.PAID
             }
         )
@@ -47,7 +47,7 @@ class TestModeCleanup:
 
         Payments that start concurrently are deleted when they become due.
         """
-        async for record in self._of(organizer):
+        async for record in self._scan_test_payments(organizer):
             current: Record[PaymentRecord] | None = record
             while current and not await self._records.change(
                 current, current.value, due_ms=self._clock.now_ms()
@@ -59,27 +59,27 @@ class TestModeCleanup:
         registration_ids, payment = [*record.value.dates] or [record.value.registration], record.value
         if payment.stage in (Stage.WAITING, Stage.OPEN):
             with suppress(Rejected):  # it was never opened
-                await self._practice.end(record.id, ProviderPaymentState.CLOSED)
+                await self._test_provider.end(record.id, ProviderPaymentState.CLOSED)
             for registration_id in registration_ids:
                 if not await self._submit(
                     record, ClosePayment(registration_id, record.id), f"closed/{registration_id}"
                 ):
-                    return await self._again(record)
+                    return await self._retry_later(record)
         while registration_ids:
             identity = registration_ids.pop()
             settled = await self._submit(record, EndTestMode(identity), f"practice/{identity}")
             if settled is None:
-                return await self._again(record)
+                return await self._retry_later(record)
             deleted = None if settled.own is None else settled.own.fact.registration
             registration_ids += [] if deleted is None else transferred_registration_ids(deleted)
         await self._records.remove(record.document.organizer, record.id)
         return record
 
-    async def _again(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        due_ms = self._clock.now_ms() + _SOON_MS
+    async def _retry_later(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+        due_ms = self._clock.now_ms() + _RETRY_DELAY_MS
         return await self._records.change(record, record.value, due_ms=due_ms) or record
 
-    async def _of(self, organizer: str) -> AsyncIterator[Record[PaymentRecord]]:
+    async def _scan_test_payments(self, organizer: str) -> AsyncIterator[Record[PaymentRecord]]:
         async for record in self._records.scan(organizer):
             if record.value.practice:
                 yield record

@@ -33,8 +33,8 @@ from veltrix.ports.payment_provider import (
 from veltrix.ports.system import Clock, Entropy
 from veltrix.records.store import Record, RecordStore
 
-PRACTICE: Final = "practice"
-_EVERYBODY: Final = ""
+TEST_MODE_PROVIDER: Final = "practice"
+_NO_ORGANIZER: Final = ""
 """Test payments belong to no organizer: the id in their URL is the secret."""
 
 
@@ -66,22 +66,22 @@ class BuiltInTestProvider(WithoutBalance):
         expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * limits.DAY_MS
         await self._records.add(
             self._records.new(
-                _EVERYBODY, opening.id, value, now_ms, about=account.secret, expires_ms=expires_ms
+                _NO_ORGANIZER, opening.id, value, now_ms, about=account.secret, expires_ms=expires_ms
             )
         )
-        return self._shown(await self.found(opening.id))
+        return self._to_provider_payment(await self.get_record(opening.id))
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
-        return self._shown(await self.found(payment))
+        return self._to_provider_payment(await self.get_record(payment))
 
     async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
         """Close the payment, unless it was paid."""
-        return self._shown(await self.end(payment, ProviderPaymentState.CLOSED))
+        return self._to_provider_payment(await self.end(payment, ProviderPaymentState.CLOSED))
 
     async def refund(self, account: ProviderAccount, order: RefundOrder) -> ProviderRefund:
         """Record a refund, which succeeds immediately."""
         while True:
-            record = await self.found(order.reference)
+            record = await self.get_record(order.reference)
             value = deepcopy(record.value)
             value.refunds.setdefault(order.id, order.amount_minor)
             if sum(value.refunds.values()) > value.amount_minor:
@@ -91,7 +91,7 @@ class BuiltInTestProvider(WithoutBalance):
 
     async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
         """Return a payment's refunds; the list is empty once the payment's record has expired."""
-        record = await self._records.get(_EVERYBODY, reference)
+        record = await self._records.get(_NO_ORGANIZER, reference)
         refunds = {} if record is None else record.value.refunds
         return [ProviderRefund(name, RefundState.DONE, "", minor, name) for name, minor in refunds.items()]
 
@@ -111,12 +111,14 @@ class BuiltInTestProvider(WithoutBalance):
     async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
         """Return one payout per currency, covering all payments and refunds."""
         sums: dict[str, int] = {}
-        async for movement in self._all(account):
+        async for movement in self._all_movements(account):
             sums[movement.currency] = sums.get(movement.currency, 0) + movement.amount_minor
         now_ms = self._clock.now_ms()
         return Page(
             [
-                Payout(f"{PRACTICE}_{currency}", PayoutState.ON_ITS_WAY, amount_minor, currency, now_ms)
+                Payout(
+                    f"{TEST_MODE_PROVIDER}_{currency}", PayoutState.ON_ITS_WAY, amount_minor, currency, now_ms
+                )
                 for currency, amount_minor in sums.items()
             ]
         )
@@ -129,7 +131,13 @@ class BuiltInTestProvider(WithoutBalance):
 
     async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
         """Return all payments and refunds in the payout's currency, on one page."""
-        return Page([movement async for movement in self._all(account) if payout.endswith(movement.currency)])
+        return Page(
+            [
+                movement
+                async for movement in self._all_movements(account)
+                if payout.endswith(movement.currency)
+            ]
+        )
 
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
@@ -144,13 +152,13 @@ class BuiltInTestProvider(WithoutBalance):
                     record.value.currency,
                     record.document.created_ms,
                 )
-                async for record in self._paid(account)
+                async for record in self._paid_records(account)
                 if since_ms <= record.document.created_ms <= until_ms
             ]
         )
 
-    async def _all(self, account: ProviderAccount) -> AsyncIterator[Movement]:
-        async for record in self._paid(account):
+    async def _all_movements(self, account: ProviderAccount) -> AsyncIterator[Movement]:
+        async for record in self._paid_records(account):
             value, common_fields = (
                 record.value,
                 (record.value.currency, record.document.created_ms, record.id),
@@ -159,11 +167,11 @@ class BuiltInTestProvider(WithoutBalance):
             for name, amount_minor in value.refunds.items():
                 yield Movement(name, MovementKind.REFUND, -amount_minor, 0, *common_fields)
 
-    async def _paid(self, account: ProviderAccount) -> AsyncIterator[Record[BuiltInTestPayment]]:
+    async def _paid_records(self, account: ProviderAccount) -> AsyncIterator[Record[BuiltInTestPayment]]:
         """Yield the account's paid payments, newest first."""
         if not account.secret:
             return
-        async for record in self._records.scan(_EVERYBODY, about=account.secret):
+        async for record in self._records.scan(_NO_ORGANIZER, about=account.secret):
             if record.value.state is ProviderPaymentState.PAID:
                 yield record
 
@@ -174,9 +182,9 @@ class BuiltInTestProvider(WithoutBalance):
     async def close_connections(self) -> None:
         """Do nothing: this provider has no connections."""
 
-    async def found(self, payment: str) -> Record[BuiltInTestPayment]:
+    async def get_record(self, payment: str) -> Record[BuiltInTestPayment]:
         """Return the payment with this id, or raise `Rejected`."""
-        record = await self._records.get(_EVERYBODY, payment)
+        record = await self._records.get(_NO_ORGANIZER, payment)
         if record is None:
             raise Rejected(f"there is no practice payment {payment}")
         return record
@@ -184,7 +192,7 @@ class BuiltInTestProvider(WithoutBalance):
     async def end(self, payment: str, state: ProviderPaymentState) -> Record[BuiltInTestPayment]:
         """Move the payment to `state` if it is still open, and return its record."""
         while True:
-            record = await self.found(payment)
+            record = await self.get_record(payment)
             if record.value.state is not ProviderPaymentState.OPEN:
                 return record
             value = deepcopy(record.value)
@@ -193,7 +201,7 @@ class BuiltInTestProvider(WithoutBalance):
             if changed is not None:
                 return changed
 
-    def _shown(self, record: Record[BuiltInTestPayment]) -> ProviderPayment:
+    def _to_provider_payment(self, record: Record[BuiltInTestPayment]) -> ProviderPayment:
         value = record.value
         paid = value.state is ProviderPaymentState.PAID
         url = f"{self._base_url}/practice-payments/{record.id}"

@@ -27,7 +27,7 @@ _GROUPS_PER_S: Final = 5
 _RETRIES_PER_WAIT: Final = 2
 _RETRY_MIN_S: Final = 2
 _RETRY_MAX_S: Final = 60
-_REMEMBERED, _ENOUGH = 50, 10
+_SAMPLES_MAX, _SAMPLES_MIN = 50, 10
 
 
 class Endpoint(Enum):
@@ -59,7 +59,7 @@ class _Window:
         self._sent_s.append(self._clock.monotonic_s())
 
 
-class _Place(NamedTuple):
+class _QueueEntry(NamedTuple):
     number: int
     joined_ms: int
 
@@ -76,16 +76,16 @@ class ProviderThrottle:
         self._endpoints = {endpoint: _Window(clock) for endpoint in Endpoint}
         self._queued = 0
         self._opening = 0
-        self._line: dict[str, _Place] = {}
+        self._line: dict[str, _QueueEntry] = {}
         """The payments that wait, in the order of joining."""
         self._numbers = count(1)
-        self._opened_s: deque[float] = deque(maxlen=_REMEMBERED)
+        self._opened_s: deque[float] = deque(maxlen=_SAMPLES_MAX)
         """The times at which the queue formed and the latest payments left it."""
 
     @property
     def wait_s(self) -> float:
         """The estimated wait of a payment that joins the queue now."""
-        return self._after(len(self._line))
+        return self._estimate_wait_s(len(self._line))
 
     @property
     def is_crowded(self) -> bool:
@@ -101,19 +101,19 @@ class ProviderThrottle:
         finally:
             self._opening -= 1
 
-    def waits(self, payment: str) -> bool:
+    def is_queued(self, payment: str) -> bool:
         return payment in self._line
 
-    def joined(self, payment: str) -> float:
+    def enqueue(self, payment: str) -> float:
         """Queue a payment unless it is already queued, and return its estimated wait in seconds."""
         if not self._line:
-            self._opened_s = deque([self._clock.monotonic_s()], maxlen=_REMEMBERED)
+            self._opened_s = deque([self._clock.monotonic_s()], maxlen=_SAMPLES_MAX)
         if payment not in self._line:
-            self._line[payment] = _Place(next(self._numbers), self._clock.now_ms())
+            self._line[payment] = _QueueEntry(next(self._numbers), self._clock.now_ms())
         behind = next(reversed(self._line.values())).number - self._line[payment].number
-        return self._after(max(0, len(self._line) - 1 - behind))
+        return self._estimate_wait_s(max(0, len(self._line) - 1 - behind))
 
-    def left(self, payment: str) -> None:
+    def dequeue(self, payment: str) -> None:
         """Remove a payment from the queue because this process or another has opened its checkout."""
         if self._line.pop(payment, None) is not None:
             self._opened_s.append(self._clock.monotonic_s())
@@ -125,12 +125,12 @@ class ProviderThrottle:
         ):
             del self._line[payment]
 
-    def _after(self, payments_ahead: int) -> float:
+    def _estimate_wait_s(self, payments_ahead: int) -> float:
         """Estimate the wait from the provider's rate limit, or from the recently observed rate if that is
         lower.
         """
         per_payment_s = 1 / (self.limit.buyers_per_s * self._share)
-        if payments_ahead and len(self._opened_s) > _ENOUGH:
+        if payments_ahead and len(self._opened_s) > _SAMPLES_MIN:
             per_payment_s = max(
                 per_payment_s, (self._clock.monotonic_s() - self._opened_s[0]) / len(self._opened_s)
             )
@@ -153,7 +153,7 @@ class ProviderThrottle:
         if now_s >= self._slowed_s + 1:
             self._slowed_share, self._slowed_s = max(self._share * _SLOWDOWN, _SHARE_MIN), now_s
 
-    async def turn(self, endpoint: Endpoint) -> None:
+    async def acquire(self, endpoint: Endpoint) -> None:
         """Wait until a request may leave. For the total limit, all status requests queue up, but only one of
         each other kind: buyers who have paid come first, and no kind starves."""
         window = self._endpoints[endpoint]
@@ -173,7 +173,7 @@ class ProviderThrottle:
             await self._total.take(self.limit.total * self._share)
 
 
-def ask_again_s(wait_s: float) -> int:
+def retry_after_s(wait_s: float) -> int:
     """Return a client's polling interval.
 
     It grows with the wait, because thousands of polling clients would otherwise slow registrations down.

@@ -25,7 +25,7 @@ from veltrix.ports.queries import Queries
 from veltrix.ports.system import Entropy
 from veltrix.records.store import Record, RecordStore
 
-_EVER: Final = 2**62
+_END_OF_TIME_MS: Final = 2**62
 
 
 class UnaccountedKind(StrEnum):
@@ -119,7 +119,7 @@ def derived_id(provider_id: str) -> str:
     return PAYMENT + command_id((provider_id, "taken over")).partition("_")[2]
 
 
-async def record_of(
+async def find_payment_record(
     payments: RecordStore[PaymentRecord], organizer: str, listed: KnownPayment
 ) -> Record[PaymentRecord] | None:
     """Our record of a payment. After a restore, a second checkout can have the id of a forgotten one."""
@@ -135,7 +135,7 @@ def has_refunded_ticket(event: Event, registration: Registration) -> bool:
     unpaid.
     """
     is_valid = registration.status in SEATED and event.status is not EventStatus.CANCELLED
-    is_lowered = is_valid and any(ticket.refunded_minor for ticket in registration.active_seats())
+    is_lowered = is_valid and any(ticket.refunded_minor for ticket in registration.active_tickets())
     return is_lowered or statement_of(event, registration).due_minor > 0
 
 
@@ -191,7 +191,7 @@ class UnaccountedStore:
         """The items of an organizer, or of all; the oldest first. The refunded tickets of one payment, such
         as a course's, are one item."""
         if organizer is None:
-            records = list(await self.current.due(_EVER, limits.UNACCOUNTED_LISTED_MAX))
+            records = list(await self.current.due(_END_OF_TIME_MS, limits.UNACCOUNTED_LISTED_MAX))
         else:
             records = await self.all_current(organizer)
         records.sort(key=lambda record: (record.value.at_ms, record.id))
@@ -204,7 +204,7 @@ class UnaccountedStore:
         return list(items.values())
 
     async def incomplete_comparisons(self) -> list[Record[Comparison]]:
-        records = await self.comparisons.due(_EVER, limits.ORGANIZERS_CHECKED_MAX)
+        records = await self.comparisons.due(_END_OF_TIME_MS, limits.ORGANIZERS_CHECKED_MAX)
         return [record for record in records if not record.value.is_complete]
 
     async def for_books(self, organizer: str) -> list[Unaccounted]:

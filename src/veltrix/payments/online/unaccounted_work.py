@@ -59,7 +59,7 @@ class UnaccountedWork:
             if value.state in (UnaccountedState.REFUNDING, UnaccountedState.ASSIGNING):
                 raise Problem("no_payment_account")
             return await self._save(record, value, is_over=value.state is UnaccountedState.REFUNDED)
-        account = account.at(value.account or value.provider)
+        account = account.resolve(value.account or value.provider)
         if value.state is UnaccountedState.ASSIGNING:
             return await self._assign(record, value, account)
         try:
@@ -90,9 +90,9 @@ class UnaccountedWork:
         """Read what has become of the payment, and refund the rest if the organizer has asked for that."""
         provider, now_ms = self._payments.accounts.providers[value.provider], self._clock.now_ms()
         await self._payments.wait_for_throttle(organizer)
-        status = await provider.look(account.opened, value.provider_id)
+        status = await provider.look(account.credentials, value.provider_id)
         await self._payments.wait_for_throttle(organizer)
-        refunds = await provider.refunds(account.opened, status.reference, value.currency)
+        refunds = await provider.refunds(account.credentials, status.reference, value.currency)
         value.book("refund", -_sent_minor(refunds), now_ms)
         value.book("dispute", -status.withdrawn_minor, now_ms)
         own_refund = next(
@@ -106,7 +106,7 @@ class UnaccountedWork:
             await self._payments.wait_for_throttle(organizer)
             try:
                 order = RefundOrder(value.refund, value.attempt, value.payment, status.reference, *amount)
-                own_refund = await provider.refund(account.opened, order)
+                own_refund = await provider.refund(account.credentials, order)
             except Rejected as error:
                 own_refund = ProviderRefund("", RefundState.FAILED, str(error))
             refunds = [*refunds, replace(own_refund, amount_minor=rest_minor)]

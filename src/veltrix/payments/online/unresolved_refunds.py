@@ -7,7 +7,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.records import PaymentRecord
-from veltrix.payments.online.test_mode_provider import PRACTICE
+from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.ports.documents import Document, Documents
 from veltrix.ports.payment_provider import RefundState
 from veltrix.ports.system import Clock
@@ -38,7 +38,7 @@ class UnresolvedRefundIndex:
         """
         value, organizer, event = payment.value, payment.document.organizer, payment.document.event
         for refund in value.refunds:
-            if refund.state is not RefundState.FAILED or value.provider == PRACTICE:
+            if refund.state is not RefundState.FAILED or value.provider == TEST_MODE_PROVIDER:
                 continue
             if not refund.is_unsettled or refund.id in value.dismissed:
                 await self._documents.remove(organizer, _KIND, refund.id)

@@ -119,7 +119,7 @@ class WebhookTransport(Protocol):
         ...
 
 
-class Unfit(StrEnum):
+class UrlRejectionReason(StrEnum):
     """Why a URL is rejected: the first reason that applies."""
 
     NO_URL = "no_url"
@@ -130,17 +130,17 @@ class Unfit(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class UrlRejection:
     """The reason for rejecting a URL. For `NOT_PUBLIC`, `shown` has the address and its reserved use."""
 
-    unfit: Unfit
+    unfit: UrlRejectionReason
     shown: str = ""
 
 
 class Destinations(Protocol):
     """Validates webhook URLs."""
 
-    async def judge(self, url: str) -> Finding | None:
+    async def judge(self, url: str) -> UrlRejection | None:
         """Why a URL cannot be saved; None if it can.
 
         Host names are resolved, within `limits.WEBHOOK_LOOKUP_S`. One that does not resolve now is accepted:

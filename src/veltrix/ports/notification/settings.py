@@ -55,7 +55,7 @@ class Reason(StrEnum):
     UNSUBSCRIBE = "unsubscribe"
 
 
-OF_PEOPLE: Final = frozenset({Reason.MANUAL, Reason.UNSUBSCRIBE})
+USER_CHOSEN_REASONS: Final = frozenset({Reason.MANUAL, Reason.UNSUBSCRIBE})
 """Reasons that come from a person's decision.
 
 They apply to every spelling of an address (`addresses.spellings`). Bounces and complaints do not, because

@@ -211,15 +211,15 @@ class RegistrationSource:
     to that person are sent."""
 
     __slots__ = (
-        "_beats",
-        "_call",
         "_changes",
         "_client",
         "_holder",
-        "_in_line",
-        "_looks",
+        "_idle_heartbeats",
+        "_is_waitlisted",
+        "_operations",
+        "_poll_count",
         "_registration",
-        "_single",
+        "_request",
         "_timer",
         "event",
     )
@@ -234,16 +234,16 @@ class RegistrationSource:
         holder: str | None,
     ) -> None:
         self._changes = changes
-        self._single = operations
-        self._call = request
+        self._operations = operations
+        self._request = request
         self._registration = registration
         self.event = event
         self._holder = holder
         self._client: StreamClient | None = None
         self._timer: asyncio.TimerHandle | None = None
-        self._looks = 0
-        self._beats = 0
-        self._in_line = False
+        self._poll_count = 0
+        self._idle_heartbeats = 0
+        self._is_waitlisted = False
 
     def join(self, client: StreamClient) -> None:
         self._client = client
@@ -264,28 +264,30 @@ class RegistrationSource:
         client = self._client
         if client is None:
             return None
-        self._beats = 0 if client.changed else self._beats + 1
+        self._idle_heartbeats = 0 if client.changed else self._idle_heartbeats + 1
         client.changed = False
-        reload_all = self._beats % _HEARTBEATS_PER_RELOAD == 0
-        if not reload_all and not self._in_line:
+        reload_all = self._idle_heartbeats % _HEARTBEATS_PER_RELOAD == 0
+        if not reload_all and not self._is_waitlisted:
             return None
         last_checksum, _, last_notices_checksum = last_event_id.partition("-")
         try:
-            response = await self._single.read(self._call, await self._single.resolve(self._call))
+            response = await self._operations.read(
+                self._request, await self._operations.resolve(self._request)
+            )
             notices = await self._notices() if reload_all else None
         except Problem as problem:  # transferred to somebody else: the link no longer works
-            return event_of("gone", problem_response(problem, self._call).body, "gone"), "gone", True
+            return event_of("gone", problem_response(problem, self._request).body, "gone"), "gone", True
         except PortError as error:
             _log.warning("registration_not_read", registration=self._registration, error=str(error))
             self._schedule_poll(_RETRY_S)
             return None
-        self._in_line = _WAITLIST_POSITION.search(response.body) is not None
+        self._is_waitlisted = _WAITLIST_POSITION.search(response.body) is not None
         checksum = f"{zlib.crc32(response.body):08x}"
         notices_checksum = last_notices_checksum if notices is None else f"{zlib.crc32(notices):08x}"
         sse_id = f"{checksum}-{notices_checksum}"
         messages = b""
         if checksum != last_checksum:
-            self._looks = 0
+            self._poll_count = 0
             messages += event_of("registration", response.body, sse_id)
         if notices is not None and notices_checksum != last_notices_checksum:
             messages += event_of("notices", notices, sse_id)
@@ -296,9 +298,9 @@ class RegistrationSource:
         store = self._changes.deliveries
         async with self._changes.searching:
             deliveries = await store.search(Wanted(registration=self._registration), None, _NOTICES_SHOWN)
-        if not self._looks or any(delivery.due_ms is not None for delivery in deliveries):
-            self._schedule_poll(_POLL_DELAYS_S[min(self._looks, len(_POLL_DELAYS_S) - 1)])
-            self._looks += 1
+        if not self._poll_count or any(delivery.due_ms is not None for delivery in deliveries):
+            self._schedule_poll(_POLL_DELAYS_S[min(self._poll_count, len(_POLL_DELAYS_S) - 1)])
+            self._poll_count += 1
         now_ms = self._changes.clock.now_ms()
         return _encoder.encode(
             Notices(
@@ -345,7 +347,7 @@ class ChangeStreams:
         self._event_cache = event_cache
         self.clock = clock
         self.hub = hub
-        self.single = single
+        self.registration_operations = single
         self.deliveries = deliveries
         self.searching = asyncio.Lock()
         """Serializes searches for notices. All HTTP processes search one database, which keeps few
@@ -402,10 +404,12 @@ class ChangeStreams:
     )
     async def registration(self, request: HttpRequest) -> EventStreamResponse:
         request.query()
-        subject = await self.single.resolve(request)
+        subject = await self.registration_operations.resolve(request)
         registration = subject.registration
         holder = None if subject.link is None else subject.person
-        source = RegistrationSource(self, self.single, request, registration.id, registration.event, holder)
+        source = RegistrationSource(
+            self, self.registration_operations, request, registration.id, registration.event, holder
+        )
         return self.hub.admit(source, last_id(request))
 
     def watch(self, registration: str, event: str, client: StreamClient) -> None:

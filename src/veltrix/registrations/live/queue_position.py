@@ -101,14 +101,14 @@ class QueuePositionSource:
     """Sends a command's queue position to one client, then its decision."""
 
     __slots__ = (
-        "_call",
         "_decisions",
         "_fingerprint",
-        "_line",
         "_progress",
         "_receipt",
         "_reply",
+        "_request",
         "_submitter",
+        "_watchers",
     )
 
     def __init__(
@@ -122,8 +122,8 @@ class QueuePositionSource:
     ) -> None:
         self._submitter = submitter
         self._decisions = decisions
-        self._line = watchers
-        self._call = request
+        self._watchers = watchers
+        self._request = request
         self._receipt = receipt
         self._fingerprint = fingerprint
         self._progress = submitter.gateway.progress[receipt.partition]
@@ -131,12 +131,12 @@ class QueuePositionSource:
 
     def join(self, client: StreamClient) -> None:
         """Wake the client when the partition advances or the command's reply arrives."""
-        self._line.join(client)
+        self._watchers.join(client)
         self._reply = self._submitter.gateway.watch(self._receipt.command)
         self._reply.add_done_callback(lambda _: client.wake())
 
     def leave(self, client: StreamClient) -> None:
-        self._line.leave(client)
+        self._watchers.leave(client)
         if self._reply is not None:
             self._submitter.gateway.unwatch(self._receipt.command, self._reply)
 
@@ -169,11 +169,11 @@ class QueuePositionSource:
             settled = await self._decisions.wait_for_decision(self._receipt, self._fingerprint, 0.0)
             if settled is None:
                 return None
-            return (await self._submitter.decided(self._call, settled)).body
+            return (await self._submitter.decided(self._request, settled)).body
         except Problem as problem:
-            return problem_response(problem, self._call).body
+            return problem_response(problem, self._request).body
         except PortError:
-            self._line.schedule_update()  # otherwise only the next heartbeat would retry
+            self._watchers.schedule_update()  # otherwise only the next heartbeat would retry
             return None
 
 

@@ -28,7 +28,7 @@ from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is
 from veltrix.domain.notices import payment_request_ms
 from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.rules.billing import wished_order
+from veltrix.domain.rules.billing import order_awaiting_invoice
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import SystemCommands, named_command_id
@@ -374,7 +374,7 @@ def _undecided(booking: Booking) -> list[BookingEntry]:
 
 
 def _is_invoiced(registration: Registration) -> bool:
-    return bool(registration.invoices or wished_order(registration))
+    return bool(registration.invoices or order_awaiting_invoice(registration))
 
 
 def _recovered_stage(registrations: Collection[Registration]) -> BookingStage:

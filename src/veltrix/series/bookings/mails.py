@@ -27,14 +27,14 @@ from veltrix.domain.money.bookings import is_held_until_paid
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import was_paid
 from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
-from veltrix.domain.passes import cards_of
+from veltrix.domain.passes import pass_terms_of
 from veltrix.domain.slots.schedule import party_schedule, scheduled_for
 from veltrix.encoding.requested_files import missing_files_text
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.ical import calendar_periods
 from veltrix.formatting.mail_cards import EventCard, dates_card, event_deadline, event_time
-from veltrix.formatting.seat_labels import ticket_spots_label
-from veltrix.formatting.slot_labels import seat_label
+from veltrix.formatting.seat_labels import ticket_seats_label
+from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.formatting.venues import join_url_for
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
@@ -172,7 +172,7 @@ class BookingMails:
             for occurrence in occurrences
             if occurrence.is_active
         ]
-        passes = [(registration, spec) for registration, spec in booked if cards_of(spec, registration)]
+        passes = [(registration, spec) for registration, spec in booked if pass_terms_of(spec, registration)]
         upcoming = [pair for pair in booked if pair not in passes and pair[1].ends_ms() > now_ms]
         if passes or upcoming:
             upcoming.sort(key=lambda pair: pair[1].starts_ms())
@@ -227,7 +227,7 @@ class BookingMails:
         registrations = [
             registration
             for registration, spec in booked
-            if registration.status is status and not spec.sells_cards
+            if registration.status is status and not spec.sells_passes
         ]
         entries = []
         for registration, decrypted in zip(
@@ -310,7 +310,7 @@ class BookingMails:
         dates = [
             (scheduled_for(registration, spec), self._page_url(registration)) for registration, spec in booked
         ]
-        details = [_spots_and_addons(registration, spec, fmt) for registration, spec in booked]
+        details = [_seats_and_addons(registration, spec, fmt) for registration, spec in booked]
         (data,) = await decrypt_registrations(self._vault, [first])
         return BookingConfirmedMail(
             fmt.language,
@@ -321,7 +321,7 @@ class BookingMails:
             amount_label=("at_door" if at_door else "due") if due_minor else "",
             paid=_amount(paid_minor, booked, fmt) if paid_minor else "",
             missing_files=missing_files_text(spec.form, first, replace(data, seats={}), fmt.language),
-            practice=first.is_practice,
+            practice=first.is_test_mode,
             bank_transfer=bank_transfer_view(occurrences, due_minor, fmt),
             url=self._page_url(first),
             calendar=await self._calendar(booked, RegistrationStatus.CONFIRMED),
@@ -333,7 +333,7 @@ class BookingMails:
                 url=self._page_url(registration),
                 when=event_time(scheduled_for(registration, spec), fmt),
                 title=spec.title.best(fmt.language),
-                is_pass=bool(cards_of(spec, registration)),
+                is_pass=bool(pass_terms_of(spec, registration)),
             )
             for registration, spec in booked
         ]
@@ -349,13 +349,13 @@ def _titles(booked: BookedRegistrations, fmt: Formatter) -> str:
     return fmt.comma.join(dict.fromkeys(spec.title.best(fmt.language) for _, spec in booked))
 
 
-def _spots_and_addons(registration: Registration, spec: EventSpec, fmt: Formatter) -> str:
+def _seats_and_addons(registration: Registration, spec: EventSpec, fmt: Formatter) -> str:
     addons = (
-        seat_label(spec, ticket.kind, fmt)
+        ticket_kind_label(spec, ticket.kind, fmt)
         for ticket in registration.seats
         if ticket.addon and ticket.has_place
     )
-    seats = ticket_spots_label(spec, registration.spots().values(), fmt.language)
+    seats = ticket_seats_label(spec, registration.spots().values(), fmt.language)
     return " · ".join(filter(None, (seats, *dict.fromkeys(addons))))
 
 

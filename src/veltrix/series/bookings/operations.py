@@ -232,7 +232,7 @@ class BookingOperations:
             )
         await self._set_refund_lead_times(entries, envelopes)
         if body.same_spots:
-            await self._wish_for_same_spots(entries, envelopes, record)
+            await self._request_same_seats(entries, envelopes, record)
         for entry, envelope in zip(entries, envelopes, strict=True):
             await self._submitter.gateway.require_rules_for(entry.partition, envelope.body)
         record = record or await coordinator.create(organizer, booking_id, request_hash, envelopes)
@@ -277,7 +277,7 @@ class BookingOperations:
             assert isinstance(envelope.body, Register)
             envelope.body.lead_ms = spec.starts_ms() - first_ms[spec.series.id]
 
-    async def _wish_for_same_spots(
+    async def _request_same_seats(
         self, entries: list[CachedEvent], envelopes: list[Envelope], begun: Record[Booking] | None
     ) -> None:
         """Request the best seats that are free on all dates, if there are enough, for dates without a seat

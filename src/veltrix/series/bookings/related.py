@@ -18,7 +18,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import Registration, Source
-from veltrix.domain.passes import cards_of
+from veltrix.domain.passes import pass_terms_of
 from veltrix.ports.registration import Ports
 from veltrix.records.bookings import rebooking_records
 
@@ -59,7 +59,7 @@ class RelatedRegistrations:
     async def _ids(self, buyer: BuyerContact) -> list[str]:
         registration = buyer.registration
         event = (await self._event_cache.find(registration.event)).event
-        if cards_of(event.spec, registration):
+        if pass_terms_of(event.spec, registration):
             return await self._pass_registrations(event.organizer, registration.id)
         later = await self._rebooked_to(event.organizer, registration.id)
         if registration.held_since(version_when_held(buyer)) != 1:

@@ -16,8 +16,8 @@ from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.passes import (
-    cards_of,
     may_withdraw,
+    pass_terms_of,
     state_of,
     valid_until_ms,
     visits_left,
@@ -294,5 +294,5 @@ class PassOperations:
 
 def _require_pass(subject: RegistrationAccess) -> None:
     entry: CachedEvent = subject.entry
-    if not cards_of(entry.event.spec, subject.registration):
+    if not pass_terms_of(entry.event.spec, subject.registration):
         raise Problem("no_card")

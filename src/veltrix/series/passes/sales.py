@@ -17,7 +17,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus, OfSeries
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.domain.passes import cards_of, state_of, valid_until_ms, visits_left, visits_of
+from veltrix.domain.passes import pass_terms_of, state_of, valid_until_ms, visits_left, visits_of
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, JobStatus, NoProgress
 from veltrix.ports.access import ApiKey, Scope
@@ -198,7 +198,7 @@ class PassSaleOperations:
         now_ms = self._clock.now_ms()
         async for registration in all_registrations(queries, Filter(view.event.id)):
             if registration.status is RegistrationStatus.CONFIRMED:
-                summary.sold += len(cards_of(spec, registration))
+                summary.sold += len(pass_terms_of(spec, registration))
                 summary.visits += visits_of(spec, registration)
                 summary.used += len(state_of(registration).uses)
                 summary.left += (
@@ -222,7 +222,7 @@ class PassSaleOperations:
             return None
         languages = await self._sync.languages(organizer, sale.spec.languages)
         settings = series.card_model or await self._sync.current_settings(organizer, series)
-        ticket_type = _pass_category(
+        ticket_type = _pass_ticket_type(
             series, settings, params, f"visits-{params.visits}-{context.id[-6:]}", languages
         )
         if sale.spec.category(ticket_type["key"]) is None:
@@ -267,7 +267,7 @@ class PassSaleOperations:
         self, series: Series, settings: PassSaleSettings, params: PassOfferParams, languages: Sequence[str]
     ) -> dict[str, Any]:
         now = f"{series_local_now(series, self._clock.now_ms()):{LOCAL_TIME_FORMAT}}"
-        ticket_types = [_pass_category(series, settings, params, f"visits-{params.visits}", languages)]
+        ticket_types = [_pass_ticket_type(series, settings, params, f"visits-{params.visits}", languages)]
         return pass_sale_fields(settings, now, ticket_types) | {
             "slug": series.template["slug"],
             "description": pass_text("about", languages),
@@ -282,7 +282,7 @@ class PassSaleOperations:
         }
 
 
-def _pass_category(
+def _pass_ticket_type(
     series: Series, settings: PassSaleSettings, params: PassOfferParams, key: str, languages: Sequence[str]
 ) -> dict[str, Any]:
     return {

@@ -16,7 +16,7 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.events.event import Event, OfSeries, QuestionKind, Text, Told
+from veltrix.domain.events.event import Event, OfSeries, QuestionKind, SeriesAnnouncement, Text
 from veltrix.events.copies import copy_request_body
 from veltrix.formatting.formats import written_languages
 from veltrix.jobs.api_requests import JobApiClient
@@ -132,7 +132,7 @@ class PassSaleSync:
         view = await self._queries.event(series.card)
         if view is not None and old_settings is not None:
             patch = await self.build_patch(view.event, old_settings, new_settings)
-            path, of_series = f"/v1/events/{series.card}", OfSeries(series_id, Told.CHANGE)
+            path, of_series = f"/v1/events/{series.card}", OfSeries(series_id, SeriesAnnouncement.CHANGE)
             for name, value in patch.items():  # separately, so that a refused field does not block the others
                 await self._send_ignoring_refusal(
                     context, "PATCH", path, {name: value, "full_refund_until": None}, of_series

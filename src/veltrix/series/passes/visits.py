@@ -36,7 +36,7 @@ from veltrix.domain.orders.registration import (
     Source,
 )
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.domain.passes import cards_of, has_visit, is_late, pass_ids, state_of
+from veltrix.domain.passes import has_visit, is_late, pass_ids, pass_terms_of, state_of
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import FENCED, SystemCommands
@@ -416,7 +416,7 @@ class PassVisits:
         is_announced = (  # by the mail about the cancelled pass
             visit_pass is not None
             and visit_pass.status is RegistrationStatus.CANCELLED
-            and bool(visit_pass.active_seats())
+            and bool(visit_pass.active_tickets())
             and await is_same_person(self._vault, visit_pass, ticket)
         )
         command, name = Cancel(ticket.id, moved=is_announced or UNSET), f"{record.id}/cancel/{ticket.id}"
@@ -498,7 +498,7 @@ class PassVisits:
     ) -> Envelope:
         """Build the command that registers for the occurrence, with the answers given when the pass was
         bought. Raises `Problem`."""
-        passes = cards_of((await self._event_cache.find(visit.sale)).event.spec, visit_pass)
+        passes = pass_terms_of((await self._event_cache.find(visit.sale)).event.spec, visit_pass)
         if not passes:
             raise Problem("no_card")
         (decrypted,) = await decrypt_registrations(self._vault, [visit_pass])
@@ -577,4 +577,4 @@ def _covers(visit_pass: Registration | None, ticket: Registration) -> bool:
 
 
 def _is_checked_in(registration: Registration) -> bool:
-    return any(ticket.checked_in_ms is not None for ticket in registration.active_seats())
+    return any(ticket.checked_in_ms is not None for ticket in registration.active_tickets())

@@ -39,7 +39,7 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.domain.rules.lookup import addon_seats
+from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.rules_versions import Fix
 from veltrix.jobs.runner import Abandoned, JobContext, JobKind, Postponed
 from veltrix.jobs.system_commands import SystemCommands
@@ -142,7 +142,7 @@ class RebookingJob:
         if new.event != context.params.to:
             return False
         is_paid = sum(funds.amount_minor for funds in handover.funds) >= sum(handover.prices_minor)
-        new_tickets = tuple(ticket.number for ticket in _seats_by_ticket(new))
+        new_tickets = tuple(ticket.number for ticket in _tickets_with_addons(new))
         context.progress.new_registration = new.id
         context.progress.departure = Departure(old.version, (), new_tickets, is_paid)
         return True
@@ -172,7 +172,7 @@ class RebookingJob:
 
     async def _plan_departure(self, context: _Context, old: Registration, new: Registration) -> Departure:
         """Pair the old tickets with the new ones, or abort the job if they do not match."""
-        old_tickets, new_tickets = _seats_by_ticket(old), _seats_by_ticket(new)
+        old_tickets, new_tickets = _tickets_with_addons(old), _tickets_with_addons(new)
         target = (await self._event_cache.latest(new.event)).event
         if (
             new.status not in SEATED
@@ -221,7 +221,7 @@ class RebookingJob:
         await self._refund_accounts.copy_to_rebooking(organizer, old, new, self._clock.now_ms())
         if has_joined(old, new):
             return None
-        arranged = tuple(ticket.arranged or None for ticket in _seats_by_ticket(old))
+        arranged = tuple(ticket.arranged or None for ticket in _tickets_with_addons(old))
         command = JoinOccurrence(
             new.id, new.person, departure.new_seats, old.account.rebooked, departure.confirm,
             arranged if any(arranged) else UNSET,
@@ -230,7 +230,9 @@ class RebookingJob:
         if await self._gateway.has_rules(target.partition, Fix.TICKETS_MOVE_WHOLE.since):
             command = replace(
                 command,
-                discounts=tuple(_moved_discount(ticket, source, target) for ticket in _seats_by_ticket(old)),
+                discounts=tuple(
+                    _moved_discount(ticket, source, target) for ticket in _tickets_with_addons(old)
+                ),
                 terms=moved_terms(source.event, old, target.event.spec, new) if old.payment else UNSET,
                 test_payments=old.account.test_payments or UNSET,
             )
@@ -277,10 +279,10 @@ def _moved_discount(ticket: Ticket, source: CachedEvent, target: CachedEvent) ->
     return MovedDiscount(name and MOVED + name.lstrip(MOVED), ticket.group_price, ticket.refunded_minor)
 
 
-def _seats_by_ticket(registration: Registration) -> list[Ticket]:
+def _tickets_with_addons(registration: Registration) -> list[Ticket]:
     """Each active ticket, followed by its add-ons."""
     return [
         item
         for ticket in registration.tickets()
-        for item in (ticket, *addon_seats(registration, ticket.number))
+        for item in (ticket, *active_addons(registration, ticket.number))
     ]

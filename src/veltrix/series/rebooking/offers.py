@@ -26,7 +26,7 @@ from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.series.occupancy import PUBLISHED, categories_at, occupancy_of
+from veltrix.series.occupancy import PUBLISHED, occupancy_of, ticket_types_at
 from veltrix.series.occurrence_generator import series_api_key, upcoming_occurrences
 from veltrix.series.rebooking.job import RebookingJob, RebookingParams, has_joined
 from veltrix.series.rebooking.rebooking_legacy import LegacyParams, LegacyRebookingJob
@@ -116,7 +116,7 @@ class Rebookings:
         rebooked at all. With `to`, only that occurrence is considered, however far ahead it is."""
         now_ms = self._ports.clock.now_ms()
         series = await self.series_if_allowed(registration, event, by_staff=by_staff)
-        if series is None or registration.is_practice or registration.visit is not UNSET:
+        if series is None or registration.is_test_mode or registration.visit is not UNSET:
             return None
         if await self._claims.get(event.organizer, registration.id) is not None:
             return None
@@ -172,7 +172,7 @@ class Rebookings:
         Buyers cannot move to a higher regular price, or to a date whose sale has not begun or was stopped.
         Staff can, as far as the rules version supports it.
         """
-        spec, tickets, now_ms = view.event.spec, registration.active_seats(), self._ports.clock.now_ms()
+        spec, tickets, now_ms = view.event.spec, registration.active_tickets(), self._ports.clock.now_ms()
         keeps_prices = await self._has_journal(event.id) and await self._has_journal(view.event.id)
         has_any_step = keeps_prices and await self._gateway.has_rules(
             view.partition, Fix.ANY_PRICE_STEP.since
@@ -180,7 +180,7 @@ class Rebookings:
         if view.event.status is not EventStatus.OPEN and not (by_staff and has_any_step):
             return False
         for ticket, key in zip(
-            tickets, categories_at(view, (ticket.category for ticket in tickets)), strict=True
+            tickets, ticket_types_at(view, (ticket.category for ticket in tickets)), strict=True
         ):
             ticket_type, old_ticket_type = spec.category(key), event.spec.category(key)
             assert ticket_type is not None, "the occurrence can take the seat"
@@ -345,12 +345,12 @@ def entry_times(spec: EventSpec, registration: Registration) -> list[Slot]:
 
 def _can_take(view: EventView, registration: Registration, now_ms: int, entry: str) -> bool:
     """Whether an occurrence is published and still to come, and has room for all tickets."""
-    spec, tickets = view.event.spec, registration.active_seats()
+    spec, tickets = view.event.spec, registration.active_tickets()
     if view.event.status not in PUBLISHED or spec.starts_ms() <= now_ms or view.waiting:
         return False
     free = {pool.key: pool.free for pool in view.pools}
     for ticket, key in zip(
-        tickets, categories_at(view, (ticket.category for ticket in tickets)), strict=True
+        tickets, ticket_types_at(view, (ticket.category for ticket in tickets)), strict=True
     ):
         ticket_type = spec.category(key)
         if ticket_type is None or ticket_type.currency != ticket.currency:

@@ -200,13 +200,13 @@ def _is_invoice_recipient(registration: Registration) -> bool:
     if not registration.invoices:
         return not registration.is_passed_on
     last = registration.invoices[-1]
-    return not last.received and registration.is_theirs(last.holder)
+    return not last.received and registration.is_current_holder(last.holder)
 
 
 def _deferred_invoice(command: Register, old: Registration) -> InvoiceWish | UnsetType:
     """Defer the invoice until the payments have been moved. For a bank transfer it would otherwise be issued
     during the hold, and demand the money again."""
-    request, has_price = command.invoice, any(ticket.price_minor for ticket in old.active_seats())
+    request, has_price = command.invoice, any(ticket.price_minor for ticket in old.active_tickets())
     if request is UNSET or request.receipt or command.payment is not PaymentMethod.TRANSFER or not has_price:
         return request
     return replace(request, together=True)

@@ -31,7 +31,7 @@ from veltrix.domain.orders.registration import (
     Source,
 )
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Outcome, Refusal
-from veltrix.domain.rules.lookup import addon_seats
+from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.rules_versions import Since
 from veltrix.domain.statement import if_rebooked, statement_of
 from veltrix.encoding.encryption import DateBefore, EntryBefore, Person, PersonalData
@@ -259,7 +259,7 @@ def _request_body(
     for index, ticket in enumerate(registration.seats):
         if not ticket.active or ticket.addon is not UNSET:
             continue
-        guest, addons = decrypted.seats.get(ticket.number), addon_seats(registration, ticket.number)
+        guest, addons = decrypted.seats.get(ticket.number), active_addons(registration, ticket.number)
         attendee, ticket_type = guest or attendees.get(index), target.category(ticket.category)
         tickets.append(
             SeatIn(

@@ -532,7 +532,7 @@ def _online_payments(base: Foundation, features: Features) -> list[object]:
     return [
         checks,
         ProviderAccounts(
-            base.ports.clock, base.settings, base.stores.payment_accounts, payments.practice_tickets
+            base.ports.clock, base.settings, base.stores.payment_accounts, payments.test_cleanup
         ),
         online,
         PaymentOperations(online, features.registrations.actions, base.submitter.gateway),

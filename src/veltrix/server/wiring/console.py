@@ -14,7 +14,7 @@ from veltrix.console.access.notifications import NotificationPages, Subscribers
 from veltrix.console.access.openid import OpenIdPages
 from veltrix.console.access.passkeys import Passkeys
 from veltrix.console.access.sign_in_mails import SignInMails
-from veltrix.console.access.sign_in_pages import Welcome
+from veltrix.console.access.sign_in_pages import SignInPages
 from veltrix.console.access.team import TeamPages
 from veltrix.console.common.pages import ConsolePages
 from veltrix.console.common.sessions import SignIns
@@ -97,8 +97,6 @@ _PAGES: Final = (
     # money
     FinancePages, PaymentPages, BankRefundPages, BookPages, BankFilePages, PaymentAccountPages, InvoicePages,
     InvoiceSettingPages, MonthlyBookPages,
- InvoiceSettingPages,
- MonthlyBookPages,
     UnaccountedPages,
     RestorePages,
     # the organization
@@ -140,7 +138,7 @@ class Console:
         self.subscribers = Subscribers(sign_ins, mails)
         self.handlers: list[object] = [
             console,
-            Welcome(console, base.ports.queries, base.ports.access, mails, passkeys, openid),
+            SignInPages(console, base.ports.queries, base.ports.access, mails, passkeys, openid),
             AccountPages(console, passkeys, identities, "" if provider is None else provider.name),
             MemberHandlers(
                 base.ports.documents,

@@ -21,7 +21,7 @@ def fact_follower(base: Foundation, features: Features, preloader: EventPreloade
             base.billing.reconciler.apply_fact,
             features.passes.visits.apply_fact,
             features.draw_worker.apply_fact,
-            features.wallet_updates.learn,
+            features.wallet_updates.apply_fact,
             features.invitations.reviews.apply_fact,
             features.tasks.list.apply_fact,
             registrations.changes.publish,

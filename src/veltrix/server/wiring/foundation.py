@@ -52,7 +52,7 @@ from veltrix.payments.bank.unmatched_payments import UnmatchedPaymentStore
 from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.records import payment_records
 from veltrix.payments.online.refund_checks import RefundChecks
-from veltrix.payments.online.test_mode_provider import PRACTICE, BuiltInTestProvider
+from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER, BuiltInTestProvider
 from veltrix.payments.online.unaccounted import UnaccountedStore
 from veltrix.payments.personal_records import bank_records
 from veltrix.ports.beacon import Beacon
@@ -128,7 +128,7 @@ class Stores:
             ports.clock,
             ports.entropy,
             signer,
-            {**externals.payment_providers, PRACTICE: self.practice},
+            {**externals.payment_providers, TEST_MODE_PROVIDER: self.practice},
         )
         self.unaccounted = UnaccountedStore(ports.documents, ports.queries, signer, ports.entropy)
         self.answer_files = AnswerFileStore(ports, signer)
@@ -217,7 +217,7 @@ class Foundation:
         )
 
         self.reads = ConsistentReads(ports.queries)
-        self.event_cache = EventCache(ports.queries, ports.vault, fresh=self.reads)
+        self.event_cache = EventCache(ports.queries, ports.vault, consistent_reads=self.reads)
         self.waitlists = WaitlistPositions(ports.queries)
         self.cache_updates = CacheUpdates(self.event_cache, self.waitlists)
         people = externals.people or PeopleIndex(ports.queries, ports.vault, stores.notes)

@@ -51,11 +51,11 @@ def public_announcements(event: Event, fmt: Formatter) -> list[Announcement]:
     recent = [change for change in event.changes if change.had_registrations and change.at_ms > since_ms]
     return [
         announcement._replace(instead="", body="" if event.spec.invited_only else announcement.body)
-        for announcement in _of_changes(recent, event, fmt)
+        for announcement in _announce_changes(recent, event, fmt)
     ]
 
 
-def _of_changes(
+def _announce_changes(
     changes: Sequence[Change], event: Event, fmt: Formatter, own: Sequence[OwnMove] = ()
 ) -> list[Announcement]:
     if not changes or has_passed(event, fmt.now_ms):
@@ -78,7 +78,9 @@ class HolderAnnouncements:
         announcements = []
         if changes and registration.status in ACTIVE:
             schedule = party_schedule(event.spec, registration, [access.seat] if access.seat else ())
-            announcements = _of_changes(changes, event, fmt, own_moves(event, schedule, changes[0].version))
+            announcements = _announce_changes(
+                changes, event, fmt, own_moves(event, schedule, changes[0].version)
+            )
         try:
             messages = await self._pins.find(event, registration, access.seat)
         except PortError as error:  # tickets must still open

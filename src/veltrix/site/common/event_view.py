@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from markupsafe import Markup
 
 from veltrix.domain import limits
-from veltrix.domain.codes import locked_categories
+from veltrix.domain.codes import locked_ticket_types
 from veltrix.domain.events.event import (
     Event,
     EventSpec,
@@ -164,7 +164,7 @@ def event_view(
 ) -> EventPageView:
     """Build the view of an event. `may_wait`: a party larger than the free seats may join the waitlist."""
     spec, text = event.spec, texts(language, "pages")
-    views = _category_views(event, language, now_ms, pools, waiting, applied_code)
+    views = _ticket_type_views(event, language, now_ms, pools, waiting, applied_code)
     tickets = [ticket_type for ticket_type in views if ticket_type.addon_to is None]
     on_sale = [ticket_type for ticket_type in tickets if ticket_type.offer in ON_SALE]
     closed, opens, full, opens_ms = "", "", False, _opens_ms(spec, now_ms, tickets)
@@ -181,7 +181,7 @@ def event_view(
         closed, full = text["full" if spec.waitlist is None else "full_waitlist"], True
     may_wait = may_wait or awaits_draw(event)
     waits = bool(on_sale) and all(ticket_type.joins_waitlist for ticket_type in on_sale)
-    addons, timed = [view for view in views if view.addon_to is not None], spec.timed_categories
+    addons, timed = [view for view in views if view.addon_to is not None], spec.timed_ticket_types
     return EventPageView(
         id=event.id,
         organizer=event.organizer,
@@ -199,12 +199,12 @@ def event_view(
         opens=opens,
         opens_in_ms=max(0, (opens_ms or 0) - now_ms),
         takes_code=bool(spec.access_codes or spec.code_batches),
-        needs_code="" in locked_categories(spec),
+        needs_code="" in locked_ticket_types(spec),
         ways_to_pay=_payment_options(spec, language, now_ms, waits=waits),
         form_version=spec.form.version,
         questions=question_views(spec.form, QuestionScope.REGISTRATION, language),
         seat_questions=question_views(spec.form, QuestionScope.SEAT, language),
-        seats_most=_max_seats(spec, _with_later_steps(on_sale, tickets), pools, may_wait=may_wait),
+        seats_most=_max_tickets(spec, _with_later_steps(on_sale, tickets), pools, may_wait=may_wait),
         strict=has_strict_waitlist(spec),
         version=event.version,
         returning=cancellation_policy_text(spec, language, now_ms),
@@ -214,7 +214,7 @@ def event_view(
     )
 
 
-def _category_views(
+def _ticket_type_views(
     event: Event,
     language: str,
     now_ms: int,
@@ -244,7 +244,7 @@ def cancellation_policy_text(
     `course`, the first occurrence determines the policy."""
     ends_ms, promised = spec.returning_ends_ms(), promised_now(spec)
     text, fmt = texts(language, "pages"), Formatter(language, now_ms, read_later=True)
-    costs = any(ticket_type.may_cost for ticket_type in spec.categories) and not spec.sells_cards
+    costs = any(ticket_type.may_cost for ticket_type in spec.categories) and not spec.sells_passes
     if not spec.returning or (course is not None and not course.returns_ms):
         return str(text["returning_never"]) if costs else ""
     if course is not None:
@@ -272,7 +272,7 @@ def bank_transfer_is_late(spec: EventSpec, now_ms: int) -> bool:
     or for a course that has begun."""
     if spec.days and spec.starts_ms() <= now_ms:
         return False
-    return not spec.sells_cards and now_ms > spec.starts_ms() - limits.TRANSFER_TAKES_MS
+    return not spec.sells_passes and now_ms > spec.starts_ms() - limits.TRANSFER_TAKES_MS
 
 
 def _payment_options(spec: EventSpec, language: str, now_ms: int, *, waits: bool) -> list[PaymentOption]:
@@ -340,7 +340,7 @@ def _with_later_steps(
     return [ticket for ticket in tickets if ticket.key in keys]
 
 
-def _max_seats(
+def _max_tickets(
     spec: EventSpec, on_sale: Sequence[TicketTypeView], pools: Sequence[PoolView], *, may_wait: bool
 ) -> int:
     """Return the maximum number of tickets per order, given the event's rules and availability."""

@@ -48,7 +48,7 @@ from veltrix.web.requests import parse_msgspec_error
 _FIELDS_MAX = 1_000
 QUANTITY_PREFIX: Final = "n."
 """The name prefix of the quantity fields."""
-_SEAT_FIELD: Final = re.compile(r"s([0-9]{1,2})\.(.+)", re.DOTALL)
+_TICKET_FIELD: Final = re.compile(r"s([0-9]{1,2})\.(.+)", re.DOTALL)
 
 
 def read_form(raw: bytes) -> dict[str, str]:
@@ -67,7 +67,7 @@ def read_form(raw: bytes) -> dict[str, str]:
     return values
 
 
-def requested_seat_count(values: dict[str, str], maximum: int) -> int:
+def requested_ticket_count(values: dict[str, str], maximum: int) -> int:
     """Return the number of tickets that the form requests, clamped to between 1 and `maximum`."""
     match = re.match(r"\s*(\d{1,3})(?!\d)", values.get("seats", ""))
     return min(max(int(match[1]), 1), maximum) if match else 1
@@ -103,7 +103,7 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
             rows.remove(last_row)
             rows[0] = 0, last_row[1]
     kept_rows = [row for row in rows if row[1] or not row[0]]
-    _renumber_seats(values, [index for index, _ in kept_rows])
+    _renumber_tickets(values, [index for index, _ in kept_rows])
     type_keys = [type_key for _, type_key in kept_rows] + unassigned or [""]
     values |= {f"s{index}.category": type_key for index, type_key in enumerate(type_keys)}
     values["seats"] = str(len(type_keys))
@@ -146,13 +146,13 @@ def _earlier_step_among(keys: Iterable[str], type_key: str, spec: EventSpec) -> 
     return next((key for key in dict.fromkeys(keys) if later in price_steps(spec, key)), "")
 
 
-def _renumber_seats(values: dict[str, str], kept_indexes: list[int]) -> None:
+def _renumber_tickets(values: dict[str, str], kept_indexes: list[int]) -> None:
     """Keep only these tickets' fields, numbered from 0."""
     if (
         any(position != index for position, index in enumerate(kept_indexes))
         or f"s{len(kept_indexes)}.category" in values
     ):
-        fields = [(name, _SEAT_FIELD.fullmatch(name)) for name in values]
+        fields = [(name, _TICKET_FIELD.fullmatch(name)) for name in values]
         ticket_fields = {name: (int(match[1]), match[2]) for name, match in fields if match}
         ticket_values = {name: values.pop(name) for name in ticket_fields}
         for name, (index, field) in ticket_fields.items():
@@ -160,7 +160,7 @@ def _renumber_seats(values: dict[str, str], kept_indexes: list[int]) -> None:
                 values[f"s{kept_indexes.index(index)}.{field}"] = ticket_values[name]
 
 
-def copy_first_seat(values: dict[str, str], name: str, ticket_types: Iterable[TicketType]) -> None:
+def copy_first_ticket(values: dict[str, str], name: str, ticket_types: Iterable[TicketType]) -> None:
     """Copy the first ticket's answers and free add-ons to the ticket whose button `name` (such as `s1.same`)
     was pressed.
 
@@ -211,7 +211,7 @@ def register_body_from_form(
 ) -> RegisterBody:
     """The API request body for these fields. `language` is the page's, and `locale` that of mails. Raises
     `Problem` invalid_body."""
-    count = requested_seat_count(values, limits.SEATS_PER_REGISTRATION_MAX)
+    count = requested_ticket_count(values, limits.SEATS_PER_REGISTRATION_MAX)
     tickets = []
     for index in range(count):
         type_key, addons = values.get(f"s{index}.category", ""), addons_chosen(values, index, spec.categories)
@@ -441,7 +441,7 @@ def is_decided(problem: Problem) -> bool:
     return "decision" in problem.members or problem.code == "key_reused"
 
 
-def seat_questions(form: Form, type_keys: Collection[str]) -> list[Question]:
+def ticket_questions(form: Form, type_keys: Collection[str]) -> list[Question]:
     """Return the per-ticket questions that apply to these ticket types and add-ons."""
     return [
         question

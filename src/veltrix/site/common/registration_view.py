@@ -43,8 +43,8 @@ from veltrix.encoding.encryption import Person, PersonalData
 from veltrix.encoding.requested_files import missing_answers, requested_files
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.refund_terms import refund_terms_for
-from veltrix.formatting.seat_labels import ticket_spots_label
-from veltrix.formatting.slot_labels import seat_label
+from veltrix.formatting.seat_labels import ticket_seats_label
+from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.ports.queries import PoolView
 from veltrix.schemas.registration_responses import is_missing_details
 from veltrix.site.common.draw_view import (
@@ -246,7 +246,7 @@ class RegistrationViewBuilder:
         self._text: Mapping[str, str] = texts(language, "pages")
         self._now_ms = now_ms
         self._fmt = Formatter(language, now_ms)
-        self._only_seat = only_ticket
+        self._only_ticket = only_ticket
         self._waitlist_ahead = ahead
         self._can_change = can_change(registration, event)
         self._is_locked = _is_locked_entry(registration, event, now_ms)
@@ -277,7 +277,7 @@ class RegistrationViewBuilder:
     def reader(self) -> Person | None:
         """The person viewing the page, or None if their data was erased or not entered yet."""
         data = self._personal_data
-        return data.person if self._only_seat is None else data.seats.get(self._only_seat)
+        return data.person if self._only_ticket is None else data.seats.get(self._only_ticket)
 
     def circumstances(self) -> object:
         """Return the cache key part for an order outside a booking: the public attributes and the displayed
@@ -298,21 +298,21 @@ class RegistrationViewBuilder:
         _, _, lead = self._status()
         return lead
 
-    def seat_identity(self, index: int, ticket: Ticket, *, is_valid: bool) -> TicketIdentity:
-        event, seat_id = self._event, self._registration.spot_of(ticket)
+    def ticket_identity(self, index: int, ticket: Ticket, *, is_valid: bool) -> TicketIdentity:
+        event, seat_id = self._event, self._registration.seat_of(ticket)
         code = self._signer.ticket(event.id, ticket.number, ticket.holder) if is_valid else ""
         return TicketIdentity(
             *self._attendee(index, ticket),
             code,
             Markup(code and self._links.ticket_qr_code(event.id, code).svg()),  # noqa: S704 - only a path
-            ticket_spots_label(event.spec, [seat_id], self._language) if seat_id else "",
+            ticket_seats_label(event.spec, [seat_id], self._language) if seat_id else "",
         )
 
     def view(self) -> RegistrationPageView:
-        registration, only_ticket = self._registration, self._only_seat
+        registration, only_ticket = self._registration, self._only_ticket
         status, status_text, lead = self._status()
         tickets = [
-            self._seat_view(index, ticket)
+            self._ticket_view(index, ticket)
             for index, ticket in enumerate(registration.seats)
             if ticket.addon is UNSET
             and (ticket.number == only_ticket if only_ticket else not ticket.is_of_former_holder)
@@ -336,13 +336,13 @@ class RegistrationViewBuilder:
             is_pending=active and self._is_pending(payment),
             may_confirm=active and only_ticket is None and self._may_confirm(),
             may_change=active and person is not None and not self._is_locked,
-            may_cancel=active and only_ticket is None and self._may_cancel(registration.active_seats()),
+            may_cancel=active and only_ticket is None and self._may_cancel(registration.active_tickets()),
             permissions=list(self._permissions()),
             missing_files=self._missing_files() if active else [],
             missing_answers=self._missing_answers() if active else [],
             terms=self._cancellation_policy() if active else "",
-            back=self._refund_preview(registration.active_seats()),
-            practice=registration.is_practice,
+            back=self._refund_preview(registration.active_tickets()),
+            practice=registration.is_test_mode,
             waiting=list(self._waitlist_hints()) if status is RegistrationStatus.WAITLISTED else [],
             visit=self._visit_deadline_text() if active and only_ticket is None else "",
             is_approved=active
@@ -367,7 +367,7 @@ class RegistrationViewBuilder:
     def _invitation_link(self) -> str:
         """Return an expired order's invitation link, but only to the invited person."""
         order = self._registration
-        is_invitee = self._only_seat is None and order.held_since(order.holder) == 1 and not order.corrected
+        is_invitee = self._only_ticket is None and order.held_since(order.holder) == 1 and not order.corrected
         if order.invitation is UNSET or order.status is not RegistrationStatus.EXPIRED or not is_invitee:
             return ""
         return self._signer.invitation(order.event, order.invitation, order.person)
@@ -388,7 +388,7 @@ class RegistrationViewBuilder:
         return registration.payment.method is not PaymentMethod.AT_DOOR and not needs_mail_code(registration)
 
     def _payment_deadline(self) -> str:
-        if self._only_seat is not None or not self._awaits_payment() or self._registration.overdue_since_ms:
+        if self._only_ticket is not None or not self._awaits_payment() or self._registration.overdue_since_ms:
             return ""
         return self._fmt.deadline(self._hold_ends_ms(), self._event.spec.time_zone, "by")
 
@@ -407,7 +407,7 @@ class RegistrationViewBuilder:
         is_due = payment is not None and bool(payment.due) and (payment.online or not payment.at_door)
         return is_due or any(
             ticket.addon is not UNSET and ticket.addon.status in (AddOnStatus.WAITING, AddOnStatus.HELD)
-            for ticket in registration.active_seats()
+            for ticket in registration.active_tickets()
         )
 
     def _waitlist_hints(self) -> Iterator[str]:
@@ -460,7 +460,7 @@ class RegistrationViewBuilder:
         )
         if not (self._has_payments or preview.lost_discount_minor):
             return None
-        if self._only_seat is not None:
+        if self._only_ticket is not None:
             notes = text["back_to_payer"] if preview.refunds_anything else ""
             return RefundPreview(text["no_refund"], notes=notes)
         account_hint = ""
@@ -479,7 +479,7 @@ class RegistrationViewBuilder:
         return [
             file.question.label.best(self._language)
             for file in files
-            if file.is_due and file.guest_seat == self._only_seat
+            if file.is_due and file.guest_seat == self._only_ticket
         ]
 
     def _missing_answers(self) -> list[str]:
@@ -489,12 +489,12 @@ class RegistrationViewBuilder:
             question.label.best(self._language)
             for question, number in missing_answers(self._event, self._registration, data, self._fmt.now_ms)
             if question.kind is not QuestionKind.FILE
-            and self._only_seat == (number if number in data.seats else None)
+            and self._only_ticket == (number if number in data.seats else None)
         ]
 
     def _permissions(self) -> Iterator[PermissionView]:
         """The consent questions that the reader may answer."""
-        registration, only_ticket = self._registration, self._only_seat
+        registration, only_ticket = self._registration, self._only_ticket
         person = self.reader
         if person is None or registration.status not in ACTIVE:
             return
@@ -520,7 +520,7 @@ class RegistrationViewBuilder:
         status = registration.status
         if event.status is EventStatus.CANCELLED:
             lead = occurrence_cancelled_text(event, self._fmt) or text["lead_event_cancelled"]
-            if self._only_seat is None and status in ACTIVE and registration.has_paid_elsewhere():
+            if self._only_ticket is None and status in ACTIVE and registration.has_paid_elsewhere():
                 lead = f"{lead} {text['refund_elsewhere']}"
             return RegistrationStatus.CANCELLED, text["status_called_off"], lead
         if status in BEFORE_RESULT:
@@ -543,7 +543,7 @@ class RegistrationViewBuilder:
         if status is RegistrationStatus.HELD:
             lead = "lead_held" if self._may_confirm() else "lead_held_organizer"
             deadline = self._fmt.deadline(self._hold_ends_ms(), event.spec.time_zone)
-            if needs_mail_code(registration) and self._only_seat is None:
+            if needs_mail_code(registration) and self._only_ticket is None:
                 return status, text["mail_code_heading"], text["lead_provisional"].format(deadline=deadline)
             key = "lead_held_unpaid" if self._awaits_payment() else lead
             key = "lead_overdue" if registration.overdue_since_ms else key
@@ -569,7 +569,7 @@ class RegistrationViewBuilder:
         if registration.status is RegistrationStatus.CANCELLED:
             return registration.status, text["status_application_withdrawn"], ""
         if registration.status is RegistrationStatus.DECLINED:
-            note = person.decline_note if person and self._only_seat is None else ""
+            note = person.decline_note if person and self._only_ticket is None else ""
             return registration.status, heading, note and text["lead_declined"].format(note=note)
         if self._event.status is EventStatus.ENDED:
             return registration.status, text["status_over"], text["lead_lapsed"]
@@ -601,7 +601,7 @@ class RegistrationViewBuilder:
             confirmed and has_firm_ticket
         )
 
-    def _seat_view(self, index: int, ticket: Ticket) -> TicketView:
+    def _ticket_view(self, index: int, ticket: Ticket) -> TicketView:
         registration, event = self._registration, self._event
         addons = [
             other
@@ -617,16 +617,16 @@ class RegistrationViewBuilder:
             )
         )
         active = self._can_change and ticket.active and not self._is_locked
-        hidden = self._only_seat is None and ticket.is_transferred
+        hidden = self._only_ticket is None and ticket.is_transferred
         is_usable = active or (ticket.active and not self._is_locked and self._has_late_slots())
         is_valid = is_usable and registration.status is RegistrationStatus.CONFIRMED and not hidden
-        name, email, code, qr, seat_text = self.seat_identity(
+        name, email, code, qr, seat_text = self.ticket_identity(
             index, ticket, is_valid=is_valid and ticket.admits
         )
         group = registration.group_of(ticket)
         is_returned_alone = (
             len(group) == 1
-            if self._only_seat
+            if self._only_ticket
             else not ticket.part_of and len(registration.tickets()) > len(group)
         )
         transferred = ticket.passed_on is not UNSET
@@ -653,9 +653,9 @@ class RegistrationViewBuilder:
             if ticket.active
             else [],
             self._available_addons(group[0], addons)
-            if active and ticket.admits and self._only_seat is None
+            if active and ticket.admits and self._only_ticket is None
             else [],
-            self._claim_link(index, ticket) if active and self._only_seat is None else "",
+            self._claim_link(index, ticket) if active and self._only_ticket is None else "",
             seat_text,
             len(group),
             bool(ticket.donation),
@@ -667,11 +667,11 @@ class RegistrationViewBuilder:
         person, spec = self._personal_data.person, self._event.spec
         if person is None or not is_missing_details(self._registration, index, person, spec):
             return ""
-        return self._links.page(self._signer.seat_link(self._registration.id, ticket.number, ticket.holder))
+        return self._links.page(self._signer.ticket_link(self._registration.id, ticket.number, ticket.holder))
 
     def _title(self, ticket: Ticket) -> str:
-        title = seat_label(self._event.spec, ticket.kind, self._fmt)
-        if self._registration.is_practice and ticket.addon is UNSET:
+        title = ticket_kind_label(self._event.spec, ticket.kind, self._fmt)
+        if self._registration.is_test_mode and ticket.addon is UNSET:
             colon = texts(self._language, "formats")["colon"]
             return f"{self._text['practice_ticket']}{colon} {title}"
         return title
@@ -679,7 +679,7 @@ class RegistrationViewBuilder:
     def _attendee(self, index: int, ticket: Ticket) -> tuple[str, str]:
         """Name and address of the ticket's attendee, if that is not the contact. The address is shown only if
         the contact entered it."""
-        if self._only_seat is not None:
+        if self._only_ticket is not None:
             return "", ""
         personal_data = self._personal_data
         if ticket.number in personal_data.seats:
@@ -742,7 +742,7 @@ class RegistrationViewBuilder:
             for addon in views
             if addon.fits(ticket.category)
             and addon.offer in ON_SALE
-            and addon.key not in chosen_keys | spec.timed_categories
+            and addon.key not in chosen_keys | spec.timed_ticket_types
             and addon.group not in chosen_groups
             and len(chosen_keys) < limits.ADDONS_PER_TICKET_MAX
         ]
@@ -765,7 +765,7 @@ class RegistrationViewBuilder:
             return view and view._replace(due="")
         owes = statement.due_minor > 0 and registration.status in SEATED
         is_real = registration.status is RegistrationStatus.CONFIRMED or bool(registration.invoices)
-        is_payable_online = self.accepts_real_payments or registration.is_practice or not is_real
+        is_payable_online = self.accepts_real_payments or registration.is_test_mode or not is_real
         transfer = None
         if owes and payment.method is PaymentMethod.TRANSFER:
             deadline_ms = None if registration.overdue_since_ms else registration.hold_deadline_ms

@@ -13,7 +13,7 @@ from typing import Any, Final
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.rules.lookup import addon_seats
+from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.slots.timetable import Slot, find_slot
 
 SLOT_FIELD: Final = re.compile(r"slot[0-9]{0,2}|s[0-9]{1,2}\.t\..{1,64}")
@@ -60,6 +60,6 @@ def slot_fields_of(order: Registration, spec: EventSpec) -> dict[str, str]:
     for index, ticket in enumerate(order.tickets()):
         if ticket.slot:
             fields[names[row_key_of(ticket.slot)]] = ticket.slot
-        addons = addon_seats(order, ticket.number)
+        addons = active_addons(order, ticket.number)
         fields |= {f"s{index}.t.{addon.slot}": addon.slot for addon in addons if addon.slot}
     return fields

@@ -46,7 +46,7 @@ class TicketForm(NamedTuple):
         }
 
 
-def seat_form(
+def ticket_form(
     values: Mapping[str, str],
     index: int,
     type_key: str,

@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.codes import locked_categories
+from veltrix.domain.codes import locked_ticket_types
 from veltrix.domain.events.event import EventSpec, EventStatus, TicketType, WaitlistMode, Window
 from veltrix.domain.money.pricing import (
     AppliedCode,
@@ -128,7 +128,7 @@ class TicketTypeViewBuilder:
         self._waiting = waiting
         self._applied_code = applied
         self._code = None if applied is None else applied.code
-        self._locked = locked_categories(spec)
+        self._locked = locked_ticket_types(spec)
         self._predecessor_keys = {
             ticket_type.after for ticket_type in spec.categories if ticket_type.after is not None
         }

@@ -113,7 +113,7 @@ def transferred_view(
     view = payment_view(statement, spec.time_zone, fmt, awaits_decision=awaits_decision)
     if view is None:
         return None
-    events = [event for event in present_events(parts) if not event.spec.sells_cards]
+    events = [event for event in present_events(parts) if not event.spec.sells_passes]
     dates = tuple(fmt.when(event.spec.starts_ms(), event.spec.time_zone) for event in events)
     view = view._replace(dates=dates)
     if not view.due:

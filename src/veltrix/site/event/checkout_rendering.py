@@ -30,7 +30,7 @@ from veltrix.site.common.ticket_types import (
     TicketTypeAvailability,
 )
 from veltrix.site.event.checkout_view import Checkout
-from veltrix.site.event.seat_selection import spot_wishes
+from veltrix.site.event.seat_selection import seat_wishes
 from veltrix.texts import texts
 from veltrix.web.headers import is_strong_key
 from veltrix.web.problem_codes import problem_text
@@ -78,7 +78,7 @@ def render_checkout(
         **_ONE_DATE_ONLY | variables,
         event=page_view,
         checkout=checkout,
-        wishes=spot_wishes(values, spec, fmt.language),
+        wishes=seat_wishes(values, spec, fmt.language),
         key="" if everybody else key if is_strong_key(key) else pages.new_idempotency_key(),
         caution="" if page_view.closed or has_other_methods else request.caution,
         invoices=request.invoices,

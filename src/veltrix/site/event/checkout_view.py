@@ -25,8 +25,8 @@ from veltrix.domain.money.pricing import (
     marginal_prices,
     price_steps,
     quote,
-    seats_across_steps,
     sells_at,
+    ticket_types_across_steps,
 )
 from veltrix.domain.orders.groups import first_seats, missing_seats
 from veltrix.domain.orders.registration import PaymentMethod
@@ -40,12 +40,12 @@ from veltrix.site.common.forms import (
     assign_addons,
     chosen_prices,
     price_field,
-    requested_seat_count,
+    requested_ticket_count,
     ticket_choices,
 )
 from veltrix.site.common.slot_fields import addon_slots
 from veltrix.site.common.slot_picker import SlotGroup, SlotPicker
-from veltrix.site.common.ticket_forms import TicketForm, seat_form
+from veltrix.site.common.ticket_forms import TicketForm, ticket_form
 from veltrix.site.common.ticket_types import (
     ON_SALE,
     TicketTypeAvailability,
@@ -159,7 +159,7 @@ class Checkout:
         self._free, self._text = free_by_pool(view), texts(fmt.language, "pages")
         self.values = dict(values)
         self._tickets = self._tickets_on_sale(is_new_code=is_new_code)
-        self.steps = seats_across_steps(self._spec, self._tickets, fmt.now_ms, self._free, self._code)
+        self.steps = ticket_types_across_steps(self._spec, self._tickets, fmt.now_ms, self._free, self._code)
         addons = [addon for addon in page_view.addons if addon.offer in ON_SALE]
         people = {index: key for index, key in enumerate(self.steps) if not self._spec.is_donation(key)}
         self._addons_fit = assign_addons(self.values, people, addons)
@@ -173,7 +173,7 @@ class Checkout:
         access code. A new code switches as many tickets as it covers to its type. A donation is never a
         default.
         """
-        count = requested_seat_count(self.values, self.page.seats_most)
+        count = requested_ticket_count(self.values, self.page.seats_most)
         coded = () if self._code is None else self._code.categories
         on_sale = sorted(
             (ticket.key for ticket in self.page.on_sale if ticket.admits), key=lambda key: key not in coded
@@ -208,7 +208,7 @@ class Checkout:
         most = self.page.seats_most
         if not self._tickets:
             return str(self._text["no_ticket"])
-        if "s0.category" in self.values and requested_seat_count(self.values, most + 1) > most:
+        if "s0.category" in self.values and requested_ticket_count(self.values, most + 1) > most:
             return str(self._text["too_many_tickets"].format(count=most))
         if self._addons_fit:
             return self.slots.entry_fault
@@ -293,7 +293,7 @@ class Checkout:
         size = ticket_type.admits or 1
         return TicketRow(
             ticket_type,
-            "" if self._spec.sells_cards else note,
+            "" if self._spec.sells_passes else note,
             later_price,
             chosen // size,
             most // size,
@@ -301,7 +301,7 @@ class Checkout:
         )
 
     def _prices(self, ticket_type: TicketTypeView, count: int) -> list[int]:
-        step_keys = seats_across_steps(
+        step_keys = ticket_types_across_steps(
             self._spec, [ticket_type.key] * count, self._fmt.now_ms, self._free, self._code
         )
         prices = marginal_prices(self._spec, step_keys, self.applied, self._fmt.now_ms)[
@@ -365,7 +365,7 @@ class Checkout:
         covered = {firsts[line.ticket] for line in self.quote.lines if line.uses_code}
         is_used_up = self.applied is not None and len(covered) == self.applied.left
         forms = [
-            seat_form(
+            ticket_form(
                 self.values,
                 index,
                 step,

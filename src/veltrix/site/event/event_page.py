@@ -55,12 +55,12 @@ from veltrix.site.common.event_view import (
 from veltrix.site.common.forms import (
     QUANTITY_PREFIX,
     apply_quantities,
-    copy_first_seat,
+    copy_first_ticket,
     is_decided,
     lacks_fields,
     register_body_from_form,
-    requested_seat_count,
-    seat_questions,
+    requested_ticket_count,
+    ticket_questions,
 )
 from veltrix.site.common.page_cache import RenderedPage
 from veltrix.site.common.pages import (
@@ -93,7 +93,7 @@ from veltrix.site.event.reservations import (
     next_idempotency_key,
     without_reservation,
 )
-from veltrix.site.event.seat_selection import checkout_map, keep_reserved_spots
+from veltrix.site.event.seat_selection import checkout_map, keep_reserved_seats
 from veltrix.site.event.shown_state import counted_seats, edition, shown_state
 from veltrix.site.event.slot_selection import SlotSelection
 from veltrix.web.authorization import Audience
@@ -160,7 +160,7 @@ class EventPages:
         if "slug" in request.params and request.series_path:
             event = (await self._view(request, {}, recent=True)).event
             has_choices = bool(_choices(lenient_query(request.scope)))
-            if await self._lists.series.takes_address_of(event, has_choices=has_choices):
+            if await self._lists.series.replaces_event_page(event, has_choices=has_choices):
                 return self._pages.redirect(request, request.series_path)
         return response
 
@@ -176,7 +176,7 @@ class EventPages:
         )
         values.pop("replaces", None)
         apply_quantities(values, view.event.spec)
-        keep_reserved_spots(values, view.event.spec, request.last_order)
+        keep_reserved_seats(values, view.event.spec, request.last_order)
         code = await self._codes.check(request, view, values)
         return self._render(request, view, values, code=code, step=step)
 
@@ -245,10 +245,10 @@ class EventPages:
         code = await self._codes.check(request, view, values)
         if RERENDER_FIELD in values or code.is_new:
             redraw = values.get(RERENDER_FIELD, "")
-            copy_first_seat(values, redraw, view.event.spec.categories)
+            copy_first_ticket(values, redraw, view.event.spec.categories)
             step = _TICKETS if redraw == _TICKETS and values.get("step") != _DETAILS else _DETAILS
             seat_map, spec = None, view.event.spec
-            keep_reserved_spots(values, spec, request.last_order)
+            keep_reserved_seats(values, spec, request.last_order)
             if redraw == "spots" and spec.choose_spots:
                 occupancy = await self._availability.occupancy(view.event)
                 seat_map = checkout_map(
@@ -259,9 +259,9 @@ class EventPages:
             return self._render(request, view, values, status=STATUS[code.fault], code=code)
         if values.get("s0.category") == "" and any(name.startswith(QUANTITY_PREFIX) for name in values):
             return self._render(request, view, values, code=code)
-        if _lacks_seats(values, view.event.spec) or _new_seats_need_input(values, added, view.event.spec):
+        if _lacks_tickets(values, view.event.spec) or _new_tickets_need_input(values, added, view.event.spec):
             return self._render(request, view, values, notice="seats_added", code=code)
-        indexes = range(requested_seat_count(values, limits.SEATS_PER_REGISTRATION_MAX))
+        indexes = range(requested_ticket_count(values, limits.SEATS_PER_REGISTRATION_MAX))
         if any(lacks_fields(values, index, view.event.spec) for index in indexes):
             return self._render(request, view, values, notice="fields_added", code=code)
         tickets = [values.get(f"s{index}.category", "") for index in indexes]
@@ -655,13 +655,13 @@ def _shows_seats_only(request: HttpRequest) -> bool:
     return is_framed(request) and request.scope["path"].endswith("/seats")
 
 
-def _lacks_seats(values: dict[str, str], spec: EventSpec) -> bool:
+def _lacks_tickets(values: dict[str, str], spec: EventSpec) -> bool:
     """Return whether the form must be shown again, because it requests more tickets than it had fields for.
 
     Without JavaScript, visitors can change the number and submit at once. New tickets that need no input are
     added here.
     """
-    count = requested_seat_count(values, spec.seats_per_registration)
+    count = requested_ticket_count(values, spec.seats_per_registration)
     missing = [f"s{index}.category" for index in range(1, count) if f"s{index}.category" not in values]
     first_type = values.get("s0.category")
     if not missing or first_type is None:
@@ -675,7 +675,7 @@ def _lacks_seats(values: dict[str, str], spec: EventSpec) -> bool:
     return False
 
 
-def _new_seats_need_input(values: dict[str, str], added: Sequence[int], spec: EventSpec) -> bool:
+def _new_tickets_need_input(values: dict[str, str], added: Sequence[int], spec: EventSpec) -> bool:
     """Whether newly added tickets need a name or a required answer. Without JavaScript, their fields must be
     shown before registering."""
     if not added:
@@ -683,7 +683,7 @@ def _new_seats_need_input(values: dict[str, str], added: Sequence[int], spec: Ev
     type_keys = [values[f"s{index}.category"] for index in added]
     asks_names = spec.attendee_names or "invitation" in values
     return asks_names or any(
-        question.required for key in type_keys for question in seat_questions(spec.form, (key,))
+        question.required for key in type_keys for question in ticket_questions(spec.form, (key,))
     )
 
 

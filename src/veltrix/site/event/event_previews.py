@@ -45,7 +45,9 @@ _EXAMPLE: Final = {
     "pools": [{"key": "room", "capacity": 100}],
     "categories": [{"key": "regular", "pools": ["room"]}],
 }
-_LOOK_OF: Final = QueryParam("event", "The event whose picture and branding to use.", {"type": "string"})
+_BRANDING_EVENT_PARAM: Final = QueryParam(
+    "event", "The event whose picture and branding to use.", {"type": "string"}
+)
 
 
 class PreviewOut(msgspec.Struct):
@@ -81,7 +83,7 @@ class EventPreviewOperations:
         scope=Scope.READ,
         idempotency=Idempotency.READ_ONLY,
         by_event=True,
-        query=(_LOOK_OF,),
+        query=(_BRANDING_EVENT_PARAM,),
         problems=("unknown_event",),
         example=_EXAMPLE,
         answers={200: BodySchema(None, "text/html", "The page as it will be when registration is open")},
@@ -163,7 +165,7 @@ class EventPreviewOperations:
             raise Problem("not_found")
         event = view.event
         number = await self._link_numbers.get(event.organizer, event.id)
-        if number is None or not self._links.signer.preview_holds(preview, number.value):
+        if number is None or not self._links.signer.verify_preview(preview, number.value):
             raise Problem("not_found")
         if event.status is not EventStatus.DRAFT:
             return self._pages.redirect(request, f"/e/{event.id}")

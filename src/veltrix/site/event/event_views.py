@@ -99,7 +99,7 @@ class EventViews:
         request.few_dates = await self._lists.series.remaining_if_too_few(view.event)
         terms = view.event.spec.payment
         if terms is not None and terms.online is not None:
-            request.caution = await self._accounts.caution(view.event.organizer)
+            request.caution = await self._accounts.payment_warning(view.event.organizer)
         if is_framed(request):
             request.sites = tuple(await self._lists.sites(view.event.organizer))
         return as_invited(view, request.invitee)

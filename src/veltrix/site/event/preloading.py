@@ -53,9 +53,9 @@ class EventPreloader:
                 outdated, self._outdated, self._is_due = self._outdated, set(), False
                 try:
                     await self._load(outdated)
-                    backoff.over()
+                    backoff.record_success()
                 except PortError as error:
-                    all_due_s = self._clock.monotonic_s() + backoff.again(error)
+                    all_due_s = self._clock.monotonic_s() + backoff.record_failure(error)
             await asyncio.sleep(limits.PRELOAD_PAUSE_S)
 
     async def _load(self, outdated: set[str]) -> None:

@@ -81,8 +81,8 @@ class _PendingRegistrationSource:
         self._demand = demand
         self._queue = queue
         self._deliverability = deliverability
-        self._call = request
-        self._standing = queue_entry
+        self._request = request
+        self._queue_entry = queue_entry
         self._task = task
         self._client: StreamClient | None = None
         self._deliverability_task: asyncio.Task[bool] | None = None
@@ -108,7 +108,7 @@ class _PendingRegistrationSource:
         return None if event_id == seen else (event_of("place", _encoder.encode(status)), event_id, False)
 
     def _queue_status(self) -> QueueStatus:
-        queue_entry, event = self._standing, self._call.params["event"]
+        queue_entry, event = self._queue_entry, self._request.params["event"]
         partition = partition_of(event)
         progress = self._gateway.progress[partition]
         if queue_entry.offset is None:
@@ -132,7 +132,7 @@ class _PendingRegistrationSource:
         until it finishes."""
         entry, client = self._event_cache.get_cached(event), self._client
         if self._deliverability_task is None and entry is not None and client is not None:
-            lookup = self._deliverability.is_deliverable(entry.event.organizer, self._standing.email)
+            lookup = self._deliverability.is_deliverable(entry.event.organizer, self._queue_entry.email)
             self._deliverability_task = asyncio.create_task(lookup, name="registration/mail reaches")
             self._deliverability_task.add_done_callback(lambda _: client.wake())
         return (
@@ -145,7 +145,7 @@ class _PendingRegistrationSource:
         try:
             response = self._task.result()
         except PortError:
-            response = problem_response(Problem("unavailable"), self._call)
+            response = problem_response(Problem("unavailable"), self._request)
         return event_of("undecided" if response.status == 202 else "decision", response.body), "", True
 
 
@@ -175,7 +175,7 @@ class QueuedRegistrationOperations:
         self._deliverability = mail_reach
         self._tasks: set[asyncio.Task[HttpResponse]] = set()
         # Starts the registration whose seats are being checked.
-        self._held: Callable[[], object] | None = None
+        self._start_pending: Callable[[], object] | None = None
 
     @Operation(
         "POST", "/line/{event}", "registerInLine", "Register from the event's page", documented=False,
@@ -199,21 +199,21 @@ class QueuedRegistrationOperations:
             task = task or self._start_registration(request, body, queue_entry, promised.get("total", ""))
             return task
 
-        if self._held is not None:  # start the earlier registration first, and ignore its seat check
-            self._held()
-            self._held = None
+        if self._start_pending is not None:  # start the earlier registration first, and ignore its seat check
+            self._start_pending()
+            self._start_pending = None
         elif promised.get("gets") == "seat" and not self._has_queue(request.params["event"]):
-            self._held = begin
+            self._start_pending = begin
             try:
                 async with asyncio.timeout(limits.STALE_AFTER_WAIT_S):
                     seats = await self._free_seats_if_waitlisted(request, body)
-                if seats is not None and self._held is begin:
+                if seats is not None and self._start_pending is begin:
                     return json_response(seats)
             except (PortError, TimeoutError):
                 pass  # an outage forms a queue
             finally:
-                if self._held is begin:
-                    self._held = None
+                if self._start_pending is begin:
+                    self._start_pending = None
         task = begin()
         await asyncio.wait({task}, timeout=self._settings.current.line_shown_after_s)
         if task.done():

@@ -184,7 +184,7 @@ class Reservations:
             return ""
         counts = Counter(
             QUANTITY_PREFIX + first_step(spec, ticket.category)
-            for ticket in order.active_seats()
+            for ticket in order.active_tickets()
             if not ticket.part_of
         )
         codes = {"code": code} if has_code(order) else {}
@@ -218,7 +218,7 @@ def without_reservation(view: EventView, order: Registration | None) -> EventVie
     if order is None or not is_reservation(order) or view.waiting:
         return view
     ticket_types = (
-        view.event.spec.category(ticket.category) for ticket in order.active_seats() if ticket.has_place
+        view.event.spec.category(ticket.category) for ticket in order.active_tickets() if ticket.has_place
     )
     reserved = Counter(
         pool for ticket_type in ticket_types if ticket_type is not None for pool in ticket_type.pools

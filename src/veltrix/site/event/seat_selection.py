@@ -11,9 +11,9 @@ from veltrix.domain.orders.groups import first_seats
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.seats.hall import Hall, hall_of
 from veltrix.domain.seats.occupancy import Occupancy
-from veltrix.formatting.seat_labels import spots_label
+from veltrix.formatting.seat_labels import reserved_seats_label
 from veltrix.kit.seat_maps import MapTicket, SeatMap
-from veltrix.site.common.forms import requested_seat_count
+from veltrix.site.common.forms import requested_ticket_count
 from veltrix.site.event.reservations import is_reservation
 
 
@@ -22,7 +22,7 @@ class SeatWishes(NamedTuple):
     label: str
 
 
-def spot_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> SeatWishes | None:
+def seat_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> SeatWishes | None:
     """Return the seats chosen so far, or None if these tickets have no reserved seating."""
     hall, tickets = hall_of(spec), (key for name, key in values.items() if name.endswith(".category"))
     if hall is None or not any(
@@ -30,12 +30,12 @@ def spot_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> Se
     ):
         return None
     fields = {name: key for name, key in values.items() if name.endswith(".spot") and key in hall.spots}
-    return SeatWishes(fields, spots_label(fields.values(), language))
+    return SeatWishes(fields, reserved_seats_label(fields.values(), language))
 
 
-def keep_reserved_spots(values: dict[str, str], spec: EventSpec, last_order: Registration | None) -> None:
+def keep_reserved_seats(values: dict[str, str], spec: EventSpec, last_order: Registration | None) -> None:
     """Preselect the seats of the unpaid order being replaced, if they cover all tickets."""
-    reserved, hall = _reserved_spots(last_order), hall_of(spec)
+    reserved, hall = _reserved_seats(last_order), hall_of(spec)
     if not (reserved and hall and spec.choose_spots) or any(name.endswith(".spot") for name in values):
         return
     kept = {}
@@ -56,7 +56,7 @@ def checkout_map(
     last_order: Registration | None,
 ) -> SeatMap | None:
     """Build the seat map with the seats that the order would get now, or return None if it would get none."""
-    if reserved := _reserved_spots(last_order):
+    if reserved := _reserved_seats(last_order):
         occupancy = Occupancy(occupancy.hall, occupancy.taken.difference(reserved))
     titles, pools = {}, []
     for field, ticket_type, pool in _seated_tickets(spec, occupancy.hall, values):
@@ -72,7 +72,7 @@ def checkout_map(
     return SeatMap(occupancy.hall, occupancy.taken, tickets, values.get("hall_part", ""), language)
 
 
-def _reserved_spots(order: Registration | None) -> list[str]:
+def _reserved_seats(order: Registration | None) -> list[str]:
     return list(order.spots().values()) if order and is_reservation(order) else []
 
 
@@ -80,7 +80,7 @@ def _seated_tickets(
     spec: EventSpec, hall: Hall, values: Mapping[str, str]
 ) -> Iterator[tuple[str, TicketType, str]]:
     """The field, the ticket type and the price area of each ticket that gets a seat."""
-    for index in range(requested_seat_count(dict(values), limits.SEATS_PER_REGISTRATION_MAX)):
+    for index in range(requested_ticket_count(dict(values), limits.SEATS_PER_REGISTRATION_MAX)):
         ticket_type = spec.category(values.get(f"s{index}.category", ""))
         if ticket_type and (pool := hall.pool_of(ticket_type)):
             yield f"s{index}.spot", ticket_type, pool

@@ -241,14 +241,14 @@ class SeriesPages:
         series = await self.store.get_cached(event.organizer, event.spec.series.id)
         return "" if series is None else series_path(event.organizer, event.spec.series.id, series.slug)
 
-    async def takes_address_of(self, event: Event, *, has_choices: bool) -> bool:
+    async def replaces_event_page(self, event: Event, *, has_choices: bool) -> bool:
         """Return whether the event's slug URL redirects to the series: the slug is the series', or the event
         is over.
 
         `has_choices` means that the URL carries a code or tickets, which only the event's own page can use.
         """
         now_ms = self._clock.now_ms()
-        if event.spec.series is None or event.spec.sells_cards:
+        if event.spec.series is None or event.spec.sells_passes:
             return False
         series = await self.store.get_cached(event.organizer, event.spec.series.id)
         if series is None:
@@ -263,7 +263,7 @@ class SeriesPages:
         """The number of remaining occurrences, if this event sells passes with more visits than that;
         otherwise None."""
         spec = sale.spec
-        if spec.series is None or not spec.sells_cards:
+        if spec.series is None or not spec.sells_passes:
             return None
         series = await self.store.get_cached(sale.organizer, spec.series.id)
         return None if series is None else _remaining_if_too_few(spec, series, self._clock.now_ms())

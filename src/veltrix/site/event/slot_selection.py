@@ -31,7 +31,7 @@ class SlotSelection:
         self.faults: list[str] = []
         self.granted: list[list[str]] = [[] for _ in tickets]
         self.lines = Counter[tuple[str, bool]]()
-        timed = self._spec.timed_categories
+        timed = self._spec.timed_ticket_types
         for index, ticket in enumerate(tickets if timed else ()):
             if ticket in timed:
                 self._add_entry(ticket)

@@ -16,7 +16,7 @@ from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.commands import AddTicket, ChooseAddOn, Command, Move
 from veltrix.domain.events.event import Form, Question, QuestionScope
 from veltrix.domain.orders.registration import Ticket
-from veltrix.domain.rules.lookup import active_seat
+from veltrix.domain.rules.lookup import active_ticket
 from veltrix.encoding.requested_files import answer_sets, is_answered
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
@@ -26,7 +26,7 @@ from veltrix.registrations.corrections import ChangeBody, CorrectionOperations, 
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import check_answers, check_limits, check_texts
 from veltrix.site.common.event_view import event_view
-from veltrix.site.common.forms import faults_by_field, parse_form_answers, seat_questions
+from veltrix.site.common.forms import faults_by_field, parse_form_answers, ticket_questions
 from veltrix.site.common.pages import Pages
 from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, parse_msgspec_error
@@ -105,9 +105,9 @@ class AddedQuestions:
         that the command's ticket type brings."""
         order, form = access.registration, access.entry.event.spec.form
         if isinstance(command, AddTicket):
-            return None, replace(form, questions=tuple(seat_questions(form, [command.category])))
-        item = active_seat(order, command.seat)
-        ticket = active_seat(order, item.addon.ticket) if item and item.addon else item
+            return None, replace(form, questions=tuple(ticket_questions(form, [command.category])))
+        item = active_ticket(order, command.seat)
+        ticket = active_ticket(order, item.addon.ticket) if item and item.addon else item
         if item is None or ticket is None or item.category == command.category:
             return None, Form()
         (data,) = await decrypt_registrations(self._vault, [order])
@@ -115,7 +115,7 @@ class AddedQuestions:
             ticket.number, {}
         )
         questions: dict[str, Question] = {}
-        for question in seat_questions(form, [command.category]):
+        for question in ticket_questions(form, [command.category]):
             condition = question.only_if
             if not question.asked_with and not (condition and condition.question in questions):
                 continue

@@ -17,7 +17,7 @@ from veltrix.schemas.email_typos import suggest_email_correction
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.registration_view import can_change
-from veltrix.site.registration.registration_page import RegistrationRenderer, parse_seat_number
+from veltrix.site.registration.registration_page import RegistrationRenderer, parse_ticket_number
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
 from veltrix.web.problems import Problem
@@ -80,7 +80,7 @@ class AttendeeBouncePages:
     async def correct_address(self, request: HttpRequest) -> HttpResponse:
         """Correct an attendee's address, so that the ticket is sent there."""
         values, access = await self._pages.read_registration_form(request)
-        number, email = parse_seat_number(values), values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
+        number, email = parse_ticket_number(values), values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1]
         try:
             identity = self._pages.request(access, "friend", values)
             if number not in [attendee.number for attendee in await self._friends.unreached(request, access)]:

@@ -10,7 +10,7 @@ from veltrix.site.common.pages import SECURITY_HEADERS, Pages, awaits_online_pay
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.site.event.reservations import Reservations
 from veltrix.site.registration.pay_page import PayPages
-from veltrix.site.registration.seat_warnings import spot_warnings
+from veltrix.site.registration.seat_warnings import seat_warnings
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
 from veltrix.web.patience import is_brief_outage
@@ -56,7 +56,7 @@ class CheckoutRedirect:
 
     async def _to_payment(self, request: HttpRequest, access: RegistrationAccess) -> HttpResponse:
         event, order_path = access.entry.event, f"/r/{access.link}"
-        if spot_warnings(access.registration, event.spec):
+        if seat_warnings(access.registration, event.spec):
             return self._pages.redirect(request, order_path, "&done=register")
         identity = self._pages.request(access, "pay", {"key": f"first payment of {access.registration.id}"})
         try:

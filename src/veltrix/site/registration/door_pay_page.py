@@ -43,12 +43,12 @@ class DoorPayPages:
     @html_page("GET", "/pay/{payer}", "doorPayPage", Audience.PAYER)
     async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the amount due, or that the registration is paid."""
-        return await self._render(request, await self._subject(request))
+        return await self._render(request, await self._resolve_access(request))
 
     @html_page("POST", "/pay/{payer}", "doorPayForm", Audience.PAYER)
     async def pay(self, request: HttpRequest) -> HttpResponse:
         """Start an online payment, and forward to the provider's checkout."""
-        access = await self._subject(request)
+        access = await self._resolve_access(request)
         values = await self._pages.fields(request)
         identity = self._pages.request(access, "pay", values)
         try:
@@ -60,27 +60,27 @@ class DoorPayPages:
     @html_page("GET", "/pay/{payer}/pay", "doorPayWait", Audience.PAYER)
     async def wait(self, request: HttpRequest) -> HttpResponse:
         """Wait until the provider has opened the payment."""
-        access = await self._subject(request)
+        access = await self._resolve_access(request)
         record = await self._payments.payable(access.entry.event.organizer, access.registration)
         return self._pay_pages.forward_to_provider(request, record, _page_path(request))
 
     @html_page("GET", "/pay/{payer}/paid", "doorPayBack", Audience.PAYER)
     async def return_from_provider(self, request: HttpRequest) -> HttpResponse:
         """The payer returns from the provider: check the payment's status."""
-        access = await self._subject(request)
+        access = await self._resolve_access(request)
         record = await self._payments.opened(access.entry.event.organizer, access.registration)
         if record is not None:
             await self._payments.check_on_return(record)
         return self._pages.redirect(request, _page_path(request))
 
-    async def _subject(self, request: HttpRequest) -> RegistrationAccess:
+    async def _resolve_access(self, request: HttpRequest) -> RegistrationAccess:
         """The registration that the QR code's token refers to. Raises `Problem`."""
         token = request.params["payer"]
         link = self._signer.read_payer(token)
         registration = None
         if link is not None:
             registration = await self._reads.find(lambda: self._queries.registration(link.registration))
-        if link is None or registration is None or not self._signer.payer_holds(link, registration.holder):
+        if link is None or registration is None or not self._signer.verify_payer(link, registration.holder):
             raise Problem("unknown_registration")
         access = await self._registrations.resolve_link(
             self._signer.link(registration.id, registration.holder)

@@ -29,11 +29,11 @@ from veltrix.site.common.forms import (
     can_display_answer,
     faults_by_field,
     parse_form_answer,
-    seat_questions,
+    ticket_questions,
 )
 from veltrix.site.common.pages import RERENDER_FIELD, Pages
 from veltrix.site.common.registration_view import can_change
-from veltrix.site.registration.registration_page import parse_seat_number
+from veltrix.site.registration.registration_page import parse_ticket_number
 from veltrix.site.tickets.event_facts import event_facts
 from veltrix.web.authorization import Audience
 from veltrix.web.form_merging import SEEN, field_hashes, merge_form, with_unchecked_boxes
@@ -111,7 +111,7 @@ class EditRegistrationPages:
         """Give or withdraw a consent. That is possible as long as the registration exists."""
         values, access = await self._pages.read_registration_form(request)
         answers: dict[str, Any] = {values.get("question", "")[:64]: bool(values.get("allow"))}
-        number = parse_seat_number(values)
+        number = parse_ticket_number(values)
         body = ChangeBody(answers=answers)
         if number is not None and access.seat is None:
             body = ChangeBody(seats=[SeatChange(number, answers=answers)])
@@ -143,7 +143,7 @@ class EditRegistrationPages:
             return {"name": person.name, **answers_to_fields("s0.q.", person.answers, form)}
         fields = {"name": person.name, **answers_to_fields("q.", person.answers, form)}
         numbers = [ticket.number for ticket in access.registration.seats]
-        for index, editable in enumerate(_editable_seats(access)):
+        for index, editable in enumerate(_editable_tickets(access)):
             ticket_index = numbers.index(editable.number)
             attendee = person.attendees[ticket_index] if ticket_index < len(person.attendees) else None
             answers = person.seat_answers[ticket_index] if ticket_index < len(person.seat_answers) else None
@@ -177,7 +177,7 @@ class EditRegistrationPages:
             claims=access.is_unclaimed,
             redraws=f"/r/{access.link}/change",
             key=pages.new_idempotency_key(),
-            seats=_editable_seats(access),
+            seats=_editable_tickets(access),
             values=values,
             errors=errors,
             problem=None if problem is None else problem.body(language, request.trace_id),
@@ -187,7 +187,7 @@ class EditRegistrationPages:
         return response
 
 
-def _editable_seats(access: RegistrationAccess) -> list[TicketFields]:
+def _editable_tickets(access: RegistrationAccess) -> list[TicketFields]:
     """The tickets that this link may edit. Attendees with their own personal data edit it through their own
     link."""
     registration, form = access.registration, access.entry.event.spec.form
@@ -195,7 +195,10 @@ def _editable_seats(access: RegistrationAccess) -> list[TicketFields]:
         TicketFields(
             ticket.number,
             registration.place_of(ticket.number),
-            {question.key for question in seat_questions(form, registration.categories_of(ticket.number))},
+            {
+                question.key
+                for question in ticket_questions(form, registration.ticket_types_of(ticket.number))
+            },
         )
         for ticket in registration.tickets()
         if ticket.admits
@@ -243,7 +246,7 @@ def _build_change_body(
     body: dict[str, Any] = {"contact": {"name": values.get("name", "")}, "seats": []}
     if access.is_unclaimed:
         body["contact"]["email"] = values.get("email", "")
-    for index, ticket in enumerate(_editable_seats(access)):
+    for index, ticket in enumerate(_editable_tickets(access)):
         ticket_questions = [
             question
             for question in spec.form.questions

@@ -343,7 +343,7 @@ class EmailChangeOperations:
     def _link(self, token: _ConfirmationToken, holder: int) -> str:
         """The link to the registration or the single ticket, for this holder version."""
         if token.seat:
-            return self._links.signer.seat_link(token.registration, token.seat, holder)
+            return self._links.signer.ticket_link(token.registration, token.seat, holder)
         return self._links.signer.link(token.registration, holder)
 
     async def _confirm(

@@ -99,7 +99,7 @@ class InvoicePart:
         part = {
             "t": texts(language, "invoices")["page"],
             "receipt": details.receipts,
-            "is_practice": await invoices.practises(access),
+            "is_test_mode": await invoices.uses_test_money(access),
             "is_wished": bill.is_wished,
             "is_unpaid": details.receipts and bill.is_unpaid,
             "written": issued,
@@ -122,7 +122,7 @@ class InvoicePart:
             "countries": partial(country_options, language),
             "needed": ADDRESS_FIELDS if await invoices.needs_address(bill) else (),
         }
-        if part["is_practice"] and not issued:
+        if part["is_test_mode"] and not issued:
             return None
         visible_keys = ("written", "may_ask", "is_wished", "is_unpaid", "is_too_late")
         return part if any(part[name] for name in visible_keys) else None

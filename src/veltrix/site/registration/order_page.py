@@ -13,19 +13,19 @@ from typing import Any, Final, NamedTuple
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.unpaid import needs_mail_code, was_asked_to_confirm
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.seat_labels import ticket_spots_label
+from veltrix.formatting.seat_labels import ticket_seats_label
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.site.common.cover_images import event_cover
 from veltrix.site.common.draw_view import EntryView
 from veltrix.site.common.payment_view import BankTransferView, PaymentView, RefundPreview
 from veltrix.site.common.registration_view import AddOnView, PermissionView, RegistrationPageView, TicketView
 from veltrix.site.common.shared_renderings import field_indexes
-from veltrix.site.registration.seat_warnings import spot_warnings
+from veltrix.site.registration.seat_warnings import seat_warnings
 from veltrix.site.tickets.ticket_validity import TicketValidity, scheduled_validity
 from veltrix.texts import texts
 
 _GRADIENT: Final = re.compile("<linearGradient.*</linearGradient>")
-_LEAVING: Final = {
+_WITHDRAW_TEXTS: Final = {
     "waitlisted": "leave_waitlist",
     "applied": "withdraw_application",
     "entered": "withdraw_entry",
@@ -150,7 +150,7 @@ class OrderPageBuilder:
         parts: Mapping[str, Any],
         fmt: Formatter,
     ) -> None:
-        self._subject = access
+        self._access = access
         self._event = event
         self._view = view
         self._parts = parts
@@ -160,16 +160,16 @@ class OrderPageBuilder:
         self._all_dates = self._booking and self._booking.active
         rebooking = parts["other_dates"]
         self._has_moved = view.status == "cancelled" and bool(rebooking and rebooking["instead"])
-        self._seats = [] if parts["card"] else view.seats  # a pass is not scanned at the door
-        self._active = [ticket for ticket in self._seats if ticket.active]
+        self._tickets = [] if parts["card"] else view.seats  # a pass is not scanned at the door
+        self._active = [ticket for ticket in self._tickets if ticket.active]
 
     def build(self, colour: str, validity: Validity) -> OrderPage:
         request, give_back = self._payment_request(), list(self._give_back_options())
         asks_first = request is not None and bool(self._view.pay_by)
         menu = list(self._menu(give_back))
         dialogs = {item.path for item in menu if item.dialog}
-        order = self._subject.registration
-        shows_seats = self._event.spec.hall is not None and self._subject.seat is None
+        order = self._access.registration
+        shows_seats = self._event.spec.hall is not None and self._access.seat is None
         return OrderPage(
             self._heading(),
             self._all_dates.ticket_count
@@ -186,16 +186,16 @@ class OrderPageBuilder:
             menu,
             frozenset(dialogs | {"friend"} if self._parts["unreached"] else dialogs),
             self._event.spec.ends_ms(),
-            ticket_spots_label(self._event.spec, order.spots().values(), self._fmt.language)
+            ticket_seats_label(self._event.spec, order.spots().values(), self._fmt.language)
             if shows_seats
             else "",
-            spot_warnings(order, self._event.spec) if shows_seats else [],
+            seat_warnings(order, self._event.spec) if shows_seats else [],
             self._event.spec.choose_spots and self._view.may_change,
         )
 
     def _heading(self) -> str:
         if self._has_moved:
-            return str(self._text["status_moved"].format(count=len(self._seats)))
+            return str(self._text["status_moved"].format(count=len(self._tickets)))
         is_pass = self._parts["card"] and self._view.status == "confirmed"
         return str(self._text["status_pass"]) if is_pass else self._view.status_text
 
@@ -209,14 +209,14 @@ class OrderPageBuilder:
         return name or str(self._text["seat"].format(number=ticket.place))
 
     def _cards(self, colour: str, validity: Validity) -> list[TicketCard]:
-        tickets, cards = [ticket for ticket in self._seats if ticket.ticket], []
+        tickets, cards = [ticket for ticket in self._tickets if ticket.ticket], []
         cover = event_cover(self._event, colour) if tickets else ""
-        spec, registration = self._event.spec, self._subject.registration
+        spec, registration = self._event.spec, self._access.registration
         for number, ticket in enumerate(tickets, 1):
             if spec.has_own_schedules:
                 caption = scheduled_validity(spec, registration, ticket.number, self._fmt).words
             else:
-                caption = validity(frozenset(registration.categories_of(ticket.number))).words
+                caption = validity(frozenset(registration.ticket_types_of(ticket.number))).words
             if len(tickets) > 1:
                 caption += " · " + self._text["ticket_of"].format(number=number, count=len(tickets))
             if number == 2:
@@ -227,12 +227,14 @@ class OrderPageBuilder:
     def _lines(self, *, with_active: bool) -> Iterator[TicketLine]:
         is_open = self._view.status not in ("cancelled", "expired", "declined")
         free = self._fmt.price(0, "")
-        for ticket in self._seats:
+        for ticket in self._tickets:
             if not ticket.ticket and (with_active or not ticket.active):
                 price = (
-                    ticket.included_prices(free) if self._view.status in _LEAVING and ticket.active else ""
+                    ticket.included_prices(free)
+                    if self._view.status in _WITHDRAW_TEXTS and ticket.active
+                    else ""
                 )
-                state = ticket.state if is_open or len(self._seats) > 1 else ""
+                state = ticket.state if is_open or len(self._tickets) > 1 else ""
                 yield TicketLine(self._name(ticket), _joined(ticket.included, price), state)
             attendee = self._name(ticket) if len(self._active) > 1 else ""
             for addon in ticket.addons:
@@ -242,11 +244,11 @@ class OrderPageBuilder:
     def _payment_request(self) -> PaymentRequest | None:
         """One payment for all occurrences of a booking, unless only this one can be paid here."""
         payment, booking, text = self._view.payment, self._booking, self._text
-        link, own_request = self._subject.link or "", None
+        link, own_request = self._access.link or "", None
         at_door = payment is not None and payment.at_door
-        if payment is not None and needs_mail_code(self._subject.registration):
+        if payment is not None and needs_mail_code(self._access.registration):
             # In the minutes that a new provisional order has, a transfer would arrive too late.
-            transfer = payment.transfer if was_asked_to_confirm(self._subject.registration) else None
+            transfer = payment.transfer if was_asked_to_confirm(self._access.registration) else None
             online = text["pay_online"] if payment.online else ""
             return PaymentRequest(payment.due, "", transfer, online, link)
         if payment is not None and payment.due:
@@ -295,11 +297,11 @@ class OrderPageBuilder:
         return 0 if payment is None else len(payment.dates) or int(bool(self._booking and payment.summary))
 
     def _give_back_title(self) -> str:
-        if self._view.status in _LEAVING and self._subject.seat is None:
-            return str(self._text[_LEAVING[self._view.status]])
+        if self._view.status in _WITHDRAW_TEXTS and self._access.seat is None:
+            return str(self._text[_WITHDRAW_TEXTS[self._view.status]])
         if self._booking and self._booking.returns and (self._booking.whole or not self._view.may_cancel):
             return str(self._text["give_back_all_dates"])
-        if self._parts["card"] or (self._view.status == "held" and self._subject.seat is None):
+        if self._parts["card"] or (self._view.status == "held" and self._access.seat is None):
             return str(self._text["cancel_order"])
         return str(self._text["give_back_tickets"].format(count=len(self._active) or 2))
 
@@ -310,7 +312,7 @@ class OrderPageBuilder:
             yield self._give_back_everything()
         if booking and booking.returns:
             yield self._give_back_booking()
-        for ticket in self._seats:
+        for ticket in self._tickets:
             if ticket.may_cancel and not is_course:
                 consequence = (
                     text["tickets_end"].format(count=ticket.group_size)
@@ -369,14 +371,14 @@ class OrderPageBuilder:
             yield MenuItem(text["change"], "change", "edit", dialog=False)
         if self._parts["companion_tickets"]:
             yield MenuItem(text["companion_add"], "companion", "plus")
-        if any(ticket.more for ticket in self._seats):
+        if any(ticket.more for ticket in self._tickets):
             yield MenuItem(text["addon_add"], "addons", "plus")
         if rebooking and not rebooking["instead"] and rebooking["why"] != text["date_not"]:
             yield MenuItem(text["change_date"], "date", "calendar")
-        if numbers := [ticket.number for ticket in self._seats if ticket.may_pass_on]:
+        if numbers := [ticket.number for ticket in self._tickets if ticket.may_pass_on]:
             post = {"seat": numbers[0]} if len(numbers) == 1 else None
             yield MenuItem(text["pass_on"].format(count=len(numbers)), "offer", "arrow", post=post)
-        if any(ticket.ticket for ticket in self._seats):
+        if any(ticket.ticket for ticket in self._tickets):
             yield MenuItem(text["keep_pdf"], "tickets.pdf", "download", dialog=False)
         if view.permissions:
             yield MenuItem(text["permissions"], "permissions", "shield")

@@ -20,7 +20,7 @@ from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.orders.registration import AddOn, Origin, Registration, Ticket
 from veltrix.domain.statement import holder_statement
 from veltrix.encoding.encryption import Consent, Person
-from veltrix.formatting.seat_labels import ticket_spots_label
+from veltrix.formatting.seat_labels import ticket_seats_label
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.site.common.payment_view import BankTransferView, with_transfer_code
 from veltrix.site.common.registration_view import (
@@ -31,11 +31,11 @@ from veltrix.site.common.registration_view import (
 )
 from veltrix.site.common.shared_renderings import MINUTE_MS, SECOND_MS, Placeholders, identity_of
 from veltrix.site.registration.order_page import OrderPage
-from veltrix.site.registration.seat_warnings import spot_warnings
+from veltrix.site.registration.seat_warnings import seat_warnings
 from veltrix.site.registration.slot_page import TicketSchedule
 
 _OWN_TEXTS: Final = ("name", "email", "lead")
-_TYPED: Final = frozenset(map(QuestionKind, ("text", "long_text", "email", "phone", "date")))
+_FREE_TEXT_KINDS: Final = frozenset(map(QuestionKind, ("text", "long_text", "email", "phone", "date")))
 """The kinds of question for which the page depends only on whether there is an answer."""
 
 
@@ -50,7 +50,7 @@ _ORDER: Final = _fields_except(
     Registration,
     "id arrival person box seats decided_ms changed_ms hold_deadline_ms account origin external_ref",
 )
-_SEAT: Final = _fields_except(Ticket, "number addon spot wished_spot")
+_TICKET: Final = _fields_except(Ticket, "number addon spot wished_spot")
 _ADDON: Final = _fields_except(AddOn, "ticket arrival")
 _ACCOUNT: Final = _fields_except(Account, "order charges funds payments")
 _FUNDS: Final = _fields_except(Funds, "payment seat order")
@@ -89,7 +89,9 @@ class OrderSkeletons:
     def __init__(self, event: Event, language: str) -> None:
         self._event = event
         self._language = language
-        self._free_texts = {question.key for question in event.spec.form.questions if question.kind in _TYPED}
+        self._free_texts = {
+            question.key for question in event.spec.form.questions if question.kind in _FREE_TEXT_KINDS
+        }
         self._by_shape: dict[bytes | None, _Skeleton] = {}
 
     def model(
@@ -128,7 +130,7 @@ class OrderSkeletons:
         if person is None or access.seat is not None or order.booking or order.former_holders:
             return None
         blank = _blank_order(order, self._event), self._blank_person(person), builder.personal_data.seats
-        return identity_of((blank, spot_warnings(order, self._event.spec), builder.circumstances(), inputs))
+        return identity_of((blank, seat_warnings(order, self._event.spec), builder.circumstances(), inputs))
 
     def _blank_person(self, person: Person) -> object:
         def blank(answers: Mapping[str, object]) -> object:
@@ -158,11 +160,11 @@ class OrderSkeletons:
         shown = {str(item.number): item for item in view.seats}
         for index, item in enumerate(order.seats):
             if ticket := shown.get(placeholders.known[item.number]):
-                identity = builder.seat_identity(index, item, is_valid=bool(ticket.ticket))
-                _name_seat(index, identity, placeholders)
+                identity = builder.ticket_identity(index, item, is_valid=bool(ticket.ticket))
+                _name_ticket(index, identity, placeholders)
         if model.page.spots:
             placeholders.name(
-                "spots", ticket_spots_label(self._event.spec, order.spots().values(), self._language)
+                "spots", ticket_seats_label(self._event.spec, order.spots().values(), self._language)
             )
         if view.payment and view.payment.transfer:
             statement = holder_statement([(self._event, order)])
@@ -183,7 +185,7 @@ def _with_placeholders(
     if payment and payment.transfer:
         payment = payment._replace(transfer=_name_transfer(payment.transfer, placeholders))
     ticket_views = [
-        ticket_view._replace(**_name_seat(indexes[ticket_view.number], ticket_view, placeholders))
+        ticket_view._replace(**_name_ticket(indexes[ticket_view.number], ticket_view, placeholders))
         for ticket_view in view.seats
     ]
     texts: dict[str, Any] = {name: placeholders.name(name, getattr(view, name)) for name in _OWN_TEXTS}
@@ -192,7 +194,9 @@ def _with_placeholders(
     return OrderModel(placeholders.insert(view), placeholders.insert(page), schedules)
 
 
-def _name_seat(index: int, ticket: TicketIdentity | TicketView, placeholders: Placeholders) -> dict[str, Any]:
+def _name_ticket(
+    index: int, ticket: TicketIdentity | TicketView, placeholders: Placeholders
+) -> dict[str, Any]:
     return {
         field: placeholders.name(f"{field}{index}", getattr(ticket, field))
         for field in TicketIdentity._fields
@@ -209,7 +213,7 @@ def _blank_order(order: Registration, event: Event) -> object:
     first, account = order.seats[0].number, order.account
     return (
         _ORDER(order),
-        [_blank_seat(ticket, first) for ticket in order.seats],
+        [_blank_ticket(ticket, first) for ticket in order.seats],
         _rounded(order.decided_ms, event),
         _rounded(order.changed_ms, event),
         None if account is UNSET else _blank_account(account, first, event),
@@ -217,9 +221,9 @@ def _blank_order(order: Registration, event: Event) -> object:
     )
 
 
-def _blank_seat(ticket: Ticket, first: int) -> object:
+def _blank_ticket(ticket: Ticket, first: int) -> object:
     addon = None if ticket.addon is UNSET else (_ADDON(ticket.addon), ticket.addon.ticket - first)
-    return _SEAT(ticket), ticket.number - first, addon, bool(ticket.spot)
+    return _TICKET(ticket), ticket.number - first, addon, bool(ticket.spot)
 
 
 def _blank_account(account: Account, first: int, event: Event) -> object:

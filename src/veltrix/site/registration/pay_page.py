@@ -12,7 +12,7 @@ from veltrix.domain.identifiers import PAYMENT, is_id
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.payments.online.test_mode_provider import BuiltInTestPayment, BuiltInTestProvider
-from veltrix.payments.online.throttle import ask_again_s
+from veltrix.payments.online.throttle import retry_after_s
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import ProviderPaymentState
 from veltrix.ports.system import Clock
@@ -141,7 +141,7 @@ class PayPages:
             returns_to_order=return_path.startswith("/r/"),
             url=placeholders.insert(record.value.url),
             wait_s=round(wait_s),
-            again_s=ask_again_s(wait_s),
+            again_s=retry_after_s(wait_s),
         )
 
 
@@ -168,7 +168,7 @@ class SimulatedCheckoutPages:
 
     def __init__(self, pages: Pages, provider: BuiltInTestProvider) -> None:
         self._pages = pages
-        self._practice = provider
+        self._provider = provider
 
     @html_page("GET", "/practice-payments/{payment}", "practicePaymentPage", Audience.EVERYBODY)
     async def show(self, request: HttpRequest) -> HttpResponse:
@@ -183,12 +183,12 @@ class SimulatedCheckoutPages:
         if action == "decline":
             return self._pages.redirect(request, f"/practice-payments/{record.id}", "&declined=1")
         if action == "pay":
-            record = await self._practice.end(record.id, ProviderPaymentState.PAID)
+            record = await self._provider.end(record.id, ProviderPaymentState.PAID)
         return HttpResponse(303, b"", [(b"location", record.value.back_url.encode()), *SECURITY_HEADERS])
 
     async def _load_payment(self, request: HttpRequest) -> Record[BuiltInTestPayment]:
         try:
-            return await self._practice.found(request.params["payment"])
+            return await self._provider.get_record(request.params["payment"])
         except Rejected:
             raise Problem("not_found") from None
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from veltrix.payments.bank.refund_accounts import RefundAccounts
-from veltrix.payments.bank.refund_file_operations import account_of
+from veltrix.payments.bank.refund_file_operations import parse_bank_account
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.transferred_tickets import TransferredTickets
 from veltrix.site.registration.refund_form import RefundFormLoader
@@ -35,7 +35,7 @@ class RefundAccountPages:
     async def save(self, request: HttpRequest) -> HttpResponse:
         values, access = await self._pages.read_registration_form(request)
         try:
-            account = account_of(values.get("account_holder", ""), values.get("iban", ""))
+            account = parse_bank_account(values.get("account_holder", ""), values.get("iban", ""))
             form = await self._forms.load(access, await self._transferred.of(access))
             await self._accounts.enter((form or access).registration, account, access.order)
         except Problem as problem:

@@ -31,7 +31,7 @@ from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import as_scheduled, missed_slots, party_schedule
 from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.slot_labels import seat_label
+from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.formatting.venues import join_url_for
 from veltrix.invitations.added_tickets import AddedTickets
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
@@ -73,7 +73,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.url_repair import lenient_query
 
-_SEAT_DIGITS: Final = 9
+_TICKET_NUMBER_DIGITS: Final = 9
 _KEY_MAX_CHARS: Final = 64
 _STATUS_AFTER_ACTION: Final = {"withdraw": RegistrationStatus.CANCELLED, "paid": RegistrationStatus.CONFIRMED}
 """The status that a registration has after these actions."""
@@ -125,7 +125,7 @@ class RegistrationViewLoader:
         self._booked_occurrences = booked_occurrences
         self._refunds = refunds
 
-    async def viewer(
+    async def load_builder(
         self, access: RegistrationAccess, event: Event, language: str, now_ms: int
     ) -> RegistrationViewBuilder:
         """Create the view builder, with its waitlist, seat and payment data loaded."""
@@ -242,7 +242,7 @@ class RegistrationRenderer:
         values: dict[str, Any],
         problem: Problem | None,
         template: str,
-        said: str = "",
+        message: str = "",
         placeholders: Placeholders | None = None,
     ) -> HttpResponse:
         language = self._pages.language(request)
@@ -251,7 +251,7 @@ class RegistrationRenderer:
             template,
             placeholders,
             **values,
-            said=said,
+            said=message,
             errors=faults_by_field(problem, language),
             problem=None if problem is None else problem.body(language, request.trace_id),
         )
@@ -318,7 +318,7 @@ class RegistrationRenderer:
         placeholders: Placeholders | None,
     ) -> dict[str, Any]:
         event = translated.event
-        builder = await self._viewers.viewer(access, event, fmt.language, fmt.now_ms)
+        builder = await self._viewers.load_builder(access, event, fmt.language, fmt.now_ms)
         builder.refund_ibans = [] if refund_form is None else list(refund_form.amounts_minor)
         name, email = (reader.name, reader.email) if (reader := builder.reader) else ("", "")
         mail_problem = (
@@ -469,14 +469,14 @@ class RegistrationPages:
             await self._registrations.check_cancellable_separately(access)
         except Problem as problem:
             return await self._renderer.page(request, access, problem=problem)
-        command = Cancel(access.registration.id, parse_seat_number(values))
+        command = Cancel(access.registration.id, parse_ticket_number(values))
         return await self._submit(request, "cancel", values, access, command)
 
     @html_page("POST", "/r/{link}/addons", "addonsForm", Audience.CONTACT)
     async def add_addon(self, request: HttpRequest) -> HttpResponse:
         values, access = await self._pages.read_registration_form(request)
         type_key = values.get("category", "")[:_KEY_MAX_CHARS]
-        command = ChooseAddOn(access.registration.id, parse_seat_number(values) or 0, type_key)
+        command = ChooseAddOn(access.registration.id, parse_ticket_number(values) or 0, type_key)
         return await self._submit(request, "addons", values, access, command)
 
     @html_page("POST", "/r/{link}/companion", "companionForm", Audience.CONTACT)
@@ -498,7 +498,7 @@ class RegistrationPages:
     ) -> HttpResponse:
         """Submit a form's command and redirect, or show the page with the problem."""
         try:
-            content = str(parse_seat_number(values))
+            content = str(parse_ticket_number(values))
             if isinstance(command, ChooseAddOn | AddTicket):
                 content += f" {command.category}"
             return await self._questions.submit(request, access, name, values, command, content)
@@ -541,7 +541,9 @@ class RegistrationPages:
         if ticket.addon is UNSET:
             return text["done_seat"].format(number=access.registration.place_of(ticket.number))
         spec = self._pages.translated(request, access.entry.event).spec
-        return text["done_addon"].format(addon=seat_label(spec, ticket.kind, self._pages.formatter(request)))
+        return text["done_addon"].format(
+            addon=ticket_kind_label(spec, ticket.kind, self._pages.formatter(request))
+        )
 
 
 def _invoice_summary(part: Mapping[str, Any] | None) -> dict[str, Any] | None:
@@ -551,7 +553,11 @@ def _invoice_summary(part: Mapping[str, Any] | None) -> dict[str, Any] | None:
     return {"t": part["t"], "receipt": part["receipt"], "incomplete": part["incomplete"] is not None}
 
 
-def parse_seat_number(values: dict[str, str]) -> int | None:
+def parse_ticket_number(values: dict[str, str]) -> int | None:
     """Return the ticket number in the form field `seat`, or None if it is missing or invalid."""
     number = values.get("seat", "")
-    return int(number) if number.isascii() and number.isdigit() and len(number) <= _SEAT_DIGITS else None
+    return (
+        int(number)
+        if number.isascii() and number.isdigit() and len(number) <= _TICKET_NUMBER_DIGITS
+        else None
+    )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from veltrix.domain.commands import ChangeSeats
 from veltrix.domain.seats.hall import hall_of
 from veltrix.events.seat_availability import SeatAvailability
-from veltrix.formatting.slot_labels import seat_label
+from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.kit.seat_maps import MapTicket, SeatMap
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.site.common.pages import Pages
@@ -31,7 +31,7 @@ class SeatChoicePages:
     @html_page("POST", "/r/{link}/spots", "spotsForm", Audience.CONTACT)
     async def choose(self, request: HttpRequest) -> HttpResponse:
         values, access = await self._pages.read_registration_form(request)
-        chosen = _chosen(access, values)
+        chosen = _chosen_seats(access, values)
         if "redraw" in values or not chosen:
             return await self._dialog(request, access, values)
         command = ChangeSeats(access.registration.id, tuple(chosen), tuple(chosen.values()))
@@ -49,14 +49,16 @@ class SeatChoicePages:
         problem: Problem | None = None,
     ) -> HttpResponse:
         order, event, pages = access.registration, access.entry.event, self._pages
-        hall, chosen = hall_of(event.spec), _chosen(access, values)
+        hall, chosen = hall_of(event.spec), _chosen_seats(access, values)
         if not (hall and chosen and event.spec.choose_spots and can_change(order, event)):
             return pages.redirect(request, f"/r/{access.link}", "&all=1")
         await pages.load_branding(request, event.organizer, event.id)
         spec, fmt = pages.translated(request, event).spec, pages.formatter(request)
         taken = (await self._availability.taken(event)).difference(order.spots().values())
         tickets = [
-            MapTicket(f"spot.{ticket.number}", seat_label(spec, ticket.kind, fmt), chosen[ticket.number])
+            MapTicket(
+                f"spot.{ticket.number}", ticket_kind_label(spec, ticket.kind, fmt), chosen[ticket.number]
+            )
             for ticket in order.seats
             if ticket.number in chosen
         ]
@@ -75,7 +77,7 @@ class SeatChoicePages:
         return response
 
 
-def _chosen(access: RegistrationAccess, values: dict[str, str]) -> dict[int, str]:
+def _chosen_seats(access: RegistrationAccess, values: dict[str, str]) -> dict[int, str]:
     """Each ticket's seat in the form, or else its present one."""
     hall = hall_of(access.entry.event.spec)
     return {

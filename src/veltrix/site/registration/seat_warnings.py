@@ -7,7 +7,7 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.domain.seats.hall import hall_of
 
 
-def spot_warnings(order: Registration, spec: EventSpec) -> list[str]:
+def seat_warnings(order: Registration, spec: EventSpec) -> list[str]:
     """Return the warnings that apply, as text keys in `pages/spots`: a chosen seat was replaced, or the
     seats are not adjacent.
     """
@@ -15,7 +15,7 @@ def spot_warnings(order: Registration, spec: EventSpec) -> list[str]:
     if hall is None:
         return []
     warnings = {
-        "replaced": any(ticket.wished_spot and order.spot_of(ticket) for ticket in order.seats),
+        "replaced": any(ticket.wished_spot and order.seat_of(ticket) for ticket in order.seats),
         "apart": len(hall.groups(order.spots().values())) > 1,
     }
     return [name for name, applies in warnings.items() if applies]

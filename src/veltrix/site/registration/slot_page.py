@@ -16,12 +16,12 @@ from veltrix.domain.money.refunds import may_return
 from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.admission import ticket_code_at
-from veltrix.domain.rules.lookup import active_seat, addon_seats
+from veltrix.domain.rules.lookup import active_addons, active_ticket
 from veltrix.domain.slots.schedule import closed_slots, has_begun_slot, missed_slots, overlapping_slots
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
-from veltrix.formatting.slot_labels import seat_label, slot_place, slot_time
+from veltrix.formatting.slot_labels import slot_place, slot_time, ticket_kind_label
 from veltrix.ports.queries import EventView, PoolView, Queries
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.site.common.pages import Pages
@@ -81,7 +81,7 @@ def order_schedule(
         slot = find_slot(spec, item.slot)
         is_open = may_change and item.checked_in_ms is None and not has_begun_slot(spec, [item], fmt.now_ms)
         dialog = f"add={item.addon.ticket}" if item.addon and not item.active else f"seat={item.number}"
-        title = slot.title.best(fmt.language) if slot else seat_label(spec, item.kind, fmt)
+        title = slot.title.best(fmt.language) if slot else ticket_kind_label(spec, item.kind, fmt)
         details = (slot_time(spec, slot, fmt), slot_place(slot, fmt.language)) if slot else ()
         if overlaps := overlapping_slots(spec, order, item):
             state = state or text["slots"]["overlaps"].format(other=overlaps[0].title.best(fmt.language))
@@ -123,7 +123,7 @@ def _addons(
 
 
 def _timed_addons(spec: EventSpec, ticket: Ticket, fmt: Formatter) -> list[TicketTypeView]:
-    timed = spec.timed_categories
+    timed = spec.timed_ticket_types
     return [addon for addon in _addons(spec, ticket, fmt) if addon.key in timed] if timed else []
 
 
@@ -169,7 +169,7 @@ class SlotChoicePages:
         problem: Problem | None = None,
     ) -> HttpResponse:
         order, pages = access.registration, self._pages
-        view, item = await self._queries.event(order.event), _named_seat(order, values)
+        view, item = await self._queries.event(order.event), _requested_item(order, values)
         if view is None or item is None or not can_change(order, view.event):
             return pages.redirect(request, f"/r/{access.link}", "&all=1")
         await pages.load_branding(request, view.event.organizer, order.event)
@@ -178,7 +178,7 @@ class SlotChoicePages:
             pages.formatter(request),
             "add" in values,
         )
-        ticket = (active_seat(order, item.addon.ticket) if item.addon else None) or item
+        ticket = (active_ticket(order, item.addon.ticket) if item.addon else None) or item
         others = [] if adds or item.slot else _alternatives(spec, item)
         may_remove = item.addon and not item.price_minor and may_return(spec, order, fmt.now_ms)
         response = pages.page(
@@ -186,7 +186,7 @@ class SlotChoicePages:
             "order_slots.html",
             link=access.link,
             sent={"key": pages.new_idempotency_key(), "add" if adds else "seat": item.number},
-            current="" if adds else seat_label(spec, item.kind, fmt),
+            current="" if adds else ticket_kind_label(spec, item.kind, fmt),
             price=fmt.money(item.price_minor, item.currency) if item.addon and item.price_minor else "",
             groups=_slot_groups(view, order, ticket, None if adds else item, fmt),
             extras=[addon for addon in _addons(spec, ticket, fmt, view.pools) if addon.key in others],
@@ -202,9 +202,9 @@ class SlotChoicePages:
         return response
 
 
-def _named_seat(order: Registration, values: Mapping[str, str]) -> Ticket | None:
+def _requested_item(order: Registration, values: Mapping[str, str]) -> Ticket | None:
     """Return the active ticket or add-on whose number is in the field `add` or `seat`."""
-    return active_seat(order, whole_number(values.get("add", values.get("seat", ""))) or 0)
+    return active_ticket(order, whole_number(values.get("add", values.get("seat", ""))) or 0)
 
 
 def _party(order: Registration, item: Ticket) -> list[Ticket]:
@@ -232,7 +232,7 @@ def _slot_groups(
     if swapped is ticket:
         return picker.entry_groups([ticket.category], current_slots)
     kept = (
-        find_slot(spec, addon.slot) for addon in addon_seats(order, ticket.number) if addon is not swapped
+        find_slot(spec, addon.slot) for addon in active_addons(order, ticket.number) if addon is not swapped
     )
     groups = picker.addon_groups(
         "", ticket.category, _timed_addons(spec, ticket, fmt), current_slots, list(filter(None, kept))
@@ -242,7 +242,7 @@ def _slot_groups(
 
 def _command(access: RegistrationAccess, values: Mapping[str, str]) -> Move | ChooseAddOn:
     order, spec = access.registration, access.entry.event.spec
-    ticket, slot = _named_seat(order, values), find_slot(spec, values.get("slot", "").removesuffix(WAITS))
+    ticket, slot = _requested_item(order, values), find_slot(spec, values.get("slot", "").removesuffix(WAITS))
     if ticket is not None and values.get("category") in (ticket.category, *_alternatives(spec, ticket)):
         return Move(order.id, ticket.number, values["category"])
     if ticket is None or slot is None:

@@ -19,19 +19,19 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import QuestionScope
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.rules.lookup import addon_seats
+from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.slots.schedule import as_scheduled, party_schedule
 from veltrix.domain.statement import unpaid_minor
-from veltrix.formatting.slot_labels import seat_label
+from veltrix.formatting.slot_labels import ticket_kind_label
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, TransferBody
 from veltrix.registrations.transfer_offers import TransferOfferOperations
 from veltrix.schemas.registration_requests import check_answers, check_contact, check_limits
 from veltrix.site.common.event_view import event_view
-from veltrix.site.common.forms import faults_by_field, parse_form_answers, read_form, seat_questions
+from veltrix.site.common.forms import faults_by_field, parse_form_answers, read_form, ticket_questions
 from veltrix.site.common.pages import FORM_MEDIA_TYPES, RERENDER_FIELD, Pages
-from veltrix.site.registration.registration_page import RegistrationRenderer, parse_seat_number
+from veltrix.site.registration.registration_page import RegistrationRenderer, parse_ticket_number
 from veltrix.site.tickets.event_facts import event_facts
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
@@ -72,7 +72,7 @@ class TicketTransferPages:
     async def create_offer(self, request: HttpRequest) -> HttpResponse:
         """Show an offer link to share. Nothing is stored or changed, so this can be repeated."""
         values, access = await self._pages.read_registration_form(request)
-        number = parse_seat_number(values) or 0
+        number = parse_ticket_number(values) or 0
         try:
             offer = await self._offers.build_offer(access, number)
         except Problem as problem:
@@ -208,9 +208,9 @@ class TicketTransferPages:
         page_view = event_view(event, language, self._clock.now_ms())
         offer = await self._offers.describe_offer(token, language)
         registration = access.registration
-        type_keys = registration.categories_of(ticket.number)
-        question_keys = {question.key for question in seat_questions(event.spec.form, type_keys)}
-        tickets, fmt = (ticket, *addon_seats(registration, ticket.number)), pages.formatter(request)
+        type_keys = registration.ticket_types_of(ticket.number)
+        question_keys = {question.key for question in ticket_questions(event.spec.form, type_keys)}
+        tickets, fmt = (ticket, *active_addons(registration, ticket.number)), pages.formatter(request)
         schedule = party_schedule(event.spec, registration, [ticket.number])
         numbers = {offered.number for offered in tickets}
         due_minor = 0 if registration.payment is UNSET else unpaid_minor(event, registration, numbers)
@@ -222,11 +222,11 @@ class TicketTransferPages:
             event=page_view,
             facts=event_facts(as_scheduled(event.spec, schedule), fmt),
             giver=offer.giver or texts(language, "pages")["somebody"],
-            going=[seat_label(event.spec, offered.kind, fmt) for offered in tickets],
+            going=[ticket_kind_label(event.spec, offered.kind, fmt) for offered in tickets],
             due=fmt.money(due_minor, ticket.currency) if due_minor > 0 else "",
             at_door=at_door,
             waits=registration.status is RegistrationStatus.WAITLISTED,
-            practice=registration.is_practice,
+            practice=registration.is_test_mode,
             questions=[question for question in page_view.seat_questions if question.key in question_keys],
             event_questions=page_view.questions,
             path=f"/o/{token}?lang={language}",
@@ -250,8 +250,8 @@ def _build_transfer_body(
     language: str,
 ) -> TransferBody:
     """The API request body for these fields. Raises `Problem` invalid_body."""
-    form, type_keys = access.entry.event.spec.form, access.registration.categories_of(ticket.number)
-    questions = seat_questions(form, type_keys)
+    form, type_keys = access.entry.event.spec.form, access.registration.ticket_types_of(ticket.number)
+    questions = ticket_questions(form, type_keys)
     ticket_answers = parse_form_answers(values, "s0.q.", questions, QuestionScope.SEAT, language)
     registration_answers = parse_form_answers(
         values, "q.", form.questions, QuestionScope.REGISTRATION, language

@@ -32,9 +32,9 @@ from veltrix.site.common.event_view import EventPageView, cancellation_policy_te
 from veltrix.site.common.forms import (
     QUANTITY_PREFIX,
     apply_quantities,
-    copy_first_seat,
+    copy_first_ticket,
     lacks_fields,
-    requested_seat_count,
+    requested_ticket_count,
 )
 from veltrix.site.common.pages import RERENDER_FIELD, Pages, awaits_online_payment
 from veltrix.site.event.checkout_rendering import SLOTS_NOTICE, Feedback, offered_page, render_checkout
@@ -273,7 +273,7 @@ class BookingPages:
         code = min(relevant, key=lambda check: check.applied is None)._replace(is_new=checks[0].is_new)
         view = combined_view(offers, fmt.now_ms)
         _apply_ticket_choice(values, view.event.spec)
-        copy_first_seat(values, values.get(RERENDER_FIELD, ""), view.event.spec.categories)
+        copy_first_ticket(values, values.get(RERENDER_FIELD, ""), view.event.spec.categories)
         series = await self._series_pages.find(
             view.event.organizer, await self._series_pages.id_in_path(request)
         )
@@ -335,7 +335,7 @@ def _apply_ticket_choice(values: dict[str, str], spec: EventSpec) -> None:
     """Create the fields of each ticket. Links and forms of earlier releases name a `ticket`."""
     if ticket := values.pop("ticket", ""):
         values[QUANTITY_PREFIX + ticket] = str(
-            requested_seat_count(values, limits.SEATS_PER_REGISTRATION_MAX)
+            requested_ticket_count(values, limits.SEATS_PER_REGISTRATION_MAX)
         )
     apply_quantities(values, spec)
 

@@ -25,7 +25,7 @@ from veltrix.domain.orders.registration import ACTIVE, Registration, Registratio
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.seat_labels import ticket_spots_label
+from veltrix.formatting.seat_labels import ticket_seats_label
 from veltrix.payments.online.purchases import Purchases
 from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess
@@ -212,7 +212,7 @@ class BookingPart:
             _ticket_start(occurrence, self._fmt(language)),
             link,
             occurrence.is_event_cancelled,
-            ticket_spots_label(occurrence.event.spec, seats, language),
+            ticket_seats_label(occurrence.event.spec, seats, language),
         )
 
     def _cancelled_view(

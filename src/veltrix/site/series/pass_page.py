@@ -23,9 +23,9 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.domain.passes import (
-    cards_of,
     has_visit,
     may_withdraw,
+    pass_terms_of,
     state_of,
     valid_until_ms,
     visits_left,
@@ -174,7 +174,7 @@ class PassPart:
     async def part(self, request: HttpRequest, access: RegistrationAccess) -> PassSectionView | None:
         """The pass section; None if the registration is not a pass."""
         visit_pass, event = access.registration, access.entry.event
-        if access.seat is not None or not cards_of(event.spec, visit_pass):
+        if access.seat is not None or not pass_terms_of(event.spec, visit_pass):
             return None
         spec, now_ms, language = event.spec, self._clock.now_ms(), self._pages.language(request)
         (personal_data,) = await decrypt_registrations(self._vault, [visit_pass])
@@ -192,8 +192,8 @@ class PassPart:
         booked = [visit for visit in visits if visit.value.starts_ms > now_ms]
         taken = {visit.value.date for visit in booked}
         paid = visit_pass.payment_state() is not PaymentState.DUE
-        bookable = left and paid and now_ms < until_ms and not visit_pass.is_practice
-        ticket = cards_of(spec, visit_pass)[0].ticket
+        bookable = left and paid and now_ms < until_ms and not visit_pass.is_test_mode
+        ticket = pass_terms_of(spec, visit_pass)[0].ticket
         series = spec.series and await self._store.get_cached(event.organizer, spec.series.id)
         after = lenient_query(request.scope).get("after", "")
         offers: list[EventView] = []

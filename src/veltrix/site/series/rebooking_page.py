@@ -111,7 +111,7 @@ class RebookingPart:
         """Why this registration cannot be rebooked although the series allows it; otherwise empty."""
         registration, words = access.registration, texts(self._pages.language(request), "pages")
         is_visit = registration.visit is not UNSET
-        if not (registration.is_practice or is_visit) or not await self._rebookings.series_if_allowed(
+        if not (registration.is_test_mode or is_visit) or not await self._rebookings.series_if_allowed(
             registration, access.entry.event
         ):
             return ""

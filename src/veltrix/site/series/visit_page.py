@@ -5,12 +5,12 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.passes import cards_of
+from veltrix.domain.passes import pass_terms_of
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.ports.queries import EventView
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.registration_requests import TimedAddOnIn
-from veltrix.series.occupancy import categories_at
+from veltrix.series.occupancy import ticket_types_at
 from veltrix.series.passes.operations import PassOperations
 from veltrix.series.passes.visits import VisitIn, VisitStage
 from veltrix.site.common.pages import Pages
@@ -89,8 +89,8 @@ class VisitPages:
         pages, event = self._pages, view.event
         await pages.load_branding(request, event.organizer, event.id)
         spec, fmt = pages.translated(request, event).spec, pages.formatter(request)
-        ticket = cards_of(access.entry.event.spec, access.registration)[0].ticket
-        (ticket,) = categories_at(view, [ticket])
+        ticket = pass_terms_of(access.entry.event.spec, access.registration)[0].ticket
+        (ticket,) = ticket_types_at(view, [ticket])
         hidden_fields = {"key": pages.new_idempotency_key(), "event": event.id, "s0.category": ticket}
         free_addons = [
             addon

@@ -180,7 +180,7 @@ class TicketFinder:
         if not guest:
             return [signer.link(registration.id, registration.holder)]
         return [
-            signer.seat_link(registration.id, ticket.number, ticket.holder)
+            signer.ticket_link(registration.id, ticket.number, ticket.holder)
             for ticket in registration.tickets()
             if ticket.person == person and registration.person != person
         ]

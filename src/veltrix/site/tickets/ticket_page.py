@@ -8,7 +8,7 @@ from typing import Final
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain.events.event import Day, Event, EventStatus
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.domain.passes import cards_of
+from veltrix.domain.passes import pass_terms_of
 from veltrix.domain.slots.schedule import as_scheduled
 from veltrix.domain.slots.spanning import spanning
 from veltrix.formatting.formats import format_iso_local
@@ -126,7 +126,7 @@ def should_show_tickets_first(access: RegistrationAccess, now_ms: int) -> bool:
     event = access.entry.event
     if access.registration.status is not RegistrationStatus.CONFIRMED:
         return False
-    if cards_of(event.spec, access.registration) or is_joined_by_link(event.spec):  # nothing is scanned
+    if pass_terms_of(event.spec, access.registration) or is_joined_by_link(event.spec):  # nothing is scanned
         return False
     return event.status in (EventStatus.OPEN, EventStatus.CLOSED) and is_today(event, now_ms)
 

@@ -29,7 +29,7 @@ def scheduled_validity(
     spec: EventSpec, registration: Registration, ticket: int, fmt: Formatter
 ) -> TicketValidity:
     schedule = party_schedule(spec, registration, [ticket])
-    return ticket_validity(as_scheduled(spec, schedule), registration.categories_of(ticket), fmt)
+    return ticket_validity(as_scheduled(spec, schedule), registration.ticket_types_of(ticket), fmt)
 
 
 def ticket_validity(spec: EventSpec, type_keys: Collection[str], fmt: Formatter) -> TicketValidity:

@@ -231,7 +231,7 @@ class WalletUpdates:
         await self._upsert_pass(_GOOGLE_ID_PREFIX + content.serial, with_content, content)
         return links.short_link(content, now_s)
 
-    def learn(self, numbered: NumberedFact) -> None:
+    def apply_fact(self, numbered: NumberedFact) -> None:
         """Note the event or registration that a fact changed, and wake the update loop."""
         if self.pushes is None and self.objects is None:
             return

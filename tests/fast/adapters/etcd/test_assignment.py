@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from veltrix.adapters.etcd.assignment import Member, Plan, parse, show, spread
+from veltrix.adapters.etcd.assignment import Member, Plan, format_ranges, parse_ranges, spread
 
 EIGHT_PARTITIONS = frozenset(range(8))
 
@@ -37,33 +37,40 @@ class SimulatedGroup:
 
 
 def test_single_member_owns_all_partitions():
-    assert SimulatedGroup({"a": Member(1, EIGHT_PARTITIONS)}).settle() == {"a": set(EIGHT_PARTITIONS)}
+    assert SimulatedGroup({"a": Member(joined=1, wants=EIGHT_PARTITIONS)}).settle() == {
+        "a": set(EIGHT_PARTITIONS)
+    }
 
 
 def test_new_member_gets_even_share_with_fewest_moves():
     group = SimulatedGroup(
-        {"a": Member(1, EIGHT_PARTITIONS), "b": Member(2, EIGHT_PARTITIONS)},
+        {"a": Member(joined=1, wants=EIGHT_PARTITIONS), "b": Member(joined=2, wants=EIGHT_PARTITIONS)},
         dict.fromkeys(EIGHT_PARTITIONS, "a"),
     )
     assert sorted(map(len, group.settle().values())) == [4, 4]
     assert group.moves == 4
-    group.members["c"] = Member(3, EIGHT_PARTITIONS)
+    group.members["c"] = Member(joined=3, wants=EIGHT_PARTITIONS)
     assert sorted(map(len, group.settle().values())) == [2, 3, 3]
     assert group.moves == 4 + 2
 
 
 def test_partition_unwanted_by_one_member_goes_to_another():
     shares = SimulatedGroup(
-        {"a": Member(1, EIGHT_PARTITIONS), "b": Member(2, EIGHT_PARTITIONS - {6, 7})}
+        {
+            "a": Member(joined=1, wants=EIGHT_PARTITIONS),
+            "b": Member(joined=2, wants=EIGHT_PARTITIONS - {6, 7}),
+        }
     ).settle()
     assert {6, 7} <= shares["a"]
     assert sorted(map(len, shares.values())) == [4, 4]
-    shares = SimulatedGroup({"a": Member(1, EIGHT_PARTITIONS), "b": Member(2, frozenset({0}))}).settle()
+    shares = SimulatedGroup(
+        {"a": Member(joined=1, wants=EIGHT_PARTITIONS), "b": Member(joined=2, wants=frozenset({0}))}
+    ).settle()
     assert shares == {"a": set(EIGHT_PARTITIONS - {0}), "b": {0}} or shares["a"] == set(EIGHT_PARTITIONS)
 
 
 def test_handover_in_progress_is_not_repeated_or_replaced():
-    members = {"a": Member(1, EIGHT_PARTITIONS), "b": Member(2, EIGHT_PARTITIONS)}
+    members = {"a": Member(joined=1, wants=EIGHT_PARTITIONS), "b": Member(joined=2, wants=EIGHT_PARTITIONS)}
     owners = dict.fromkeys(EIGHT_PARTITIONS, "a")
     first = spread("a", members, owners)
     assert len(first.give) == 4
@@ -71,7 +78,7 @@ def test_handover_in_progress_is_not_repeated_or_replaced():
 
 
 def test_member_does_nothing_until_its_own_key_is_visible():
-    for members in ({}, {"b": Member(1, EIGHT_PARTITIONS)}):
+    for members in ({}, {"b": Member(joined=1, wants=EIGHT_PARTITIONS)}):
         assert spread("a", members, {0: "a"}) == Plan((), ())
 
 
@@ -100,5 +107,5 @@ def test_assignment_converges_with_every_wanted_partition_owned(
 
 @given(st.frozensets(st.integers(0, 5_000)))
 def test_partition_ranges_round_trip_and_invalid_text_parses_as_empty(partitions: frozenset[int]):
-    assert parse(show(partitions)) == partitions
-    assert parse("x,1-,-3,½") == frozenset()
+    assert parse_ranges(format_ranges(partitions)) == partitions
+    assert parse_ranges("x,1-,-3,½") == frozenset()

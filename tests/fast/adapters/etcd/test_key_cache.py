@@ -20,36 +20,39 @@ def watch_event(key: str, revision: int, *, deleted: bool = False) -> Change:
 
 def test_watch_event_older_than_cached_revision_is_ignored():
     cache = KeyCache()
-    cache.stands(entry("a", 10))
-    cache.changed(watch_event("a", 9, deleted=True))
-    cache.changed(watch_event("a", 8))
+    cache.record_entry(entry("a", 10))
+    cache.apply_change(watch_event("a", 9, deleted=True))
+    cache.apply_change(watch_event("a", 8))
     assert cache.get("a") == entry("a", 10)
-    cache.gone("a", 11)
-    cache.changed(watch_event("a", 10))
+    cache.record_deletion("a", 11)
+    cache.apply_change(watch_event("a", 10))
     assert cache.get("a") is None
-    cache.changed(watch_event("a", 12))
+    cache.apply_change(watch_event("a", 12))
     assert cache.get("a") is not None
 
 
 def test_listing_removes_missing_keys_unless_they_are_newer():
     cache = KeyCache()
-    cache.listed(Listing((entry("a", 3), entry("b", 4)), 5, 1))
-    cache.stands(entry("c", 9))
-    cache.listed(Listing((entry("b", 4),), 8, 1))
-    assert [key for key, _ in cache.below("")] == ["b", "c"]
+    cache.apply_listing(Listing((entry("a", 3), entry("b", 4)), revision=5, cluster_id=1))
+    cache.record_entry(entry("c", 9))
+    cache.apply_listing(Listing((entry("b", 4),), revision=8, cluster_id=1))
+    assert [key for key, _ in cache.with_prefix("")] == ["b", "c"]
 
 
 def test_listing_from_restored_or_different_cluster_resets_cache():
-    for listing in (Listing((entry("a", 2),), 3, 1), Listing((entry("a", 2),), 90, 2)):
+    for listing in (
+        Listing((entry("a", 2),), revision=3, cluster_id=1),
+        Listing((entry("a", 2),), revision=90, cluster_id=2),
+    ):
         cache = KeyCache()
-        cache.listed(Listing((entry("a", 50), entry("b", 60)), 80, 1))
-        cache.gone("a", 70)
-        cache.listed(listing)
-        assert dict(cache.below("")) == {"a": entry("a", 2)}
+        cache.apply_listing(Listing((entry("a", 50), entry("b", 60)), revision=80, cluster_id=1))
+        cache.record_deletion("a", 70)
+        cache.apply_listing(listing)
+        assert dict(cache.with_prefix("")) == {"a": entry("a", 2)}
 
 
 def test_ended_lease_removes_only_its_own_keys():
     cache = KeyCache()
-    cache.listed(Listing((entry("a", 3, lease=7), entry("b", 4, lease=8)), 5, 1))
+    cache.apply_listing(Listing((entry("a", 3, lease=7), entry("b", 4, lease=8)), revision=5, cluster_id=1))
     cache.lease_ended(7)
-    assert [key for key, _ in cache.below("")] == ["b"]
+    assert [key for key, _ in cache.with_prefix("")] == ["b"]

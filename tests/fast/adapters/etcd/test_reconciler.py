@@ -61,7 +61,7 @@ async def test_no_claim_is_granted_after_etcd_reset_until_keys_are_listed_again(
     reconciler = Reconciler(
         cast("EtcdClient", store), "processing", "me", loop, lambda: listing_requests.append(True)
     )
-    reconciler.cache.listed(Listing((), LAST_SEEN_REVISION, 1))
+    reconciler.cache.apply_listing(Listing((), LAST_SEEN_REVISION, cluster_id=1))
     reconciler.listed = True
     reconciler.lease_begun(7)
     reconciler.start()
@@ -74,7 +74,7 @@ async def test_no_claim_is_granted_after_etcd_reset_until_keys_are_listed_again(
         assert store.revision < 5
         assert listing_requests == [True]
         with reconciler.lock:
-            reconciler.cache.listed(Listing(tuple(store.keys.values()), store.revision, 2))
+            reconciler.cache.apply_listing(Listing(tuple(store.keys.values()), store.revision, cluster_id=2))
             reconciler.listed = True
             reconciler.wake()
         grant = await asyncio.wait_for(claim.future, 10)
@@ -110,7 +110,7 @@ async def test_planned_keys_are_not_written_after_lease_expires():
     store, loop = LeaseLosingEtcd(), asyncio.get_running_loop()
     reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
     store.reconciler = reconciler
-    reconciler.cache.listed(Listing((), 1, 1))
+    reconciler.cache.apply_listing(Listing((), revision=1, cluster_id=1))
     reconciler.listed = True
     claim = Claim(("slot/1",), loop.create_future())
     reconciler.claim(claim)
@@ -133,9 +133,9 @@ async def test_known_rules_version_is_the_lowest_among_all_members():
     members = "/veltrix/coordination/members"
     newer = Entry(f"{members}/ticker/new", b'{"wants":"","rules":%d}' % (NEWEST_RULES + 1), 2, 2, 7)
     older = Entry(f"{members}/registration/old", b'{"wants":""}', 3, 3, 7)
-    reconciler.cache.listed(Listing((newer, older), 3, 1))
+    reconciler.cache.apply_listing(Listing((newer, older), revision=3, cluster_id=1))
     assert reconciler.rules_known() == 2
-    reconciler.cache.listed(Listing((newer,), 4, 1))
+    reconciler.cache.apply_listing(Listing((newer,), revision=4, cluster_id=1))
     assert reconciler.rules_known() == NEWEST_RULES
 
 
@@ -149,7 +149,7 @@ async def test_members_exchange_clock_offsets_across_groups():
         Entry(f"{members}/processing/me", b'{"wants":"","rules":4,"clock":5}', 3, 3, 7),
         Entry(f"{members}/registration/old", b'{"wants":""}', 4, 4, 7),
     ]
-    reconciler.cache.listed(Listing(tuple(entries), 4, 1))
+    reconciler.cache.apply_listing(Listing(tuple(entries), revision=4, cluster_id=1))
     assert reconciler.tell_clock(-60) == [86400]
     assert json.loads(reconciler._membership(set()))["clock"] == -60
     reconciler.tell_clock(-61)

@@ -47,4 +47,4 @@ async def test_the_cluster_is_known_from_its_metadata() -> None:
         port = broker.getsockname()[1]
         admin = Admin(KafkaSettings(("127.0.0.1:1",)))
         admin._admin = _Client(port, 3)  # type: ignore[assignment]  # a partial fake
-        assert await admin.cluster() == ("ours", (Broker(3, "127.0.0.1", port),))
+        assert await admin.cluster() == ("ours", (Broker(id=3, host="127.0.0.1", port=port),))

@@ -31,6 +31,6 @@ async def test_a_consumer_without_partitions_is_polled(monkeypatch: pytest.Monke
         async with asyncio.timeout(20):
             for _ in range(3):
                 assert not (await statistics.get()).brokers
-        assert idle._deaf == 0
+        assert idle._disconnected_reports == 0
     finally:
         await idle.close()

@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException
 
 from veltrix.adapters.kafka import KafkaSettings, topics
-from veltrix.adapters.kafka.errors import of_delivery
+from veltrix.adapters.kafka.errors import delivery_error
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
 
@@ -126,7 +126,7 @@ async def test_offset_queries_run_one_at_a_time(
 
 def test_delivery_to_lost_partition_has_unknown_outcome() -> None:
     """The record may have been sent before the partition disappeared."""
-    assert isinstance(of_delivery(KafkaError(KafkaError._UNKNOWN_PARTITION)), OutcomeUnknown)
+    assert isinstance(delivery_error(KafkaError(KafkaError._UNKNOWN_PARTITION)), OutcomeUnknown)
 
 
 def test_admin_client_is_shared_per_cluster() -> None:

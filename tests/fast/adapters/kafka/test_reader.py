@@ -56,7 +56,7 @@ async def test_pending_pause_or_resume_does_not_affect_new_assignment(
     window = reader._windows[0]
     if not paused:
         reader._pause(window, paused=True)
-        await asyncio.gather(*reader._repairs)
+        await asyncio.gather(*reader._tasks)
     admin.before = lambda: reader._pause(window, paused=paused)
     assert len(await reader.read(0, 0, 100, 10)) == 100
 
@@ -74,6 +74,6 @@ async def test_partition_of_cancelled_read_is_unassigned_as_idle(reader: Reader)
 
     await reader._client.do(record_assignment_count)
     reader.forget_idle()
-    await asyncio.gather(*reader._repairs)
+    await asyncio.gather(*reader._tasks)
     await reader._client.do(record_assignment_count)
     assert assigned == [1, 0]

@@ -6,8 +6,8 @@ import socket
 
 import pytest
 
-from veltrix.adapters.webhook import Names, WebhookDestinations
-from veltrix.ports.notification.channel import Unfit
+from veltrix.adapters.webhook import HostResolver, WebhookDestinations
+from veltrix.ports.notification.channel import UrlRejectionReason
 
 KNOWN = {
     "public.example": "93.184.216.34",
@@ -29,7 +29,7 @@ async def fake_resolve(host, port):
 @pytest.fixture
 async def destinations():
     """A URL validator that uses the fake resolver and allows one private network."""
-    validator = WebhookDestinations(["10.9.0.0/16"], names=Names(fake_resolve))
+    validator = WebhookDestinations(["10.9.0.0/16"], names=HostResolver(fake_resolve))
     yield validator
     await validator.close()
 
@@ -62,25 +62,33 @@ async def test_public_unresolved_or_allowlisted_url_is_accepted(destinations, ur
 async def test_non_public_host_is_refused_and_named(destinations, url, address):
     finding = await destinations.judge(url)
     assert finding is not None
-    assert finding.unfit is Unfit.NOT_PUBLIC
+    assert finding.unfit is UrlRejectionReason.NOT_PUBLIC
     assert address in finding.shown
 
 
 @pytest.mark.parametrize(
     ("url", "unfit"),
     [
-        ("", Unfit.NO_URL), ("crm.example.org", Unfit.NO_URL), ("https://", Unfit.NO_URL),
-        ("ftp://public.example/", Unfit.NO_URL), ("javascript:alert(1)", Unfit.NO_URL),
-        ("https://public.example:0/", Unfit.NO_URL), ("https://public.example:99999/", Unfit.NO_URL),
-        ("https://public.example/\r\nX: y", Unfit.NO_URL), ("https://a b/", Unfit.NO_URL),
-        ("https://[::1", Unfit.NO_URL), ("https://public.example\\@127.0.0.1/", Unfit.NO_URL),
-        ("https://user:secret@public.example/", Unfit.CREDENTIALS),
-        ("https://user@public.example/", Unfit.CREDENTIALS),
-        ("https://public.example/#top", Unfit.FRAGMENT), ("https://public.example/#", Unfit.FRAGMENT),
-        ("http://public.example/", Unfit.NOT_HTTPS), ("http://not-there-yet.example/", Unfit.NOT_HTTPS),
-        ("http://8.8.8.8/", Unfit.NOT_HTTPS),
+        ("", UrlRejectionReason.NO_URL),
+        ("crm.example.org", UrlRejectionReason.NO_URL),
+        ("https://", UrlRejectionReason.NO_URL),
+        ("ftp://public.example/", UrlRejectionReason.NO_URL),
+        ("javascript:alert(1)", UrlRejectionReason.NO_URL),
+        ("https://public.example:0/", UrlRejectionReason.NO_URL),
+        ("https://public.example:99999/", UrlRejectionReason.NO_URL),
+        ("https://public.example/\r\nX: y", UrlRejectionReason.NO_URL),
+        ("https://a b/", UrlRejectionReason.NO_URL),
+        ("https://[::1", UrlRejectionReason.NO_URL),
+        ("https://public.example\\@127.0.0.1/", UrlRejectionReason.NO_URL),
+        ("https://user:secret@public.example/", UrlRejectionReason.CREDENTIALS),
+        ("https://user@public.example/", UrlRejectionReason.CREDENTIALS),
+        ("https://public.example/#top", UrlRejectionReason.FRAGMENT),
+        ("https://public.example/#", UrlRejectionReason.FRAGMENT),
+        ("http://public.example/", UrlRejectionReason.NOT_HTTPS),
+        ("http://not-there-yet.example/", UrlRejectionReason.NOT_HTTPS),
+        ("http://8.8.8.8/", UrlRejectionReason.NOT_HTTPS),
     ],
-)  # fmt: skip
+)
 async def test_unusable_url_is_refused_with_specific_reason(destinations, url, unfit):
     finding = await destinations.judge(url)
     assert finding is not None

@@ -14,14 +14,14 @@ from email.utils import formatdate
 import pytest
 from standardwebhooks import WebhookAsymmetric
 
-from tests.support.notification.stage import SeededRandomBytes
+from tests.support.notification.harness import SeededRandomBytes
 from tests.support.webhook import receiver as acts
 from tests.support.webhook.receiver import SECRET, aborting_server, running_receiver
-from veltrix.adapters.webhook import Names, WebhookDestinations, WebhookPoster
+from veltrix.adapters.webhook import HostResolver, WebhookDestinations, WebhookPoster
 from veltrix.domain import limits
 from veltrix.messaging.webhook_endpoints import new_secret, verification_key
-from veltrix.outbound.addresses import Allowed
-from veltrix.outbound.exchange import Answered, Exchange
+from veltrix.outbound.addresses import AddressPolicy
+from veltrix.outbound.exchange import ClientResponse, Exchange
 from veltrix.outbound.guard import Guard
 from veltrix.ports.notification.channel import Post, Sent
 from veltrix.ports.notification.settings import Scheme
@@ -233,7 +233,7 @@ async def test_name_resolution_counts_towards_timeout(monkeypatch):
     left_s = []
     send = Exchange.send
 
-    async def recording_send(exchange: Exchange, request: bytes, timeout_s: float) -> Answered:
+    async def recording_send(exchange: Exchange, request: bytes, timeout_s: float) -> ClientResponse:
         left_s.append(timeout_s)
         return await send(exchange, request, timeout_s)
 
@@ -242,7 +242,7 @@ async def test_name_resolution_counts_towards_timeout(monkeypatch):
         return await asyncio.get_running_loop().getaddrinfo("127.0.0.1", port, type=socket.SOCK_STREAM)
 
     monkeypatch.setattr(Exchange, "send", recording_send)
-    poster = WebhookPoster(LOOPBACK, names=Names(slow_resolve))
+    poster = WebhookPoster(LOOPBACK, names=HostResolver(slow_resolve))
     async with running_receiver() as receiver:
         url = receiver.url.replace("127.0.0.1", "slow.example.org")
         assert (await poster.post(make_post(url))).sent is Sent.ACCEPTED
@@ -277,7 +277,7 @@ async def test_post_to_unresolvable_host_is_not_sent():
     async def failing_resolve(host, port):
         raise socket.gaierror(socket.EAI_NONAME, "unknown")
 
-    poster = WebhookPoster(LOOPBACK, names=Names(failing_resolve))
+    poster = WebhookPoster(LOOPBACK, names=HostResolver(failing_resolve))
     attempt = await poster.post(make_post("https://nowhere.example/"))
     assert (attempt.sent, attempt.detail) == (Sent.NOT_SENT, "the name does not resolve")
     await poster.close()
@@ -358,7 +358,7 @@ class ScriptedResolver:
 @pytest.mark.parametrize("address", ["127.0.0.1", "::1", "::ffff:127.0.0.1"])
 async def test_host_resolving_to_loopback_is_refused_on_connect(address):
     """test_addresses.py checks the addresses of other machines, without connecting."""
-    poster = WebhookPoster(names=Names(ScriptedResolver(address).resolve))
+    poster = WebhookPoster(names=HostResolver(ScriptedResolver(address).resolve))
     attempt = await poster.post(make_post("https://rebinding.example/"))
     assert attempt.sent is Sent.NOT_SENT
     assert attempt.detail.startswith("not allowed: ")
@@ -366,11 +366,11 @@ async def test_host_resolving_to_loopback_is_refused_on_connect(address):
 
 
 async def test_a_name_that_rebinds_between_check_and_connection_is_refused():
-    saved = Names(ScriptedResolver("93.184.216.34").resolve)  # validated, never connected to
+    saved = HostResolver(ScriptedResolver("93.184.216.34").resolve)  # validated, never connected to
     assert await WebhookDestinations(names=saved).judge("https://rebinding.example/hooks") is None
     async with running_receiver() as receiver:
         port = receiver.url.split(":")[2].split("/")[0]
-        poster = WebhookPoster(names=Names(ScriptedResolver("127.0.0.1").resolve))
+        poster = WebhookPoster(names=HostResolver(ScriptedResolver("127.0.0.1").resolve))
         attempt = await poster.post(make_post(f"https://rebinding.example:{port}/hooks"))
         await poster.close()
     assert attempt.sent is Sent.NOT_SENT
@@ -394,6 +394,6 @@ async def test_every_spelling_of_loopback_is_refused(host):
 
 
 def test_plain_http_goes_to_allowed_networks_only():
-    guard = Guard(Allowed(LOOPBACK), listed_only=True)
+    guard = Guard(AddressPolicy(LOOPBACK), listed_only=True)
     assert "without TLS" in (guard.refusal("93.184.216.34") or "")
     assert guard.refusal("127.0.0.1") is None

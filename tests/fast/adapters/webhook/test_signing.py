@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from standardwebhooks import Webhook, WebhookAsymmetric, WebhookVerificationError
 
-from tests.support.notification.stage import SeededRandomBytes
+from tests.support.notification.harness import SeededRandomBytes
 from veltrix.adapters.webhook.signing import BadSecret, signatures
 from veltrix.messaging.webhook_endpoints import new_secret, scheme_of, verification_key
 from veltrix.ports.notification.settings import Scheme

@@ -5,7 +5,7 @@ import io
 import pytest
 from rich.console import Console
 
-from veltrix.cli.cluster import _steps
+from veltrix.cli.cluster import _step_reporter
 from veltrix.cli.common import output
 from veltrix.cli.common.output import Progress
 
@@ -48,7 +48,7 @@ def test_no_bar_is_drawn_without_terminal(capsys):
 
 
 def test_cluster_steps_are_printed_once_each_without_terminal(capsys: pytest.CaptureFixture[str]):
-    with _steps() as report:
+    with _step_reporter() as report:
         for step, done in (("waiting for kafka-1", 0), ("waiting for kafka-1", 0), ("ready", 1)):
             report(step, done, 1)
     assert capsys.readouterr().err.splitlines() == ["[0/1] waiting for kafka-1", "[1/1] ready"]

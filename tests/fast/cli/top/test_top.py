@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from veltrix.cli.top.scraping import Page, fetch, parsed
+from veltrix.cli.top.scraping import Page, fetch, parse_metrics
 from veltrix.cli.top.view import View, quantile
 from veltrix.observability import catalogue
 from veltrix.observability.catalogue import FINE_S
@@ -24,7 +24,7 @@ def make_metrics(service):
 
 def scrape(metrics, at_s, url="http://h:1", started=1.0):
     """Return the metrics page as if it had been fetched at `at_s`."""
-    samples = parsed(metrics.page()[0].decode())
+    samples = parse_metrics(metrics.page()[0].decode())
     samples["process_start_time_seconds"] = {(): started}
     return Page(url, at_s, samples, metrics.hot.top(10))
 
@@ -151,8 +151,22 @@ def test_existing_problems_are_shown_once_with_remedy_in_first_frame():
     silent = Diagnosis("log_answers", "Kafka does not answer: no answer within 2 s", "start its brokers")
     registration.readiness(lambda: {"log_answers": False})
     registration.line(3, 7, 24.0)
-    brokers = {name: BrokerFigures(name == "1", 0, 0, 0, 0, 0) for name in ("1", "2", "3")}
-    registration.kafka_client("log-append", ClientFigures(0, 0, 0, 0, 0, 0, brokers))
+    brokers = {
+        name: BrokerFigures(name == "1", rtt_s=0, rtt_max_s=0, errors=0, timeouts=0, retries=0)
+        for name in ("1", "2", "3")
+    }
+    registration.kafka_client(
+        "log-append",
+        ClientFigures(
+            queue_messages=0,
+            queue_bytes=0,
+            sent_messages=0,
+            sent_bytes=0,
+            received_messages=0,
+            received_bytes=0,
+            brokers=brokers,
+        ),
+    )
     pages = [
         scrape(registration, 0.0, "http://e:1"),
         scrape(owner, 0.0, "http://o:1"),

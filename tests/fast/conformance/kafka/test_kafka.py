@@ -15,14 +15,14 @@ from veltrix.ports.log import LogRecord
 def test_window_ignores_duplicates_and_stops_at_gaps():
 
     def records(*offsets: int) -> list[LogRecord]:
-        return [LogRecord(offset, 0, b"%d" % offset) for offset in offsets]
+        return [LogRecord(offset, append_ms=0, value=b"%d" % offset) for offset in offsets]
 
     window = Window(0, 10, 10, 0)
-    assert window.take(records(10, 11)) and window.next_offset == 12
-    assert window.take(records(10, 11, 12)) and window.next_offset == 13
-    assert window.take(records(11)) and window.next_offset == 13
-    assert not window.take(records(14)) and window.next_offset == 13
-    assert not window.take(records(13, 15)) and window.next_offset == 14
+    assert window.add(records(10, 11)) and window.next_offset == 12
+    assert window.add(records(10, 11, 12)) and window.next_offset == 13
+    assert window.add(records(11)) and window.next_offset == 13
+    assert not window.add(records(14)) and window.next_offset == 13
+    assert not window.add(records(13, 15)) and window.next_offset == 14
     assert [record.offset for record in window.page(10, 10)[0]] == [10, 11, 12, 13]
     assert window.holds(14) and not window.holds(15) and not window.holds(9)
 

@@ -36,7 +36,9 @@ class FakeHosts:
             raise TimeoutError
         connection = SimpleNamespace(is_closed=lambda: False, is_in_transaction=lambda: False)
         await asyncio.sleep(0.02)
-        return SimpleNamespace(age=Age(1, 2), drop=self.drop, connection=connection, address=address)
+        return SimpleNamespace(
+            age=Age(system=1, timeline=2), drop=self.drop, connection=connection, address=address
+        )
 
     async def see_leading(self, link: Any, oldest: Age) -> None:
         self.checks += 1

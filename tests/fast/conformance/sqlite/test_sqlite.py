@@ -596,7 +596,7 @@ async def test_file_whose_rows_violate_a_missing_unique_index_is_refused(tmp_pat
 
 async def test_an_erasure_finds_every_notice_of_a_person(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     """Covers notices that are indexed in the `recipients` table and newer ones that are not yet."""
-    monkeypatch.setattr(notices, "_LIST_ROWS", 30)
+    monkeypatch.setattr(notices, "_INDEX_BATCH_ROWS", 30)
     path = tmp_path / "notices.db"
     store = await SqliteNotices.open(path)
     await store.record(0, 0, 80, Planned([notice(seq, ("anna", "berta")[seq % 2]) for seq in range(1, 81)]))

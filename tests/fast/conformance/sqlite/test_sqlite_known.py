@@ -19,9 +19,9 @@ import pytest
 from tests.support.conformance.batches import LOG, CommandGateway, build_changes, gateway
 from tests.support.conformance.ledger_examples import decision
 from tests.support.domain.partition import event_spec
-from veltrix.adapters.sqlite import SqliteLedger, finding, known
+from veltrix.adapters.sqlite import SqliteLedger, decision_index, key_filters
 from veltrix.adapters.sqlite.compression import unpacked
-from veltrix.adapters.sqlite.known import KeyFilter
+from veltrix.adapters.sqlite.key_filters import KeyFilter
 from veltrix.adapters.sqlite.schema import BLOCK_SHIFT, KIND
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Outcome, Refusal
@@ -37,10 +37,10 @@ async def ledger(tmp_path: Path) -> AsyncIterator[SqliteLedger]:
 
 
 async def wait_until_keys_loaded(ledger: SqliteLedger) -> None:
-    reading = ledger._known._reading
+    reading = ledger._key_filters._load_task
     assert reading is not None
     await reading
-    assert ledger._known._complete
+    assert ledger._key_filters._complete
 
 
 async def switch_to_new_log(ledger: SqliteLedger, driver: CommandGateway) -> CommandGateway:
@@ -127,7 +127,7 @@ async def test_second_decision_of_command_is_rejected_across_blocks(ledger: Sqli
     if complete:
         await wait_until_keys_loaded(ledger)
     else:
-        await ledger._known.close()
+        await ledger._key_filters.close()
     with pytest.raises(Rejected, match="decided before"):
         await ledger.commit(build_changes(other_partition, decision(other_partition, command=command.id)))
     await ledger.commit(build_changes(other_partition, decision(other_partition, command="cmd_other")))
@@ -203,7 +203,7 @@ async def test_decisions_are_found_before_and_after_being_indexed(
     ledger: SqliteLedger, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: int
 ):
     """This holds for the writer, for a read-only connection, and after reopening."""
-    monkeypatch.setattr(finding, "STEP", 8)
+    monkeypatch.setattr(decision_index, "STEP", 8)
     driver = await gateway(ledger)
     event = await driver.create(event_spec(10_000, one_per_email=True))
     commands = [driver.register(event, f"p{number}") for number in range(40)]
@@ -234,20 +234,20 @@ async def test_decisions_are_found_before_and_after_being_indexed(
 async def test_key_loading_misses_no_decision_that_is_indexed_meanwhile(
     ledger: SqliteLedger, monkeypatch: pytest.MonkeyPatch
 ):
-    monkeypatch.setattr(finding, "STEP", 8)
-    monkeypatch.setattr(known, "_PAGE_ROWS", 1)
+    monkeypatch.setattr(decision_index, "STEP", 8)
+    monkeypatch.setattr(key_filters, "_PAGE_ROWS", 1)
     driver = await gateway(ledger)
     event = await driver.create(event_spec(10_000))
     commands = [driver.register(event, f"p{number}") for number in range(30)]
     await driver.decide(*commands[:20])
-    await ledger._known.read(ledger._snapshots)
+    await ledger._key_filters.read(ledger._snapshots)
     await asyncio.sleep(0)  # loading has started and paused between two pages
-    assert not ledger._known._complete
+    assert not ledger._key_filters._complete
     await driver.decide(*commands[20:])
     await wait_until_keys_loaded(ledger)
     ids = [command.id for command in commands]
-    assert list(ledger._known.commands_among(ids)) == ids
-    assert all(ledger._known.holds(f"p{number}") for number in range(30))
+    assert list(ledger._key_filters.commands_among(ids)) == ids
+    assert all(ledger._key_filters.holds(f"p{number}") for number in range(30))
 
 
 async def test_key_loading_misses_no_decision_made_during_another_takeover(ledger: SqliteLedger):
@@ -258,7 +258,7 @@ async def test_key_loading_misses_no_decision_made_during_another_takeover(ledge
         await asyncio.gather(first.take_over(), second.decide(command))
     await wait_until_keys_loaded(ledger)
     ids = [command.id for command in commands]
-    assert list(ledger._known.commands_among(ids)) == ids
+    assert list(ledger._key_filters.commands_among(ids)) == ids
 
 
 def schema_version(path: Path) -> int:
@@ -272,12 +272,12 @@ async def test_commands_are_decided_during_key_loading_and_close_leaves_no_task(
     event = await driver.create(event_spec(1_000))
     for _ in range(5):
         await driver.decide(*(driver.register(event) for _ in range(20)))
-    await ledger._known.read(ledger._snapshots)
+    await ledger._key_filters.read(ledger._snapshots)
     early = driver.register(event, "early")
     await driver.decide(early)
     await wait_until_keys_loaded(ledger)
-    assert not ledger._known.commands_among([driver.envelope(early.body).id])
-    assert ledger._known.commands_among([early.id]) == [early.id]
-    await ledger._known.read(ledger._snapshots)
+    assert not ledger._key_filters.commands_among([driver.envelope(early.body).id])
+    assert ledger._key_filters.commands_among([early.id]) == [early.id]
+    await ledger._key_filters.read(ledger._snapshots)
     await ledger.close()
     assert asyncio.all_tasks() == {asyncio.current_task()}

@@ -35,9 +35,9 @@ async def test_account_signs_in_only_after_being_linked():
     """A matching e-mail address is not enough."""
     async with (
         running_identity_provider() as provider,
-        running_console(provider=openid_client(provider)) as (platform, sign_ins, browser),
+        running_console(provider=openid_client(provider)) as (platform, sign_ins, sign_in),
     ):
-        ada = await browser(Role.DOOR)
+        ada = await sign_in(Role.DOOR)
         provider.email = "door@example.org"
         guest = Browser(platform.client())
         await guest.open("/console/sign-in")
@@ -75,9 +75,9 @@ async def test_an_invitation_is_accepted_with_an_account():
     """Whoever has the mail may link any account, once."""
     async with (
         running_identity_provider() as provider,
-        running_console(provider=openid_client(provider)) as (platform, _, browser),
+        running_console(provider=openid_client(provider)) as (platform, _, sign_in),
     ):
-        owner = await browser()
+        owner = await sign_in()
         await owner.open("/console/team")
         await owner.send({"name": "Grace", "email": "grace@example.org", "role": "viewer"})
         ((_, mail),) = mails(platform)
@@ -103,8 +103,8 @@ INVALID_CLAIMS = {
 async def test_invalid_token_or_client_secret_is_refused(case):
     async with running_identity_provider() as provider:
         secret = "guessed" if case == "a wrong secret" else SECRET
-        async with running_console(provider=openid_client(provider, secret)) as (_, _sign_ins, browser):
-            ada = await browser()
+        async with running_console(provider=openid_client(provider, secret)) as (_, _sign_ins, sign_in):
+            ada = await sign_in()
             provider.claims = INVALID_CLAIMS.get(case, {})
             if case == "another key":
                 provider.published = type(provider.key).generate_key(2048, {"kid": "one"})
@@ -126,8 +126,8 @@ async def test_unreachable_provider_gives_503_and_sign_in_page_still_works():
 
 async def try_link_account(provider, client):
     """Return whether a member can link an account at the provider."""
-    async with running_console(provider=client) as (_, _sign_ins, browser):
-        ada = await browser()
+    async with running_console(provider=client) as (_, _sign_ins, sign_in):
+        ada = await sign_in()
         await ada.open("/console/account")
         await ada.send({}, "/console/account/openid")
         if "refresh" not in ada.page.headers:
@@ -178,9 +178,9 @@ async def test_provider_with_private_ca_works_only_when_ca_is_trusted(tmp_path):
 async def test_signing_keys_are_reloaded_after_rotation():
     async with (
         running_identity_provider() as provider,
-        running_console(provider=openid_client(provider)) as (_, _sign_ins, browser),
+        running_console(provider=openid_client(provider)) as (_, _sign_ins, sign_in),
     ):
-        ada = await browser()
+        ada = await sign_in()
         for number in ("one", "two"):
             provider.key = provider.published = type(provider.key).generate_key(2048, {"kid": number})
             await ada.open("/console/account")

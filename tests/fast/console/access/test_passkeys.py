@@ -16,18 +16,18 @@ from veltrix.ports.members import Role
     "credential", ["", "{}", "[1]", '{"rawId": "é", "response": {"clientDataJSON": "e30"}}', "x" * 9_000]
 )
 async def test_malformed_credential_is_refused_with_error_page(credential):
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         page = await send(platform, credential)
         assert page.status_code == 400
         assert "The passkey was not accepted" in page.text
-        ada = await browser()
+        ada = await sign_in()
         await ada.open("/console/account")
         assert "not accepted" in await ada.send({"credential": credential}, "/console/account/passkey")
 
 
 async def test_passkeys_are_limited_and_private_to_each_member():
-    async with running_console() as (platform, sign_ins, browser):
-        ada, bo = await browser(), await browser(Role.MANAGER)
+    async with running_console() as (platform, sign_ins, sign_in):
+        ada, bo = await sign_in(), await sign_in(Role.MANAGER)
         owner, manager = await sign_ins.members.members("acme")
         (pages,) = {
             inspect.unwrap(operation.handler).__self__

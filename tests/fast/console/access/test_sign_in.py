@@ -42,8 +42,8 @@ async def test_first_owner_can_adopt_an_existing_organizer():
 
 async def test_opening_a_link_signs_nobody_in():
     """Mail scanners open links: only the button signs in, and only once."""
-    async with running_console() as (platform, sign_ins, browser):
-        await browser()
+    async with running_console() as (platform, sign_ins, sign_in):
+        await sign_in()
         (member,) = await sign_ins.members.members("acme")
         token = await sign_ins.link(member.id)
         first, second = Browser(platform.client()), Browser(platform.client())
@@ -57,8 +57,8 @@ async def test_opening_a_link_signs_nobody_in():
 
 async def test_cross_site_sign_in_is_refused():
     """Otherwise a victim could be signed in to an attacker's account and enter data there."""
-    async with running_console() as (platform, sign_ins, browser):
-        await browser()
+    async with running_console() as (platform, sign_ins, sign_in):
+        await sign_in()
         (member,) = await sign_ins.members.members("acme")
         lured = Browser(platform.client(**{"sec-fetch-site": "cross-site"}))
         for path in (f"/{await sign_ins.link(member.id)}", "/passkey", ""):
@@ -68,8 +68,8 @@ async def test_cross_site_sign_in_is_refused():
 
 
 async def test_session_cookie_is_invalid_after_sign_out():
-    async with running_console() as (_, _sign_ins, browser):
-        ada = await browser()
+    async with running_console() as (_, _sign_ins, sign_in):
+        ada = await sign_in()
         cookies = dict(ada.client.cookies)
         await ada.open("/console/account")
         await ada.send({}, "/console/sign-out")
@@ -90,8 +90,8 @@ async def test_member_without_name_is_shown_by_email():
 
 
 async def test_requested_page_opens_after_sign_in():
-    async with running_console() as (platform, sign_ins, browser):
-        await browser()
+    async with running_console() as (platform, sign_ins, sign_in):
+        await sign_in()
         (member,) = await sign_ins.members.members("acme")
         event = await platform.open_event()
         for requested, opened in (
@@ -107,10 +107,10 @@ async def test_requested_page_opens_after_sign_in():
 
 
 async def test_same_site_form_input_survives_sign_out():
-    async with running_console() as (_, sign_ins, browser):
-        ada = await browser()
+    async with running_console() as (_, sign_ins, sign_in):
+        ada = await sign_in()
         await ada.open("/console/events/new")
-        form = ada.hidden() | {"title": "Party & <more>", "begins": "2031-06-10T20:00"}
+        form = ada.hidden_fields() | {"title": "Party & <more>", "begins": "2031-06-10T20:00"}
         form |= {"time_zone": "UTC", "seats": "9"}
         same_origin, cross_site = {"sec-fetch-site": "same-origin"}, {"sec-fetch-site": "cross-site"}
         await ada.client.post("/console/sign-out", data=form)
@@ -127,8 +127,8 @@ async def test_same_site_form_input_survives_sign_out():
 
 async def test_other_programs_cookies_sign_nobody_out():
     """Browsers send cookies with blanks and without a name, which Python's parser refuses (RFC 6265, 5.4)."""
-    async with running_console() as (_, _sign_ins, browser):
-        ada = await browser()
+    async with running_console() as (_, _sign_ins, sign_in):
+        ada = await sign_in()
         session_cookies = "; ".join(f"{name}={value}" for name, value in ada.client.cookies.items())
         response = await ada.client.get(
             "/console", headers={"cookie": f"greeting=Hello World; nameless; {session_cookies}"}
@@ -137,8 +137,8 @@ async def test_other_programs_cookies_sign_nobody_out():
 
 
 async def test_form_with_wrong_csrf_token_is_refused():
-    async with running_console() as (_, _sign_ins, browser):
-        ada = await browser()
+    async with running_console() as (_, _sign_ins, sign_in):
+        ada = await sign_in()
         response = await ada.client.post("/console/events/new", data={"title": "x", "csrf": "0" * 32})
         assert response.status_code == 403
 
@@ -147,9 +147,9 @@ async def test_form_with_wrong_csrf_token_is_refused():
     ("role", "may_write"), [(Role.OWNER, 1), (Role.MANAGER, 1), (Role.VIEWER, 0), (Role.DOOR, 0)]
 )
 async def test_roles_decide_what_a_member_may_change(role, may_write):
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        member = await browser(role)
+        member = await sign_in(role)
         await member.open("/console/account")
         await member.send({"action": "close"}, f"/console/events/{event}")
         assert (member.page.status_code == 200) == bool(may_write)
@@ -158,17 +158,17 @@ async def test_roles_decide_what_a_member_may_change(role, may_write):
 
 
 async def test_members_see_only_their_organizers_events():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        stranger = await browser(organizer="other")
+        stranger = await sign_in(organizer="other")
         assert "Party" not in await stranger.open("/console")
         await stranger.open(f"/console/events/{event}")
         assert stranger.page.status_code == 404
 
 
 async def test_only_owners_manage_the_team():
-    async with running_console() as (platform, sign_ins, browser):
-        owner, manager = await browser(), await browser(Role.MANAGER)
+    async with running_console() as (platform, sign_ins, sign_in):
+        owner, manager = await sign_in(), await sign_in(Role.MANAGER)
         invitation = {"action": "invite", "name": "Bo", "email": "bo@example.org", "role": "door"}
         await manager.open("/console/team")
         await manager.send(invitation)

@@ -41,8 +41,8 @@ async def test_mailed_link_signs_in_without_revealing_membership(caplog):
     A member of two teams chooses one. Neither address nor link is logged.
     """
     caplog.set_level("DEBUG")
-    async with running_console() as (platform, sign_ins, browser):
-        await browser()
+    async with running_console() as (platform, sign_ins, sign_in):
+        await sign_in()
         other = sign_ins.new_member("other", Role.VIEWER, Profile("Olga", "owner@example.org"))
         await sign_ins.members.save(other)
         guest = Browser(platform.client())
@@ -72,9 +72,9 @@ async def test_mailed_link_signs_in_without_revealing_membership(caplog):
 
 async def test_a_link_from_an_owner_opens_only_their_own_team():
     """Owners choose the addresses of their members. That must not let them into somebody's other team."""
-    async with running_console() as (platform, sign_ins, browser):
-        await browser(Role.VIEWER)
-        eve = await browser(organizer="evil")
+    async with running_console() as (platform, sign_ins, sign_in):
+        await sign_in(Role.VIEWER)
+        eve = await sign_in(organizer="evil")
         await eve.open("/console/team")
         text = await eve.send(GRACE | {"email": "viewer@example.org", "name": "Trap"})
         guest = Browser(platform.client())
@@ -101,8 +101,8 @@ async def test_a_mail_goes_only_to_the_mailbox_that_asked():
 
 async def test_asking_for_links_is_limited_by_address_and_by_network():
     """The limits apply whether or not the address belongs to a member."""
-    async with running_console() as (platform, _, browser):
-        await browser()
+    async with running_console() as (platform, _, sign_in):
+        await sign_in()
         guest = Browser(platform.client(**{"x-forwarded-for": "192.0.2.1"}))
         for email, limit in (("owner@example.org", 5), ("nobody@example.org", 5)):
             for _ in range(limit):
@@ -117,9 +117,9 @@ async def test_asking_for_links_is_limited_by_address_and_by_network():
 
 
 async def test_member_invited_for_one_event_sees_only_it_until_unrestricted():
-    async with running_console() as (platform, sign_ins, browser):
+    async with running_console() as (platform, sign_ins, sign_in):
         allowed, other = await platform.open_event(title="Theirs"), await platform.open_event(title="Other")
-        owner = await browser()
+        owner = await sign_in()
         await owner.open("/console/team")
         assert "aria-invalid" in await owner.send(GRACE | {"email": "not one"})
         assert "must be empty for owners" in await owner.send(
@@ -154,10 +154,10 @@ async def test_member_invited_for_one_event_sees_only_it_until_unrestricted():
 
 @pytest.mark.parametrize("role", [Role.MANAGER, Role.VIEWER])
 async def test_members_of_a_single_event_can_open_its_pages(role):
-    async with running_console() as (platform, sign_ins, browser):
+    async with running_console() as (platform, sign_ins, sign_in):
         event = await platform.open_event()
         person = (await platform.register(event)).json()["registration"]["id"]
-        member_browser = await browser(role)
+        member_browser = await sign_in(role)
         (member,) = await sign_ins.members.members("acme")
         pages = {
             operation.path
@@ -177,8 +177,8 @@ async def test_members_of_a_single_event_can_open_its_pages(role):
 
 
 async def test_member_api_protects_last_owner_and_enforces_scope_and_limit():
-    async with running_console() as (platform, sign_ins, browser):
-        await browser()
+    async with running_console() as (platform, sign_ins, sign_in):
+        await sign_in()
         (owner,) = await sign_ins.members.members("acme")
         api = platform.client(await platform.new_key("admin"))
         path = f"/v1/members/{owner.id}"
@@ -197,8 +197,8 @@ async def test_member_api_protects_last_owner_and_enforces_scope_and_limit():
 
 
 async def test_sessions_are_listed_and_ended_singly_or_all_but_current():
-    async with running_console() as (platform, sign_ins, browser):
-        ada = await browser()
+    async with running_console() as (platform, sign_ins, sign_in):
+        ada = await sign_in()
         (member,) = await sign_ins.members.members("acme")
         others = []
         for agent in ("Mozilla/5.0 (iPhone) Version/18.0 Safari/604.1", "curl/8", "Firefox/140.0 (Windows)"):
@@ -224,8 +224,8 @@ async def test_sessions_are_listed_and_ended_singly_or_all_but_current():
 
 async def test_an_api_key_is_shown_once_and_revoked():
     """The new key works immediately. Another organizer's keys cannot be seen or revoked."""
-    async with running_console() as (platform, _, browser):
-        owner = await browser()
+    async with running_console() as (platform, _, sign_in):
+        owner = await sign_in()
         foreign = (await platform.new_key("read", organizer="other"))[3:35]
         await owner.open("/console/keys")
         assert "Choose at least one" in await owner.send({"label": "Website"})
@@ -244,8 +244,8 @@ async def test_an_api_key_is_shown_once_and_revoked():
 
 async def test_links_that_a_former_owner_made_for_others_sign_nobody_in():
     """The former owner may have kept a link, and could sign in as another member."""
-    async with running_console() as (platform, _, browser):
-        owners = [await browser() for _ in range(2)]
+    async with running_console() as (platform, _, sign_in):
+        owners = [await sign_in() for _ in range(2)]
         first, second = [
             member["id"] for member in (await platform.organizer.get("/v1/members")).json()["items"]
         ]
@@ -262,9 +262,9 @@ async def test_links_that_a_former_owner_made_for_others_sign_nobody_in():
 @pytest.mark.parametrize("language", ["en", "de", "fr"])
 async def test_an_invitation_has_the_name_of_the_organization(language):
     """The short name is only for URLs."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         await platform.organizer.put("/v1/branding", json={"name": "River Club"})
-        owner = await browser()
+        owner = await sign_in()
         await owner.open(f"/console/team?lang={language}")
         await owner.send(GRACE | {"lang": language})
         ((_, mail),) = mails(platform)

@@ -39,7 +39,7 @@ async def test_responses_are_decoded_into_their_types():
         assert (repeated.id, job.order["format"]) == (job.id, "csv")
         page = await api.read(JobPage, "/v1/jobs", event=event, cursor="")
         assert [listed.id for listed in page.items] == [job.id]
-        assert await api.read(JobPage, "/v1/jobs", event=other) == JobPage([], None)
+        assert await api.read(JobPage, "/v1/jobs", event=other) == JobPage([], next_cursor=None)
         version = (await api.read(EventOut, path)).version
         with pytest.raises(Problem, match="precondition_failed"):
             await api.call(

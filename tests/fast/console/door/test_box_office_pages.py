@@ -12,7 +12,7 @@ from tests.support.series.series import create_weekly_series, dates, wait_for_se
 
 
 async def open_box_office(platform, **settings):
-    await platform.adopted()
+    await platform.wait_for_rules_adoption()
     event = await platform.open_event(payment={"at_door": True}, **settings)
     cashier = Browser((await sign_in_phone(platform, None, event))[0])
     await cashier.open(f"/door/{event}/box-office")
@@ -24,7 +24,7 @@ async def test_a_form_that_is_sent_twice_sells_once_and_can_be_undone(rules):
     """Rules version 11 is included because it has no concept of devices."""
     async with running_console(rules_version=rules) as (platform, _, sign_in):
         event, cashier = await open_box_office(platform, **TWENTY_SEATS)
-        form = cashier.hidden() | {"n.std": "3", "action": "at_door", "check_in": "1"}
+        form = cashier.hidden_fields() | {"n.std": "3", "action": "at_door", "check_in": "1"}
         for _ in range(2):
             page = await cashier.send(form, f"/door/{event}/box-office")
             assert "€75 in cash · Checked in" in page and "Change from €80" in page
@@ -83,7 +83,7 @@ async def open_box_office_for_series(platform):
 async def test_one_drawer_sells_and_refunds_several_dates():
     """The cash summary includes a cancelled date. Events outside the series cannot be selected."""
     async with running_console() as (platform, _, _):
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         series, events, cashier = await open_box_office_for_series(platform)
         path = f"/door/{events[0]}/box-office"
         for event in events[1], events[0], events[1]:

@@ -14,10 +14,10 @@ from veltrix.ports.members import Role
 
 async def test_door_staff_check_tickets_in_and_undo_it():
     """Codes may be typed in lower case and with spaces."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         code = (await platform.register(event)).json()["registration"]["seats"][0]["ticket"]
-        helper = await browser(Role.DOOR)
+        helper = await sign_in(Role.DOOR)
         path = f"/console/events/{event}/door"
         assert 'href="/console/events/' + event + '/people"' not in await helper.open(path)
         text = await helper.send({"ticket": f" {code[:5].lower()} {code[5:]} "})
@@ -35,12 +35,12 @@ async def test_door_staff_check_tickets_in_and_undo_it():
 
 
 async def test_check_in_by_code_shows_amount_due():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"at_door": True})
         registration = (await platform.register(event)).json()["registration"]
         scan, path = {"ticket": registration["seats"][0]["ticket"]}, f"/console/events/{event}/door"
         for role in (Role.DOOR, Role.OWNER):
-            member = await browser(role)
+            member = await sign_in(role)
             await member.open(path)
             text = await member.send(scan)
             assert (">Welcome, payment due<" in text, "To pay: €25<" in text) == (True, True)
@@ -50,8 +50,8 @@ async def test_check_in_by_code_shows_amount_due():
 
 async def test_two_day_event_offers_a_check_in_list_per_day():
     """Otherwise tickets would be refused on the second day. An overnight event counts as one day."""
-    async with running_console() as (platform, _, browser):
-        owner = await browser()
+    async with running_console() as (platform, _, sign_in):
+        owner = await sign_in()
         night = await platform.open_event(starts_at="2031-05-01T20:00", ends_at="2031-05-02T03:00")
         assert "Check in each day" not in await owner.open(f"/console/events/{night}/door")
         event = await platform.open_event(ends_at="2031-05-02T17:00")
@@ -59,7 +59,7 @@ async def test_two_day_event_offers_a_check_in_list_per_day():
         assert "Check in each day" not in await owner.send(
             {"action": "days"}, f"/console/events/{event}/doors"
         )
-        phone, _ = await sign_in_phone(platform, browser, event)
+        phone, _ = await sign_in_phone(platform, sign_in, event)
         lists = (await phone.get(f"/door/{event}/settings")).json()["lists"]
         assert [entry["title"] for entry in lists] == ["Thu 1\xa0May 2031, 10:00", "Fri 2\xa0May 2031, 10:00"]
         assert [(entry["opens_at"][:13], entry["closes_at"][:13]) for entry in lists] == [
@@ -69,8 +69,8 @@ async def test_two_day_event_offers_a_check_in_list_per_day():
 
 
 async def test_check_in_list_dialog_shows_field_errors_and_adds_list():
-    async with running_console() as (platform, _, browser):
-        event, owner = await platform.open_event(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await platform.open_event(), await sign_in()
         await owner.open(f"/console/events/{event}/door?show=lists")
         page = await owner.send({"title": "Lunch", "times": "often"}, f"/console/events/{event}/doors")
         assert 'id="times-error"' in page and 'value="Lunch"' in page
@@ -78,19 +78,19 @@ async def test_check_in_list_dialog_shows_field_errors_and_adds_list():
 
 
 async def test_door_staff_see_no_list_of_people():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        helper = await browser(Role.DOOR)
+        helper = await sign_in(Role.DOOR)
         await helper.open(f"/console/events/{event}/people")
         assert helper.page.status_code == 403
         assert "No events yet" not in await helper.open("/console")
 
 
 async def test_change_log_names_the_helper_who_scanned():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         registration = (await platform.register(event)).json()["registration"]
-        phone, _ = await sign_in_phone(platform, browser, event, "Tom")
+        phone, _ = await sign_in_phone(platform, sign_in, event, "Tom")
         scan = {
             "seat": 1,
             "holder": 1,
@@ -100,16 +100,16 @@ async def test_change_log_names_the_helper_who_scanned():
         }
         response = await phone.post(f"/door/{event}/scans", json={"scans": [scan]})
         assert response.json()["results"][0]["result"] == "in", response.text
-        owner = await browser()
+        owner = await sign_in()
         assert ">Tom</td>" in await owner.open("/console/changes")
 
 
 async def test_duplicate_offline_check_in_is_reported_once():
     """The scan time, not the upload order, determines who was first."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         registration = (await platform.register(event)).json()["registration"]
-        phones = [(await sign_in_phone(platform, browser, event, name))[0] for name in ("Tom", "Ute")]
+        phones = [(await sign_in_phone(platform, sign_in, event, name))[0] for name in ("Tom", "Ute")]
         scan = {"seat": 1, "holder": 1, "registration": registration["id"], "offline": True}
         results = []
         for number, phone in enumerate([*phones, phones[1]]):
@@ -121,7 +121,7 @@ async def test_duplicate_offline_check_in_is_reported_once():
         (conflict,) = (await platform.organizer.get(f"/v1/events/{event}/doors")).json()["conflicts"]
         assert (conflict["name"], conflict["by"], conflict["first_by"]) == ("Ada", "Tom", "Ute")
         assert conflict["first_at"] < conflict["at"]
-        owner = await browser()
+        owner = await sign_in()
         assert "Admitted by mistake" in await owner.open(f"/console/events/{event}/door")
 
 
@@ -164,9 +164,9 @@ async def test_a_ticket_link_shows_only_event_and_ticket():
 
 async def test_a_member_checks_people_in_under_their_name():
     """Opening the check-in page repeatedly in one browser registers only one device."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        helper = await browser(Role.DOOR)
+        helper = await sign_in(Role.DOOR)
         for _ in range(2):
             await helper.open(f"/console/events/{event}/door")
             assert "data-door" in await helper.send({}, f"/console/events/{event}/door/here")
@@ -204,9 +204,9 @@ async def remove_member(platform, member, member_id):
 )
 async def test_members_check_in_device_is_revoked_with_their_rights(action, is_revoked):
     """Helper links that the member created stay valid. Owners see who created them and can revoke them."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        owner, member = await browser(), await browser(Role.MANAGER)
+        owner, member = await sign_in(), await sign_in(Role.MANAGER)
         member_id = next(
             row["id"]
             for row in (await platform.organizer.get("/v1/members")).json()["items"]
@@ -245,8 +245,8 @@ async def test_check_in_device_from_previous_release_keeps_working():
 
     Once reopened, they end with the member's session.
     """
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(), await browser(Role.DOOR)
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(), await sign_in(Role.DOOR)
         access = platform.service.features.door_access
         entry = await platform.service.base.event_cache.find(event)
         secret = await access.create_device(entry, "The door", "", platform.clock.now_ms() + 3_600_000, [])
@@ -289,16 +289,16 @@ async def test_helpers_find_people_by_their_address():
 
 
 async def test_todays_check_in_list_is_preselected():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         lists = [{"key": "past", "closes_at": "2020-01-01T00:00:00Z"}, {"key": "today"}]
         event = await platform.open_event(check_in_lists=lists)
-        page = await (await browser()).open(f"/console/events/{event}/door?show=ticket")
+        page = await (await sign_in()).open(f"/console/events/{event}/door?show=ticket")
         assert '<option value="today" selected>' in page
 
 
 async def test_console_hides_id_of_api_key_that_created_a_link():
-    async with running_console() as (platform, _, browser):
-        event, owner = await platform.open_event(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await platform.open_event(), await sign_in()
         link = (
             await platform.organizer.post(f"/v1/events/{event}/doors", json={"label": "Back door"})
         ).json()
@@ -311,11 +311,11 @@ async def test_console_hides_id_of_api_key_that_created_a_link():
 
 async def test_a_typed_code_of_a_cancelled_order_is_reported_as_cancelled():
     """Staff are not told that a payment would make the ticket valid."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         order = (await platform.register(event)).json()["registration"]
         assert (await platform.organizer.post(f"/v1/registrations/{order['id']}/cancel", json={})).is_success
-        helper = await browser(Role.DOOR)
+        helper = await sign_in(Role.DOOR)
         await helper.open(f"/console/events/{event}/door")
         text = await helper.send({"ticket": order["seats"][0]["ticket"]})
         assert ("was cancelled" in text, "once it is paid" in text) == (True, False)

@@ -10,7 +10,7 @@ from PIL import Image
 from tests.support.console.browsing import Browser, running_console
 from tests.support.console.door import sign_in_phone
 from tests.support.console.door_payments import TWENTY_SEATS, payment_of
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 from tests.support.site.conference import ACCOUNT
 from tests.support.site.order_page import sums
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -109,7 +109,7 @@ async def test_a_guest_pays_by_phone_at_the_door():
     """The QR code leads to a page that shows the amount due, but no name or order link."""
     provider = SimulatedProvider()
     async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -123,7 +123,7 @@ async def test_a_guest_pays_by_phone_at_the_door():
         guest = platform.client()
         page = (await guest.get(path)).text
         assert "Pay €25 now" in page
-        sent = await guest.post(path, data={"key": strong_key()})
+        sent = await guest.post(path, data={"key": new_idempotency_key()})
         assert "https://" in sent.text, sent.text
         (opened,) = provider.pages.values()
         assert opened.opening.email == ""
@@ -141,7 +141,7 @@ async def test_a_guest_pays_by_phone_at_the_door():
 
 async def test_online_payment_is_not_offered_for_real_ticket_in_test_mode():
     async with running_console() as (platform, _, sign_in):
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(payment={"online": {}, "at_door": True}, **TWENTY_SEATS)
         link = (await platform.register(event, person(payment="at_door"))).json()["link"]

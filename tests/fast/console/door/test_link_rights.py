@@ -44,7 +44,7 @@ class Cashier(Browser):
 
 
 async def open_box_office(platform, **settings):
-    await platform.adopted()
+    await platform.wait_for_rules_adoption()
     event = await platform.open_event(payment={"at_door": True}, **(TWENTY_SEATS | settings))
     return event, await Cashier.join(platform, event)
 
@@ -140,7 +140,7 @@ async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(ru
             path = f"/console/events/{event}/tickets"
             await staff.open(path)
             await staff.client.post(
-                path, data={"csrf": staff.hidden()["csrf"], "row": f"t-{key}", "action": action}
+                path, data={"csrf": staff.hidden_fields()["csrf"], "row": f"t-{key}", "action": action}
             )
             assert ("dinner" in await main.offers()) == bool(await main.sell("dinner")) == is_sold
             assert await main.sell("presale")

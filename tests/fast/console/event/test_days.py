@@ -38,8 +38,8 @@ async def create_course(platform, member):
 
 async def test_a_course_is_one_event_with_one_price():
     """The days appear on the event page, in event lists, on the ticket and in a copy."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = await create_course(platform, ada)
         page = normalize_text((await platform.public.get(f"/e/{event}")).text)
         for expected in ("8 Thursdays,</b> 18:00 to 20:00", ">€180<", "for all 8 dates", "Book the course"):
@@ -58,8 +58,8 @@ async def test_a_course_is_one_event_with_one_price():
 
 async def test_days_are_limited_to_60_and_can_be_listed_individually():
     """If the end is on a later date, only its time of day is used."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         await ada.open("/console/events/new")
         await ada.send(COURSE | {"ends": "2031-03-06T20:00"})
         await ada.send(form_of(ada.page.text) | {"repeat": "day", "count": "61"})
@@ -73,8 +73,8 @@ async def test_days_are_limited_to_60_and_can_be_listed_individually():
 
 async def test_a_day_is_moved_and_another_cancelled_with_a_refund():
     """Each dialog first shows how many people are affected, and the order page shows both changes."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = await create_course(platform, ada)
         created = (await platform.register(event, person(category="ticket"))).json()
         path = f"/v1/registrations/{created['registration']['id']}"
@@ -96,7 +96,7 @@ async def test_a_day_is_moved_and_another_cancelled_with_a_refund():
 async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
     """The ticket is unused again on the next day, and the paginated attendance table shows who came."""
     monkeypatch.setattr(day_pages, "_ATTENDANCE_ROWS", 1)
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         today = datetime.now(UTC).replace(hour=12, minute=0, second=0)
         wall_clock.freeze(round(today.timestamp() * 1000))
         times = {"starts_at": f"{today:%Y-%m-%d}T13:00", "ends_at": f"{today:%Y-%m-%d}T15:00"}
@@ -106,7 +106,7 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
         )
         created = (await platform.register(event)).json()
         await platform.register(event, person("Bo"))
-        ada, order = await browser(), f"/r/{created['link']}"
+        ada, order = await sign_in(), f"/r/{created['link']}"
         dialog = await ada.open(f"/console/events/{event}/door?show=ticket")
         await ada.send(form_of(dialog) | {"ticket": created["registration"]["seats"][0]["ticket"]})
         assert "data-used" in (await platform.public.get(order, follow_redirects=True)).text
@@ -123,7 +123,7 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
         tickets = await platform.public.get(order, follow_redirects=True)
         assert tickets.url.path.endswith("/tickets") and "data-used" not in tickets.text
         assert f'datetime="{today:%Y-%m-%d}"' in tickets.text
-        table = await (await browser()).open(f"/console/events/{event}/attendance")
+        table = await (await sign_in()).open(f"/console/events/{event}/attendance")
         dates = [f">{day.day} " for day in (today, today - timedelta(weeks=1))]
         head = normalize_text(table.partition("<thead>")[2])
         assert head.index(dates[0]) > head.index(dates[1]), "the days are in their order"
@@ -134,8 +134,8 @@ async def test_ticket_type_change_previews_price_without_refunded_day():
     categories = [{"key": key, "price": {"amount_minor": minor}} for key, minor in prices.items()]
     times = {"starts_at": "2031-03-13T18:00", "ends_at": "2031-03-13T20:00"}
     course = times | {"ends_at": "2031-05-01T20:00", "days": times | {"rule": "FREQ=WEEKLY;COUNT=8"}}
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**course, categories=categories, payment={"at_door": True})
         order = (await platform.register(event)).json()["registration"]["id"]
         await platform.organizer.post(f"/v1/events/{event}/days/day-3/cancel", json={"refund": True})
@@ -145,20 +145,20 @@ async def test_ticket_type_change_previews_price_without_refunded_day():
 
         await eventually(is_reduced)
         await platform.organizer.post(f"/v1/registrations/{order}/payments", json={"amount_minor": 15_750})
-        ada, path = await browser(), f"/console/events/{event}/people/{order}"
+        ada, path = await sign_in(), f"/console/events/{event}/people/{order}"
         await ada.open(path)
         for category, expected in (
             ("reduced", "from €157.50 to €105. You need to refund €52.50."),
             ("plus", "from €157.50 to €210. That leaves €52.50 to pay."),
         ):
-            fields = ada.hidden() | {"action": "move", "seat": "1", "category": category}
+            fields = ada.hidden_fields() | {"action": "move", "seat": "1", "category": category}
             assert expected in normalize_text((await ada.client.post(path, data=fields)).text)
 
 
 async def test_a_conference_is_created_without_days_under_pinned_rules():
     """Release 0.7.0 could not read days."""
-    async with running_console(rules_version=10) as (platform, _, browser):
-        ada = await browser()
+    async with running_console(rules_version=10) as (platform, _, sign_in):
+        ada = await sign_in()
         await ada.open("/console/events/new")
         await ada.send(COURSE | {"kind": "conference", "ends": "2031-01-17T19:00"})
         assert (await platform.organizer.get("/v1/events")).json()["items"][0]["days"] == []
@@ -191,8 +191,8 @@ def test_days_are_named_by_their_pattern(dates, title):
 
 @pytest.mark.parametrize(("ends", "count"), [("2031-01-17T20:00", 2), ("2031-01-17T03:00", 0)])
 async def test_new_multi_day_event_gets_days_but_overnight_event_does_not(ends, count):
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         await ada.open("/console/events/new")
         await ada.send(COURSE | {"kind": "free", "ends": ends})
         assert len((await platform.organizer.get("/v1/events")).json()["items"][0]["days"]) == count
@@ -200,8 +200,8 @@ async def test_new_multi_day_event_gets_days_but_overnight_event_does_not(ends, 
 
 async def test_only_what_can_be_done_to_a_day_is_offered():
     """A past day cannot be moved. A cancelled day and the last remaining day cannot be cancelled."""
-    async with running_console() as (platform, _, browser):
-        ada, today = await browser(), datetime.now(UTC)
+    async with running_console() as (platform, _, sign_in):
+        ada, today = await sign_in(), datetime.now(UTC)
         times = {"starts_at": f"{today - timedelta(2):%Y-%m-%d}T13:00"}
         times["ends_at"] = f"{today - timedelta(2):%Y-%m-%d}T15:00"
         span = times | {"ends_at": f"{today + timedelta(5):%Y-%m-%d}T15:00"}
@@ -218,8 +218,8 @@ async def test_only_what_can_be_done_to_a_day_is_offered():
 
 
 async def test_payments_page_separates_decided_and_undecided_refunds():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = await create_course(platform, ada)
         created = (await platform.register(event, person(category="ticket"))).json()
         path = f"/v1/registrations/{created['registration']['id']}"
@@ -231,8 +231,8 @@ async def test_payments_page_separates_decided_and_undecided_refunds():
 
 
 async def test_add_guest_page_of_full_event_warns_and_links_to_capacity():
-    async with running_console() as (platform, _, browser):
-        ada, event = await browser(), await platform.open_event(pools=[{"key": "main", "capacity": 1}])
+    async with running_console() as (platform, _, sign_in):
+        ada, event = await sign_in(), await platform.open_event(pools=[{"key": "main", "capacity": 1}])
         path = f"/console/events/{event}"
         assert "All seats are taken" not in await ada.open(f"{path}/add")
         await platform.register(event)
@@ -246,14 +246,14 @@ def test_printed_ticket_lists_days_with_differing_hours():
 
 
 async def test_cancelling_day_or_event_warns_if_sending_limit_delays_mail(tmp_path):
-    async with mail_account_harness(tmp_path) as office:
-        ada = await office.sign_in()
-        event = await create_course(office.platform, ada)
+    async with mail_account_harness(tmp_path) as harness:
+        ada = await harness.sign_in()
+        event = await create_course(harness.platform, ada)
         path, warning = f"/console/events/{event}", "The last e-mail leaves on"
         for name in ("Bo", "Cy"):
-            await office.platform.register(event, person(name, category="ticket"))
+            await harness.platform.register(event, person(name, category="ticket"))
         assert warning not in await ada.open(f"{path}/days/day-3/cancel")
-        await office.save(sending_limits={"per_day": 1})
+        await harness.save(sending_limits={"per_day": 1})
         assert warning in await ada.open(f"{path}/days/day-3/cancel")
-        question = await ada.client.post(path, data=ada.hidden() | {"action": "cancel"})
+        question = await ada.client.post(path, data=ada.hidden_fields() | {"action": "cancel"})
         assert warning in question.text

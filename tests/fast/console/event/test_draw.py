@@ -15,7 +15,7 @@ from tests.support.clock import wall_clock
 from tests.support.console.browsing import running_console
 from tests.support.draws import OPEN_FOR_MS, draw_body, open_draw
 from tests.support.planning import CALIBRATION
-from tests.support.platform import EVENT, QUICK
+from tests.support.platform import EVENT, FAST_SETTINGS
 from veltrix.domain.draws.protocol import short_entry
 from veltrix.encoding.wire import rfc3339
 from veltrix.planning.store import save_calibration
@@ -40,9 +40,9 @@ async def in_hours(platform, event, hours):
 
 async def test_a_draw_is_chosen_under_advanced_and_can_be_removed_before_the_first_entry():
     """The closing time is in the event's time zone. Other pages do not mention draws until one is set."""
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
-        event, ada = await platform.open_event(time_zone="Asia/Tokyo"), await browser()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
+        event, ada = await platform.open_event(time_zone="Asia/Tokyo"), await sign_in()
         base = f"/console/events/{event}"
         for page in "", "/settings", "/people?open=filters", "/reports", "/copy":
             assert "draw" not in page_text(await ada.open(base + page)).lower()
@@ -64,8 +64,8 @@ async def test_a_draw_is_chosen_under_advanced_and_can_be_removed_before_the_fir
 
 async def test_draw_settings_lock_after_first_entry_and_survive_other_edits():
     """The closing time can still move later, after a confirmation that counts the recipients."""
-    async with running_console() as (platform, _, browser):
-        draw, ada = await open_draw(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        draw, ada = await open_draw(platform), await sign_in()
         base, before = (
             f"/console/events/{draw.event}/settings",
             (await event_of(platform, draw.event))["draw"],
@@ -87,19 +87,19 @@ async def test_draw_settings_lock_after_first_entry_and_survive_other_edits():
         earlier, _ = await in_hours(platform, draw.event, 0.5)
         assert re.search(r'name="draw_closes"[^>]*aria-invalid', await ada.send({"draw_closes": earlier}))
         await draw.finish()
-        page = await (await browser()).open(f"{base}/draw")
+        page = await (await sign_in()).open(f"{base}/draw")
         assert "Entries have closed" in page and 'name="draw_closes"' not in page
 
 
 async def test_winners_get_the_time_of_a_bank_transfer_by_default():
     """Three days can end before a transfer that was sent at once arrives."""
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         price = {"amount_minor": 2_000, "currency": "EUR"}
         transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 9}
         categories = [category | {"price": price} for category in EVENT["categories"]]
         event = await platform.open_event(categories=categories, payment={"transfer": transfer})
-        ada, (typed, _) = await browser(), await in_hours(platform, event, 2)
+        ada, (typed, _) = await sign_in(), await in_hours(platform, event, 2)
         for days in {}, {"draw_payment_days": ""}:
             await ada.open(f"/console/events/{event}/settings/draw")
             await ada.send({"draw": "1", "draw_closes": typed, "draw_beacon": "1", **days})
@@ -108,10 +108,10 @@ async def test_winners_get_the_time_of_a_bank_transfer_by_default():
 
 async def test_a_copy_has_a_draw_of_its_own():
     """If the time of the draw has passed, the form asks for another."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         draw = await open_draw(platform)
         await draw.finish()
-        event, ada = await event_of(platform, draw.event), await browser()
+        event, ada = await event_of(platform, draw.event), await sign_in()
         await ada.open(f"/console/events/{draw.event}/copy")
         fields = {"title": "Again", "begins": event["starts_at"][:16], "ends": event["ends_at"][:16]}
         assert re.search(r'<input[^>]*name="draw_closes"[^>]*aria-invalid', await ada.send(fields))
@@ -124,8 +124,8 @@ async def test_a_copy_has_a_draw_of_its_own():
 
 async def test_the_pages_follow_a_draw_through_its_phases():
     """Entries with an unconfirmed e-mail address are only counted separately."""
-    async with running_console() as (platform, _, browser):
-        draw, ada = await open_draw(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        draw, ada = await open_draw(platform), await sign_in()
         base, entries = (
             f"/console/events/{draw.event}",
             [await draw.enter(name) for name in ("Al", "Bo", "Cy")],
@@ -163,13 +163,13 @@ async def test_the_pages_follow_a_draw_through_its_phases():
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
 async def test_giving_up_on_the_beacon_needs_a_confirmation(language):
     """The confirmation shows the number of entries. Viewers see the delay but not the link."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         draw, words = await open_draw(platform), texts(language, "console")
         base = f"/console/events/{draw.event}"
         for name in "Al", "Bo":
             await draw.enter(name)
         await draw.make_beacon_overdue()
-        ada, viewer = await browser(), await browser(Role.VIEWER)
+        ada, viewer = await sign_in(), await sign_in(Role.VIEWER)
         seen = await viewer.open(f"{base}?lang={language}")
         assert words["tasks"]["beacon_overdue"]["text"] in seen and "give-up-beacon" not in seen
         assert f'href="{base}/give-up-beacon"' in await ada.open(base)
@@ -185,8 +185,8 @@ async def test_giving_up_on_the_beacon_needs_a_confirmation(language):
 
 async def test_a_server_without_relays_says_so_before_the_draw():
     """Otherwise the organizer would learn it five minutes after closing."""
-    async with running_console(replace(QUICK, has_beacon_relays=False)) as (platform, _, browser):
-        draw, ada = await open_draw(platform), await browser()
+    async with running_console(replace(FAST_SETTINGS, has_beacon_relays=False)) as (platform, _, sign_in):
+        draw, ada = await open_draw(platform), await sign_in()
         assert "ask its operator" in await ada.open(f"/console/events/{draw.event}")
         assert "not set up to reach the beacon" in await ada.open(
             f"/console/events/{draw.event}/settings/draw"
@@ -196,8 +196,8 @@ async def test_a_server_without_relays_says_so_before_the_draw():
 @pytest.mark.parametrize("is_down", [True, False])
 async def test_opening_warns_if_no_relay_answers(is_down):
     """The sale can still open, because the beacon is only needed at closing."""
-    async with running_console() as (platform, _, browser):
-        event, ada = await create_draft(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await create_draft(platform), await sign_in()
         platform.beacon.is_down = is_down
         assert ("beacon does not answer" in await ada.open(f"/console/events/{event}/opening")) is is_down
         await ada.send({}, f"/console/events/{event}/opening")
@@ -206,9 +206,9 @@ async def test_opening_warns_if_no_relay_answers(is_down):
 
 async def test_the_planner_suggests_a_draw_only_to_an_event_that_could_have_one():
     """For an event with a draw, nothing sells out."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         await save_calibration(platform.documents, CALIBRATION)
-        drawn, ada = (await open_draw(platform)).event, await browser()
+        drawn, ada = (await open_draw(platform)).event, await sign_in()
         plain, by_approval = (
             await platform.open_event(slug="a"),
             await platform.open_event(slug="b", needs_approval=True),
@@ -223,7 +223,7 @@ async def test_the_planner_suggests_a_draw_only_to_an_event_that_could_have_one(
 
 
 async def create_draft(platform, **changes):
-    await platform.adopted()
+    await platform.wait_for_rules_adoption()
     free = {"categories": [{"key": "std", "title": "Standard"}], "draw": draw_body(platform)}
     response = await platform.organizer.post("/v1/events", json=EVENT | free | changes)
     assert response.status_code == 201, response.text
@@ -233,14 +233,14 @@ async def create_draft(platform, **changes):
 @pytest.mark.parametrize("reason", ["passed", "before the sale"])
 async def test_a_draft_opens_only_with_time_to_enter_its_draw(reason):
     """Otherwise the draw would be empty, and the fastest would get the tickets."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         opens_at = rfc3339((platform.clock.now_ms() + 2 * OPEN_FOR_MS) // 1000 * 1000)
         event = await create_draft(
             platform, **({} if reason == "passed" else {"windows": [{"opens_at": opens_at}]})
         )
         if reason == "passed":
             wall_clock.advance(OPEN_FOR_MS)
-        base, ada = f"/console/events/{event}", await browser()
+        base, ada = f"/console/events/{event}", await sign_in()
         for path in f"{base}/opening", base:
             assert "Nobody could enter" in await ada.open(base)
             await ada.send({"action": "open"}, path)
@@ -256,8 +256,8 @@ async def test_a_draft_opens_only_with_time_to_enter_its_draw(reason):
 
 async def test_the_checklist_of_a_draw_needs_mail_and_has_the_winners_time_to_pay():
     """Entrants confirm by mail, and the days of a bank transfer do not apply to them."""
-    async with running_console(replace(QUICK, mail_leaves=False)) as (platform, _, browser):
-        event, ada = await create_draft(platform), await browser()
+    async with running_console(replace(FAST_SETTINGS, mail_leaves=False)) as (platform, _, sign_in):
+        event, ada = await create_draft(platform), await sign_in()
         base = f"/console/events/{event}"
         assert "Nobody can enter the draw" in await ada.open(base)
         await ada.send({}, f"{base}/opening")
@@ -272,11 +272,11 @@ async def test_the_checklist_of_a_draw_needs_mail_and_has_the_winners_time_to_pa
 
 
 async def test_the_warning_before_an_erasure_says_that_entries_are_withdrawn():
-    async with running_console() as (platform, _, browser):
-        draw, ada = await open_draw(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        draw, ada = await open_draw(platform), await sign_in()
         for event in draw.event, await platform.open_event(slug="plain"):
             await ada.open(f"/console/events/{event}/settings/details")
-            fields = ada.hidden() | {"erase": "bo@example.org"}
+            fields = ada.hidden_fields() | {"erase": "bo@example.org"}
             page = (await ada.client.post(f"/console/events/{event}/invitations", data=fields)).text
             assert "permanently erased" in page
             assert ("entries in the draw are withdrawn" in page) == (event == draw.event)

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from tests.support.console.browsing import running_console
 from tests.support.platform import person
 from tests.support.series.series import create_weekly_series
-from veltrix.console.common.sale_status import room_of, sale_of
+from veltrix.console.common.sale_status import occupancy_of, sale_of
 from veltrix.domain import limits
 from veltrix.schemas.events import PoolSeats, WindowOut
 
@@ -20,8 +20,8 @@ def hours_from_now(hours: int) -> str:
 
 async def test_event_list_is_paginated_and_search_ignores_accents_and_filter(monkeypatch):
     monkeypatch.setattr(limits, "EVENTS_SHOWN", 2)
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         for number, title in enumerate(("Café Noir", "Ball", "Concert")):
             await platform.open_event(title=title, starts_at=f"2031-04-0{number + 1}T10:00")
         await ada.open("/console")
@@ -33,8 +33,8 @@ async def test_event_list_is_paginated_and_search_ignores_accents_and_filter(mon
 
 
 async def test_cancelled_event_is_listed_under_past():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         await platform.open_event(title="Ball")
         cancelled = await platform.open_event(title="Concert")
         await platform.organizer.post(f"/v1/events/{cancelled}/cancel", headers={"idempotency-key": "k" * 32})
@@ -46,7 +46,7 @@ async def test_cancelled_event_is_listed_under_past():
 
 
 async def test_event_list_shows_seats_sold_and_money_received():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(
             pools=[{"key": "main", "capacity": 3}],
             categories=[
@@ -55,7 +55,7 @@ async def test_event_list_shows_seats_sold_and_money_received():
             payment={"at_door": True},
         )
         response = await platform.register(event, person("Ada"))
-        text = await (ada := await browser()).open("/console")
+        text = await (ada := await sign_in()).open("/console")
         assert "<b>1</b> of 3" in text and "€0" in text
         await ada.open(f"/console/events/{event}/people/{response.json()['registration']['id']}")
         await ada.send({"action": "paid", "amount": "10,50"})
@@ -63,8 +63,8 @@ async def test_event_list_shows_seats_sold_and_money_received():
 
 
 async def test_series_is_listed_once_with_cover_recurrence_and_next_date():
-    async with running_console() as (platform, _, browser):
-        series, ada = await create_weekly_series(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        series, ada = await create_weekly_series(platform), await sign_in()
         text = await ada.open("/console")
         assert text.count('class="cover"') == 1
         assert "Every Tuesday · next on" in text and "<b>0</b> of 3" in text
@@ -94,15 +94,19 @@ def test_sale_status_combines_windows_of_event_and_ticket_types():
         ticket(closes_at=hours_from_now(1)),
     ]
     assert sale(windows=planned, categories=later) == ("planned", NOW_MS + 5 * 3_600_000)
-    assert sale(windows=[WindowOut(None, hours_from_now(-1))]) == ("over", 0)
+    assert sale(windows=[WindowOut(opens_at=None, closes_at=hours_from_now(-1))]) == ("over", 0)
 
 
 def test_capacity_counts_each_seat_once():
     """A pool shared by all ticket types gives the total. Otherwise the pools are added up."""
-    pools = [PoolSeats("all", 100, 5, 95), PoolSeats("vip", 10, 2, 8), PoolSeats("dinner", 30, 3, 27)]
+    pools = [
+        PoolSeats("all", capacity=100, taken=5, free=95),
+        PoolSeats("vip", capacity=10, taken=2, free=8),
+        PoolSeats("dinner", capacity=30, taken=3, free=27),
+    ]
 
     def room(*categories):
-        return room_of(SimpleNamespace(categories=categories), SimpleNamespace(pools=pools))
+        return occupancy_of(SimpleNamespace(categories=categories), SimpleNamespace(pools=pools))
 
     assert room(ticket(pools=["all"]), ticket(pools=["all", "vip"])) == (5, 100)
     assert room(ticket(pools=["all"]), ticket(pools=["vip"])) == (7, 110)

@@ -15,9 +15,9 @@ PEOPLE_CSV = "Wer,Kontakt,Karte\nŁukasz Żółć,lukasz@example.org,std\nNo Mai
 
 async def test_a_list_is_uploaded_and_its_columns_are_chosen():
     """A mistake is shown at its column, the preview registers nobody, and the report names wrong rows."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        ada = await browser()
+        ada = await sign_in()
         path = f"/console/events/{event}/files"
         fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await ada.open(path)))
         for content, message in ((b"", "Choose a file first."), (b"%PDF-1.7", "not a list")):
@@ -52,11 +52,11 @@ async def test_a_list_is_uploaded_and_its_columns_are_chosen():
 
 
 async def test_bulk_action_applies_to_filtered_orders_and_viewers_only_download():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for name in ("Ada", "Adam", "Bob"):
             await platform.register(event, person(name))
-        ada = await browser()
+        ada = await sign_in()
         people = f"/console/events/{event}/people?q=ada"
         await ada.open(people)
         assert "2 orders" in await ada.send({"action": "more"}, people)
@@ -71,10 +71,10 @@ async def test_bulk_action_applies_to_filtered_orders_and_viewers_only_download(
         report = await ada.client.get(f"{ada.page.url.path}/report")
         rows = CalamineWorkbook.from_filelike(io.BytesIO(report.content)).get_sheet_by_index(0).to_python()
         assert [row[0] for row in rows] == ["result", "done", "done"]
-        bob = await browser(Role.VIEWER)
+        bob = await sign_in(Role.VIEWER)
         people = f"/console/events/{event}/people?q=bob"
         assert 'value="more"' not in await bob.open(people)
-        fields = bob.hidden()
+        fields = bob.hidden_fields()
         for _ in range(2):  # the page stays open after a download
             await bob.send(fields | {"action": "download"}, people)
             assert bob.page.url.path.endswith("/file")

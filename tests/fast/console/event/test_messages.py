@@ -14,11 +14,11 @@ TEXT = {"subject.en": "News: {{ title }}", "text.en": "Hello {{ name }}", "guest
 
 async def test_message_is_previewed_scheduled_drafted_and_deleted():
     """Sending needs a confirmation (the action "sure"), and invalid input is preserved."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         await platform.register(event, person("Ada"))
         await platform.register(event, person("Bob"))
-        member, pages = await browser(Role.MANAGER), f"/console/events/{event}/messages"
+        member, pages = await sign_in(Role.MANAGER), f"/console/events/{event}/messages"
         await member.open(f"{pages}/new?status=confirmed&q=ada")
         fields = TEXT | {"status": "confirmed", "q": "ada", "when": "before_start"}
         error_page = await member.send(fields | {"before_start.days": "two", "action": "sure"})
@@ -46,9 +46,9 @@ async def test_message_is_previewed_scheduled_drafted_and_deleted():
 
 async def test_newsletter_consent_question_has_only_the_offered_languages():
     """Otherwise a French browser would get it in French on an English page."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         (await platform.organizer.put("/v1/branding", json={"languages": ["en", "de"]})).raise_for_status()
-        event, ada = await platform.open_event(), await browser()
+        event, ada = await platform.open_event(), await sign_in()
         await ada.open(f"/console/events/{event}/messages")
         await ada.send({}, f"/console/events/{event}/messages/news")
         form = (await platform.organizer.get(f"/v1/events/{event}")).json()["form"]
@@ -56,10 +56,10 @@ async def test_newsletter_consent_question_has_only_the_offered_languages():
 
 
 async def test_message_to_earlier_attendees_counts_only_those_who_consented():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         earlier = await platform.open_event(slug="before", pools=[{"key": "main", "capacity": 9}])
         event = await platform.open_event()
-        ada = await browser()
+        ada = await sign_in()
         page = f"/console/events/{earlier}/messages"
         assert "Add the question" in await ada.open(page)
         text = await ada.send({}, f"{page}/news")
@@ -76,10 +76,10 @@ async def test_message_to_earlier_attendees_counts_only_those_who_consented():
 
 
 async def test_a_message_that_is_sent_now_cannot_be_changed_any_more():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         await platform.register(event, person("Ada"))
-        member, pages = await browser(Role.MANAGER), f"/console/events/{event}/messages"
+        member, pages = await sign_in(Role.MANAGER), f"/console/events/{event}/messages"
         await member.open(f"{pages}/new")
         page = await member.send(TEXT | {"when": "now", "action": "sure"})
         assert ">sending<" in page
@@ -89,11 +89,11 @@ async def test_a_message_that_is_sent_now_cannot_be_changed_any_more():
 
 async def test_a_message_to_selected_people_reaches_only_them():
     """The form keeps a selection that it has no field for."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         await platform.register(event, person("Ada"))
         bob = (await platform.register(event, person("Bob"))).json()["registration"]["id"]
-        member = await browser()
+        member = await sign_in()
         assert "<b>Bob</b>" in await member.open(f"/console/events/{event}/messages/new?registrations={bob}")
         await member.send(TEXT | {"when": "now", "action": "sure"})
         (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
@@ -102,10 +102,10 @@ async def test_a_message_to_selected_people_reaches_only_them():
 
 async def test_a_message_is_shown_formatted_and_can_be_sent_again():
     """Markdown is rendered and typed HTML is escaped, both in the preview and after sending."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         await platform.register(event, person("Ada"))
-        member, fields = await browser(), TEXT | {"text.en": "**Bring** <u>it</u>, {{ name }}", "when": "now"}
+        member, fields = await sign_in(), TEXT | {"text.en": "**Bring** <u>it</u>, {{ name }}", "when": "now"}
 
         async def has_started():
             (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]

@@ -27,11 +27,11 @@ def page_text(text: str) -> str:
 
 
 async def test_the_overview_shows_what_was_sold_and_who_has_not_paid():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PRICED)
         for name in ("Ada", "Bo"):
             await platform.register(event, person(name))
-        ada = await browser()
+        ada = await sign_in()
         text = page_text(await ada.open(f"/console/events/{event}"))
         for expected in ("Tickets 2 of 3 · 2 since yesterday", "Still owed €20 2 orders"):
             assert expected in text
@@ -49,22 +49,22 @@ async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
             await counted.wait()
         return await read(self, response_type, path, **query)
 
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PRICED)
         await platform.register(event, person("Ada"))
-        ada = await browser()
+        ada = await sign_in()
         monkeypatch.setattr(MemberApi, "read", slow_read)
-        monkeypatch.setattr(overview, "_PATIENCE_S", 0.01)
+        monkeypatch.setattr(overview, "_SUMMARY_TIMEOUT_S", 0.01)
         text = await ada.open(f"/console/events/{event}")
         assert "still being counted" in text and "data-refresh" in text and "of 3" in text
         counted.set()
-        monkeypatch.setattr(overview, "_PATIENCE_S", 60)
+        monkeypatch.setattr(overview, "_SUMMARY_TIMEOUT_S", 60)
         text = await ada.open(f"/console/events/{event}")
         assert "still being counted" not in text and "Still owed" in text
 
 
 async def test_overview_flags_owed_refund_missing_account_and_planned_sale():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PRICED)
         registration_id = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
         paid = {"amount_minor": 1000}
@@ -74,7 +74,7 @@ async def test_overview_flags_owed_refund_missing_account_and_planned_sale():
         assert (
             await platform.organizer.post(f"/v1/registrations/{registration_id}/cancel", json={})
         ).is_success
-        ada = await browser()
+        ada = await sign_in()
         text = await ada.open(f"/console/events/{event}")
         assert "1 refund to send or decide" in text
         assert f'href="/console/events/{event}/people?payment=refund_owed">Show' in text
@@ -88,13 +88,13 @@ async def test_overview_flags_owed_refund_missing_account_and_planned_sale():
 
 
 async def test_comparison_event_defaults_to_same_title_and_choice_is_remembered():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         events = {}
         for title, year in (("Gala", 2029), ("Party 2030", 2030), ("Party 2031", 2031)):
             times = {"starts_at": f"{year}-06-01T10:00", "ends_at": f"{year}-06-01T18:00"}
             events[title] = await platform.open_event(title=title, **times)
             await platform.register(events[title], person("Ada"))
-        ada, page = await browser(), f"/console/events/{events['Party 2031']}"
+        ada, page = await sign_in(), f"/console/events/{events['Party 2031']}"
         assert "Party 2030: 0 at this point" in await ada.open(page)
         assert "Gala: 0 at this point" in await ada.open(f"{page}?beside={events['Gala']}")
         assert "Gala: 0 at this point" in await ada.open(page)
@@ -104,10 +104,10 @@ async def test_comparison_event_defaults_to_same_title_and_choice_is_remembered(
 
 async def test_the_live_view_has_the_numbers_of_the_api():
     """Only the organizer can read the queue length (`in_line`)."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PRICED)
         await platform.register(event, person("Ada"))
-        text = page_text(await (await browser()).open(f"/console/events/{event}/live"))
+        text = page_text(await (await sign_in()).open(f"/console/events/{event}/live"))
         assert "Tickets 1 of 3 Tickets per second – In line 0 Waitlist 0" in text
         assert (await platform.organizer.get(f"/v1/events/{event}/seats")).json()["in_line"] == 0
         assert "in_line" not in (await platform.public.get(f"/v1/events/{event}/seats")).json()
@@ -125,7 +125,7 @@ def test_multi_day_chart_has_day_labels_and_line_ends_now():
         chart.line == f"M0 200H{10 * hour_px:.1f}V80.0H{4 * HOURS_PER_DAY * hour_px:.1f}V0.0"
         f"H{(5 * HOURS_PER_DAY + 1) * hour_px:.1f}"
     )
-    assert chart_of(Curve({}, 0), None, "UTC", Formatter("en", 0)) is None
+    assert chart_of(Curve({}, starts_ms=0), None, "UTC", Formatter("en", now_ms=0)) is None
 
 
 def test_earlier_event_is_aligned_by_time_before_start():
@@ -150,9 +150,9 @@ def test_chart_of_short_sale_has_hour_labels():
 
 
 async def test_draft_is_deleted_after_confirmation_and_frees_its_slug():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         draft = (await platform.organizer.post("/v1/events", json=EVENT)).json()["id"]
-        ada = await browser()
+        ada = await sign_in()
         page = await ada.open(f"/console/events/{draft}")
         assert "Delete event" in page and "Cancel event" not in page
         text = await ada.send({"action": "delete"})
@@ -162,8 +162,8 @@ async def test_draft_is_deleted_after_confirmation_and_frees_its_slug():
 
 
 async def test_cancelled_event_can_be_deleted_only_without_registrations():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         for people in (0, 1):
             event = await platform.open_event(slug=f"event-{people}")
             if people:
@@ -174,8 +174,8 @@ async def test_cancelled_event_can_be_deleted_only_without_registrations():
 
 
 async def test_cancelled_event_can_be_archived_and_restored():
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(), await sign_in()
         page = f"/console/events/{event}"
         assert 'value="archive"' not in await ada.open(page)
         await platform.organizer.post(f"/v1/events/{event}/cancel")
@@ -189,7 +189,7 @@ async def test_cancelled_event_can_be_archived_and_restored():
 
 
 async def test_stalled_jobs_are_flagged_on_their_event_with_link_to_oldest():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event, other = await platform.open_event(**PRICED), await platform.open_event()
         jobs, since_ms = platform.service.jobs, platform.clock.now_ms() - 600_000
         await jobs.close()
@@ -197,7 +197,7 @@ async def test_stalled_jobs_are_flagged_on_their_event_with_link_to_oldest():
         job_ids = [f"job_{number:032d}" for number in (1, 2)]
         for job_id in job_ids:
             await jobs.records.add(jobs.records.new("acme", job_id, job, 1, event=event, due_ms=since_ms))
-        ada = await browser()
+        ada = await sign_in()
         assert "Delayed" not in await ada.open(f"/console/events/{other}")
         page, path = await ada.open(f"/console/events/{event}"), f"/console/events/{event}/jobs/{job_ids[0]}"
         assert "Delayed: Pay or cancel several dates (2)" in page_text(page)
@@ -208,8 +208,8 @@ async def test_stalled_jobs_are_flagged_on_their_event_with_link_to_oldest():
 
 
 async def test_refused_payment_webhooks_are_flagged_only_to_their_organizer():
-    async with running_console() as (platform, _, browser):
-        event, owner = await platform.open_event(payment={"online": {}}), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await platform.open_event(payment={"online": {}}), await sign_in()
         now_ms = platform.clock.now_ms()
         for organizer in ("other", "acme"):
             refusal = Document(
@@ -221,11 +221,11 @@ async def test_refused_payment_webhooks_are_flagged_only_to_their_organizer():
 
 
 async def test_waitlist_figure_counts_people_rather_than_orders():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PRICED, waitlist={"size": 9})
         await platform.register(event, person("Ada", seats=3))
         await platform.register(event, person("Bo", seats=2))
-        assert "Waitlist 2 in 1 order" in page_text(await (await browser()).open(f"/console/events/{event}"))
+        assert "Waitlist 2 in 1 order" in page_text(await (await sign_in()).open(f"/console/events/{event}"))
 
 
 async def test_early_bird_sales_count_under_their_regular_ticket_type():
@@ -235,21 +235,21 @@ async def test_early_bird_sales_count_under_their_regular_ticket_type():
         "title": "Early bird",
         "closes_at": "2031-01-01T00:00:00Z",
     }
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**PRICED | {"categories": [early, regular]})
         await platform.register(event, person(category="early"))
-        text = page_text(await (await browser()).open(f"/console/events/{event}"))
+        text = page_text(await (await sign_in()).open(f"/console/events/{event}"))
         assert "Regular €10 1 of 3" in text and "Early bird" not in text
 
 
 async def test_tickets_that_share_all_seats_have_no_limit_of_their_own():
     """A ticket type's own pool is shown only if it is smaller than the shared pool."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         pools = {"main": 20, "member": 20, "student": 5}
         event = await platform.open_event(
             pools=[{"key": key, "capacity": capacity} for key, capacity in pools.items()],
             categories=[{"key": key, "pools": sorted({"main", key})} for key in pools],
         )
-        page = await (await browser()).open(f"/console/events/{event}")
+        page = await (await sign_in()).open(f"/console/events/{event}")
         counts = re.findall(r'<div class="sold end">\s*(<b>[^\n]*)', page)
         assert [page_text(count).strip() for count in counts] == ["0", "0", "0 of 5"]

@@ -25,12 +25,12 @@ SEATS = {"pools": [{"key": "main", "capacity": 2_000}]}
 
 async def test_prediction_reflects_mail_rate_and_connection_limit(tmp_path):
     """The 36 minutes result from 1,000 mails at 30 a minute."""
-    async with mail_account_harness(tmp_path) as office:
-        platform, browser = office.platform, await office.sign_in()
+    async with mail_account_harness(tmp_path) as harness:
+        platform, browser = harness.platform, await harness.sign_in()
         await save_calibration(
             platform.documents, replace(CALIBRATION, setup=replace(SETUP, connections=400))
         )
-        await office.save(sending_limits={"per_minute": 30})
+        await harness.save(sending_limits={"per_minute": 30})
         text = await browser.open(f"/console/events/{await platform.open_event(**SEATS)}/plan?people=1000")
         assert "up to 36 minutes for their e-mail. 600 people may get a waiting page" in text
         assert "Yes, everyone" not in text
@@ -39,15 +39,17 @@ async def test_prediction_reflects_mail_rate_and_connection_limit(tmp_path):
 def test_processes_that_alone_fill_the_memory_are_named():
     setup = replace(SETUP, memory_bytes=2**20)
     prediction = prediction_out(predict(Situation(people=9, seats=9), CALIBRATION, setup), "", setup)
-    plan = PlanOut(9, 9, DrawState.POSSIBLE, MeasurementStatus.DONE, prediction)
-    assert "even without visitors" in PlanWords(Formatter("en", 0)).view(prediction, plan).detail
+    plan = PlanOut(
+        people=9, seats=9, draw=DrawState.POSSIBLE, measurement=MeasurementStatus.DONE, prediction=prediction
+    )
+    assert "even without visitors" in PlanWords(Formatter("en", now_ms=0)).view(prediction, plan).detail
 
 
 async def test_the_page_answers_with_a_chart_and_changes_for_the_operator():
     """Without a queue, the page shows neither a chart nor suggestions."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         await save_calibration(platform.documents, replace(CALIBRATION, setup=replace(SETUP, tls=Tls.RSA)))
-        event, ada = await platform.open_event(**SEATS), await browser()
+        event, ada = await platform.open_event(**SEATS), await sign_in()
         path = f"/console/events/{event}/plan"
         assert f'href="{path}"' in await ada.open(f"/console/events/{event}")
         text = await ada.open(f"{path}?people=100,000")
@@ -63,12 +65,12 @@ async def test_the_page_answers_with_a_chart_and_changes_for_the_operator():
 
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
 async def test_page_reports_overload_and_cluster_failover_time(language):
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         setup = replace(SETUP, is_cluster=True, memory_bytes=2**29)
         await save_calibration(
             platform.documents, replace(CALIBRATION, setup=setup, recovery=Recovery(node_s=24.5))
         )
-        event, ada = await platform.open_event(**SEATS), await browser()
+        event, ada = await platform.open_event(**SEATS), await sign_in()
         text = await ada.open(f"/console/events/{event}/plan?people=500000&lang={language}")
         words = texts(language, "console")["plan"]
         assert words["no"].partition("{")[0] in text and words["effects"]["memory"] in text
@@ -76,7 +78,7 @@ async def test_page_reports_overload_and_cluster_failover_time(language):
 
 
 async def test_only_own_events_are_offered_and_invalid_input_is_shown_with_error():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         await save_calibration(platform.documents, CALIBRATION)
         earlier = await platform.open_event(slug="earlier")
         event = await platform.open_event(starts_at="2041-05-01T19:00", ends_at="2041-05-01T22:00")
@@ -86,7 +88,7 @@ async def test_only_own_events_are_offered_and_invalid_input_is_shown_with_error
         )
         foreign_event = await platform.open_event()
         await platform.register(foreign_event, person("Bo"))
-        platform.organizer, ada, path = organizer, await browser(), f"/console/events/{event}/plan"
+        platform.organizer, ada, path = organizer, await sign_in(), f"/console/events/{event}/plan"
         text = await ada.open(path)
         assert f'value="{earlier}"' in text and foreign_event not in text
         for arrival in earlier, foreign_event, "99999999":
@@ -100,9 +102,9 @@ async def test_only_own_events_are_offered_and_invalid_input_is_shown_with_error
 
 async def test_members_who_may_write_start_the_measurement():
     calibrator = HeldCalibrator()
-    async with running_console(calibrator=calibrator) as (platform, _, browser):
+    async with running_console(calibrator=calibrator) as (platform, _, sign_in):
         path = f"/console/events/{await platform.open_event()}/plan"
-        ada, viewer = await browser(), await browser(role=Role.VIEWER)
+        ada, viewer = await sign_in(), await sign_in(role=Role.VIEWER)
         text = await viewer.open(path)
         assert "An owner or manager" in text and "Measure now" not in text
         assert "Measure now" in await ada.open(path)
@@ -114,8 +116,8 @@ async def test_members_who_may_write_start_the_measurement():
 
 
 async def test_page_names_cli_command_when_it_cannot_measure():
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(), await sign_in()
         text = await ada.open(f"/console/events/{event}/plan")
         assert "veltrix plan" in text and "Measure now" not in text
 
@@ -131,7 +133,7 @@ async def test_page_names_cli_command_when_it_cannot_measure():
 )
 def test_ranges_are_rounded_outwards(low, high, expected):
     """A displayed range must not promise more than the model does."""
-    assert PlanWords(Formatter("en", 0)).span(Estimate(low, low, high)) == expected
+    assert PlanWords(Formatter("en", now_ms=0)).span(Estimate(low, low, high)) == expected
 
 
 def test_every_change_resource_and_trouble_kind_has_a_text():

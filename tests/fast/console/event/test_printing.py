@@ -16,12 +16,12 @@ async def test_the_design_is_saved_and_printed():
 
     An invalid size shows an error and keeps the input.
     """
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         form = {"questions": [{"key": "firm", "label": "Company"}]}
         event = await platform.open_event(pools=[{"key": "main", "capacity": 3}], form=form)
         for name in ("Ada", "Bob"):
             await platform.register(event, person(name, answers={"firm": "Löwen GmbH"}))
-        ada = await browser()
+        ada = await sign_in()
         page = f"/console/events/{event}/print"
         assert page in await ada.open(f"/console/events/{event}/files")
         await ada.open(f"{page}?q=ada")
@@ -41,10 +41,10 @@ async def test_the_design_is_saved_and_printed():
 
 
 async def test_certificate_and_list_designs_are_saved_for_all_events_and_printed():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         await platform.register(event, person("Ada"))
-        ada = await browser()
+        ada = await sign_in()
         page = f"/console/events/{event}/print"
         for kind, fields in (("certificates", {"heading": "Thanks"}), ("lists", {"signature": "1"})):
             assert f'name="kind" value="{kind}"' in await ada.open(f"{page}?kind={kind}")
@@ -53,17 +53,17 @@ async def test_certificate_and_list_designs_are_saved_for_all_events_and_printed
         assert "Signature" in text_of(PdfDocument(ada.page.content)[0])
         general = (await platform.organizer.get("/v1/print-design")).json()
         assert (general["certificates"]["heading"], general["lists"]["signature"]) == ("Thanks", True)
-        viewer = await browser(Role.VIEWER)
+        viewer = await sign_in(Role.VIEWER)
         text = await viewer.open(page)
         assert f'action="{page}/badges"' in text and "data-design" not in text
 
 
 async def test_one_badge_is_printed_from_a_persons_page():
     """The link leads to a form that prints only this registration."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(pools=[{"key": "main", "capacity": 3}])
         orders = [(await platform.register(event, person(name))).json() for name in ("Ada", "Bob")]
-        ada = await browser()
+        ada = await sign_in()
         registration_id = orders[1]["registration"]["id"]
         text = await ada.open(f"/console/events/{event}/people/{registration_id}")
         assert f"/console/events/{event}/print?registrations={registration_id}" in text
@@ -72,7 +72,7 @@ async def test_one_badge_is_printed_from_a_persons_page():
 
 
 async def test_event_menu_links_to_print_page():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        overview = await (await browser()).open(f"/console/events/{event}")
+        overview = await (await sign_in()).open(f"/console/events/{event}")
         assert f'href="/console/events/{event}/print"' in overview

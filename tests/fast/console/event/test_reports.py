@@ -8,11 +8,11 @@ from tests.support.registrations.reports import EVENT, order_with_diet
 
 async def test_answers_and_sales_are_on_one_page():
     """Each count links to the matching people, and answers can be filtered by ticket type."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**EVENT)
         for name, diet in (("Ada", "vegan"), ("Bob", "all"), ("Cleo", "vegan")):
             await platform.register(event, order_with_diet(name, diet, dinner=name == "Ada"))
-        ada = await browser()
+        ada = await sign_in()
         text = await ada.open(f"/console/events/{event}/reports")
         answers = re.findall(
             r'answer=diet%3A(\w+)&amp;status=[\w%]+">(\w+)</a>.*?<b class="number">(\d+)', text, re.DOTALL

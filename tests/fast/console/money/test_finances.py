@@ -31,16 +31,16 @@ async def create_two_unpaid_orders(platform):
 async def upload(browser, file):
     """Upload a bank statement and return the resulting page."""
     await browser.open(PAGE)
-    fields = {"csrf": browser.hidden()["csrf"], "action": "record"}
+    fields = {"csrf": browser.hidden_fields()["csrf"], "action": "record"}
     files = {"file": ("bank.csv", file.encode())}
     browser.page = await browser.client.post(PAGE, data=fields, files=files, follow_redirects=True)
     return browser.page.text
 
 
 async def test_statement_is_imported_and_unmatched_payment_is_assigned():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         ada, bob = await create_two_unpaid_orders(platform)
-        owner, treasurer = await browser(), StatementImporter(platform)
+        owner, treasurer = await sign_in(), StatementImporter(platform)
         assert "open question" not in await owner.open(PAGE)
         await upload(owner, "")
         assert owner.page.status_code == 422
@@ -70,9 +70,9 @@ async def test_statement_is_imported_and_unmatched_payment_is_assigned():
 
 
 async def test_the_page_asks_for_columns_that_are_not_recognized():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         ada, _ = await create_two_unpaid_orders(platform)
-        owner = await browser()
+        owner = await sign_in()
         await upload(owner, f"A1,B1,C1,D1\n2026-04-20,25.00,99.00,{ada['payment']['reference']}\n")
         assert owner.page.url.path.startswith(f"{PAGE}/files/")
         page = await owner.send(
@@ -83,9 +83,9 @@ async def test_the_page_asks_for_columns_that_are_not_recognized():
 
 async def test_restricted_member_imports_and_sees_only_payments_of_own_events():
     """A payment that the member dismisses stays open for unrestricted members."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         ada, bob = await create_two_unpaid_orders(platform)
-        manager, treasurer = await browser(Role.MANAGER, events=(ada["event"],)), StatementImporter(platform)
+        manager, treasurer = await sign_in(Role.MANAGER, events=(ada["event"],)), StatementImporter(platform)
         await treasurer.results("2026-04-19,25.00,Bob,,secret ticket", "2026-04-19,3.00,Eve,,secret gift")
         hidden = await treasurer.questions()
         rows = [f"2026-04-20,25.00,,,{person['payment']['reference']}" for person in (ada, bob)]
@@ -110,13 +110,13 @@ async def test_restricted_member_imports_and_sees_only_payments_of_own_events():
 
 async def test_the_page_adds_up_all_events_and_lists_a_month():
     """Ada has paid too much, and Bob nothing. A member of his event sees none of her money."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         ada, bob = await create_two_unpaid_orders(platform)
         payment = {"amount_minor": 3000, "source": "transfer", "day": "2026-04-20"}
         assert (
             await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=payment)
         ).is_success
-        owner, april = await browser(), f"{PAGE}?month=2026-04"
+        owner, april = await sign_in(), f"{PAGE}?month=2026-04"
         page = await owner.open(april)
         assert figures(page) == {
             "Received": "€30",
@@ -134,7 +134,7 @@ async def test_the_page_adds_up_all_events_and_lists_a_month():
             False,
         )
         assert re.search(r"Spring.*€5\.00.*Autumn.*€25\.00", await owner.open(f"{PAGE}/open"), re.DOTALL)
-        page = await (await browser(Role.VIEWER, events=(bob["event"],))).open(april)
+        page = await (await sign_in(Role.VIEWER, events=(bob["event"],))).open(april)
         assert (figures(page)["Received"], ">Ada<" in page, "/console/invoices" in page) == (
             "€0",
             False,
@@ -143,10 +143,10 @@ async def test_the_page_adds_up_all_events_and_lists_a_month():
 
 
 async def test_recording_payments_without_a_file_asks_for_one():
-    async with running_console() as (_, _, browser):
-        owner = await browser()
+    async with running_console() as (_, _, sign_in):
+        owner = await sign_in()
         await owner.open(PAGE)
-        fields = {"csrf": owner.hidden()["csrf"], "action": "record"}
+        fields = {"csrf": owner.hidden_fields()["csrf"], "action": "record"}
         for files in (None, {"file": ("", b"")}):
             response = await owner.client.post(PAGE, data=fields, files=files)
             assert response.status_code == 422
@@ -158,13 +158,13 @@ async def test_an_event_shows_the_same_open_refunds_as_finances():
 
     The event page lists it separately if it is only part of the total.
     """
-    async with running_console() as (platform, _, browser):
-        office, owner = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
+    async with running_console() as (platform, _, sign_in):
+        refund_client, owner = RefundFileClient(platform, await platform.open_event(**TERMS)), await sign_in()
         for name, paid_minor, total, note in (("Ada", 2500, "€25", False), ("Bob", 3300, "€58", True)):
-            order = await order_by_transfer(platform, office.event, name)
-            await office.pay(order, paid_minor)
-            await office.cancel(order)
-            page = await owner.open(f"/console/events/{office.event}/payments")
+            order = await order_by_transfer(platform, refund_client.event, name)
+            await refund_client.pay(order, paid_minor)
+            await refund_client.cancel(order)
+            page = await owner.open(f"/console/events/{refund_client.event}/payments")
             assert figures(page).get("To refund or decide") == total
             assert ("Including €50 undecided" in page) == note
 

@@ -9,10 +9,10 @@ from tests.support.invoices.business import TAXED
 
 
 async def test_invoice_form_is_prefilled_with_name_and_address_from_branding():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         seller = {"name": "Harbour Society", "address": "Quay Street 1, 20457 Hamburg"}
         assert (await platform.organizer.put("/v1/branding", json=seller)).is_success
-        page = await (await browser()).open("/console/invoices")
+        page = await (await sign_in()).open("/console/invoices")
         for value in ("Harbour Society", "Quay Street 1", "20457", "Hamburg"):
             assert f'value="{value}"' in page
 
@@ -20,8 +20,8 @@ async def test_invoice_form_is_prefilled_with_name_and_address_from_branding():
 @pytest.mark.parametrize(("language", "heading"), [("en", "time,kind,"), ("de", "time;kind;")])
 async def test_csv_has_the_delimiter_that_excel_expects(language, heading):
     """The API keeps its commas unless a request says otherwise."""
-    async with running_console() as (platform, _, browser):
-        event, owner = await platform.open_event(**TAXED), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await platform.open_event(**TAXED), await sign_in()
         headers = {"accept-language": language}
         file = await owner.client.get(
             f"/console/events/{event}/payments/online/file?format=csv", headers=headers
@@ -35,8 +35,8 @@ async def test_csv_has_the_delimiter_that_excel_expects(language, heading):
 
 async def test_invoices_do_not_ask_about_vat_once_tickets_have_a_rate():
     """The seller's country is derived from the VAT ID."""
-    async with running_console() as (platform, _, browser):
-        owner = await browser()
+    async with running_console() as (platform, _, sign_in):
+        owner = await sign_in()
         assert "We charge no VAT" in await owner.open("/console/invoices")
         await platform.open_event(**TAXED)
         page = await owner.open("/console/invoices")

@@ -18,7 +18,7 @@ from tests.support.invoices.business import (
     register_buyer,
     request_invoice,
 )
-from tests.support.platform import EVENT, local_today, person, strong_key
+from tests.support.platform import EVENT, local_today, new_idempotency_key, person
 from veltrix.ports.members import Role
 
 BOOKS = "/console/finances/books"
@@ -26,11 +26,11 @@ BOOKS = "/console/finances/books"
 
 async def test_an_organizer_sets_up_invoices_and_writes_one():
     """The form reports missing details. The invoice then appears on the person's page and in the books."""
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**TAXED)
         registration_id = (await platform.register(event, person())).json()["registration"]["id"]
-        owner = await browser()
+        owner = await sign_in()
         await owner.open("/console/invoices")
         text = await owner.send({"name": "Harbour Society", "city": "Hamburg", "action": "save"})
         assert "give the VAT ID, or the tax number" in text
@@ -69,8 +69,8 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
 
 async def test_a_dialog_changes_only_its_own_details():
     """If a change needs more, such as an address for invoices, the whole form asks for it."""
-    async with running_console() as (platform, _, browser):
-        owner = await browser()
+    async with running_console() as (platform, _, sign_in):
+        owner = await sign_in()
 
         async def submit_dialog(part, fields):
             await owner.open(f"/console/invoices?part={part}")
@@ -96,8 +96,8 @@ async def test_a_dialog_changes_only_its_own_details():
 
 
 async def test_books_page_lists_unpaid_invoices_and_missing_addresses():
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         terms = {"payment": {"transfer": BANK}, "pools": [{"key": "main", "capacity": 9}]}
         event = await platform.open_event(**(TAXED | terms))
@@ -108,12 +108,12 @@ async def test_books_page_lists_unpaid_invoices_and_missing_addresses():
         added = await platform.organizer.post(
             f"/v1/registrations/{ids[1]}/seats",
             json={"category": "std"},
-            headers={"idempotency-key": strong_key()},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         assert added.status_code == 200, added.text
         await post_payment(platform, ids[1], 35700)
         await books(platform, f"{local_today():%Y-%m}")
-        treasurer = await browser()
+        treasurer = await sign_in()
         rows = [row for row in (await treasurer.open(BOOKS)).split("<tr>") if "PARTY-" in row]
         assert [(ids[0] in row, "€238.00" in row, "address missing" in row) for row in rows] == [
             (True, True, False),
@@ -127,11 +127,11 @@ async def test_books_page_lists_unpaid_invoices_and_missing_addresses():
 
 
 async def test_vat_exemption_needs_a_reason_in_setup_and_before_opening():
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         ticket = TAXED["categories"][0] | {"tax_percent": 0}
         await platform.open_event(**(TAXED | {"categories": [ticket]}))
-        owner = await browser()
+        owner = await sign_in()
         await owner.open("/console/invoices")
         text = await owner.send(SELLER | {"action": "save"})
         assert "has no VAT, and invoices must say why" in text
@@ -156,11 +156,11 @@ async def test_receipts_are_not_chosen_while_a_ticket_has_vat():
     """Choosing receipts declares that no VAT is charged, yet they would show it."""
     food = {"title": "Food", "amount_minor": 3000, "tax_percent": 7}
     for taxes, refused in (({"tax_percent": 19}, True), ({"tax_parts": [food]}, True), ({}, False)):
-        async with running_console() as (platform, _, browser):
-            await platform.adopted()
+        async with running_console() as (platform, _, sign_in):
+            await platform.wait_for_rules_adoption()
             ticket = TAXED["categories"][0] | {"tax_percent": 0} | taxes
             await platform.open_event(**(TAXED | {"categories": [ticket]}))
-            owner = await browser()
+            owner = await sign_in()
             await owner.open("/console/invoices")
             text = await owner.send(SELLER | {"action": "save", "receipts": "1"})
             assert ("has VAT, and receipts would show it" in text) == refused
@@ -169,9 +169,9 @@ async def test_receipts_are_not_chosen_while_a_ticket_has_vat():
 
 async def test_receipt_mode_uses_receipt_wording_and_warns_about_vat():
     """Receipts can still get VAT through the API or a rate that is entered later."""
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
-        event, owner = await platform.open_event(**TAXED), await browser()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
+        event, owner = await platform.open_event(**TAXED), await sign_in()
         pages = [f"/console/events/{event}/vat"]
         for receipts in (False, True):
             await platform.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": receipts})
@@ -189,11 +189,11 @@ async def test_receipt_mode_uses_receipt_wording_and_warns_about_vat():
 
 
 async def test_viewer_sees_invoice_details_but_no_forms():
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**TAXED)
         registration_id = (await platform.register(event, person())).json()["registration"]["id"]
-        bob = await browser(Role.VIEWER)
+        bob = await sign_in(Role.VIEWER)
         assert "Set up invoices" not in await bob.open("/console/invoices")
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         page = await bob.open("/console/invoices?part=seller")
@@ -202,12 +202,12 @@ async def test_viewer_sees_invoice_details_but_no_forms():
 
 
 async def test_person_page_shows_refund_account_when_money_is_owed():
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**(TAXED | {"payment": {"transfer": BANK}}))
         registration_id = (await platform.register(event, person())).json()["registration"]["id"]
         await post_payment(platform, registration_id, 12000)
-        treasurer = await browser()
+        treasurer = await sign_in()
         path = f"/console/events/{event}/people/{registration_id}"
         assert "They have not entered an account yet." in await treasurer.open(path)
         account = {"account_holder": "Ada Loewe", "iban": "DE89370400440532013000"}
@@ -218,10 +218,10 @@ async def test_person_page_shows_refund_account_when_money_is_owed():
 
 
 async def test_an_invoice_with_a_lost_key_is_not_called_expired():
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        event, member = await platform.open_event(**TAXED), await browser()
+        event, member = await platform.open_event(**TAXED), await sign_in()
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
         await platform.vault.destroy(

@@ -6,21 +6,23 @@ The provider "practice" is test mode, in which no real money moves.
 from __future__ import annotations
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 
 async def test_console_guides_from_test_mode_to_a_real_provider():
-    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(payment={"online": {}})
         order = (await platform.register(event)).json()
         path = f"/v1/registrations/{order['link']}/online-payments"
-        payment = await platform.public.post(path, json={}, headers={"idempotency-key": strong_key()})
+        payment = await platform.public.post(
+            path, json={}, headers={"idempotency-key": new_idempotency_key()}
+        )
         await platform.public.post(f"/practice-payments/{payment.json()['id']}", data={"do": "pay"})
         await platform.public.get(f"/r/{order['link']}/paid")
-        owner = await browser()
+        owner = await sign_in()
         text = await owner.open(f"/console/events/{event}")
         assert "Test mode. No real money moves." in text
         assert 'href="/console/payment-account">Go live' in text
@@ -37,9 +39,9 @@ async def test_console_guides_from_test_mode_to_a_real_provider():
 async def test_switching_to_test_key_during_a_sale_needs_confirmation():
     """With a test key, tickets would be valid without real payment."""
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
-        owner, page = await browser(), "/console/payment-account"
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
+        owner, page = await sign_in(), "/console/payment-account"
         live = {"provider": "stripe", "secret": "rk_live_1"}
         assert not (await platform.organizer.put("/v1/payment-account", json=live)).json()["test"]
         await platform.open_event(payment={"online": {}})
@@ -55,8 +57,8 @@ async def test_switching_to_test_key_during_a_sale_needs_confirmation():
 
 async def test_the_page_says_whether_the_signing_secret_is_checked():
     """Only an incoming webhook verifies the secret."""
-    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, browser):
-        owner, page = await browser(), "/console/payment-account"
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
+        owner, page = await sign_in(), "/console/payment-account"
         account = {"provider": "stripe", "secret": "rk_test_1", "notice_secret": "whsec_1"}
         await platform.organizer.put("/v1/payment-account", json=account)
         assert "The next payment will test it." in await owner.open(page)
@@ -65,8 +67,8 @@ async def test_the_page_says_whether_the_signing_secret_is_checked():
 
 
 async def test_removing_account_needs_confirmation_that_shows_no_secret():
-    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, browser):
-        owner, page = await browser(), "/console/payment-account"
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
+        owner, page = await sign_in(), "/console/payment-account"
         for account, question in (
             (
                 {"provider": "practice"},
@@ -80,7 +82,7 @@ async def test_removing_account_needs_confirmation_that_shows_no_secret():
             await platform.organizer.put("/v1/payment-account", json=account)
             await owner.open(page)
             confirmation = await owner.client.post(
-                page, data=owner.hidden() | {"action": "remove", "secret": "rk_2"}
+                page, data=owner.hidden_fields() | {"action": "remove", "secret": "rk_2"}
             )
             assert "rk_2" not in confirmation.text
             assert (await platform.organizer.get("/v1/payment-account")).status_code == 200
@@ -90,8 +92,8 @@ async def test_removing_account_needs_confirmation_that_shows_no_secret():
 
 
 async def test_each_dialog_of_the_account_keeps_the_other_parts():
-    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, browser):
-        owner, dialog = await browser(), "/console/payment-account?provider=stripe"
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
+        owner, dialog = await sign_in(), "/console/payment-account?provider=stripe"
 
         async def submit_dialog(part, fields):
             await owner.open(f"{dialog}&part={part}")
@@ -110,15 +112,15 @@ async def test_each_dialog_of_the_account_keeps_the_other_parts():
 
 async def test_payouts_without_an_account_lead_to_its_setup():
     """The finances page links to payouts even when there is no account."""
-    async with running_console() as (_, _, browser):
-        assert "Take payments online" in await (await browser()).open("/console/payment-account/payouts")
+    async with running_console() as (_, _, sign_in):
+        assert "Take payments online" in await (await sign_in()).open("/console/payment-account/payouts")
 
 
 async def test_connecting_from_a_checklist_asks_for_the_webhook_and_leads_back():
     """This flow skips the account page, which would otherwise point out the missing webhook."""
-    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, browser):
-        await platform.adopted()
-        owner, event = await browser(), f"/console/events/{await platform.open_event()}"
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
+        owner, event = await sign_in(), f"/console/events/{await platform.open_event()}"
         path = f"/console/payment-account?back={event}"
         assert f'action="{path}"' in await owner.open(f"{path}&provider=stripe")
         assert 'name="notice_secret"' in await owner.send({"secret": "rk_test_1"}, path)
@@ -127,8 +129,8 @@ async def test_connecting_from_a_checklist_asks_for_the_webhook_and_leads_back()
 
 
 async def test_ending_test_mode_is_confirmed_as_such():
-    async with running_console() as (platform, _, browser):
-        owner = await browser()
+    async with running_console() as (platform, _, sign_in):
+        owner = await sign_in()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         await owner.open("/console/payment-account")
         assert "Test mode has ended." in await owner.send({"action": "remove"})

@@ -36,13 +36,13 @@ from tests.support.payments.shop import (
     start_online_payment,
 )
 from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import POLL_S, local_today, person, strong_key
+from tests.support.platform import POLL_S, local_today, new_idempotency_key, person
 from tests.support.series.bookings import book, booking
 from tests.support.series.changes import series_mails
 from tests.support.series.date_changes import registration as registration_of
 from tests.support.series.series import create_weekly_series
 from tests.support.site.order_page import read, sums
-from veltrix.console.common.failed_refunds import why_failed
+from veltrix.console.common.failed_refunds import describe_refund_failure
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -57,24 +57,24 @@ async def refund_dialog(browser) -> str:
 
 
 async def test_unmatched_payments_are_accepted_split_or_dismissed():
-    async with running_console() as (platform, _, browser):
-        desk = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+    async with running_console() as (platform, _, sign_in):
+        payments = EventPaymentsClient(platform, await platform.open_event(**TERMS))
         ada, bo, cleo = [
-            await order_by_transfer(platform, desk.event, name) for name in ("Ada", "Bo", "Cleo")
+            await order_by_transfer(platform, payments.event, name) for name in ("Ada", "Bo", "Cleo")
         ]
-        await desk.send(f"{ada['payment']['reference']};24,00", "Donation;13,00")
-        owner, path = await browser(), f"/console/events/{desk.event}/payments"
+        await payments.send(f"{ada['payment']['reference']};24,00", "Donation;13,00")
+        owner, path = await sign_in(), f"/console/events/{payments.event}/payments"
         text = await owner.open(path)
         assert "Ask for €1" in text
         assert "Donation" in text
         (short,) = [
-            question["id"] for question in await desk.questions() if question["reason"] == "too_little"
+            question["id"] for question in await payments.questions() if question["reason"] == "too_little"
         ]
         text = await owner.send({"payment": short, "action": "accept"})
         assert "Ask for" not in text
-        assert await desk.balance(ada) == ("confirmed", 2400, 0)
+        assert await payments.balance(ada) == ("confirmed", 2400, 0)
 
-        ((other,),) = [[question["id"] for question in await desk.questions()]]
+        ((other,),) = [[question["id"] for question in await payments.questions()]]
         assert "Cleo" not in await owner.open(f"{path}?payment={other}")
         text = await owner.open(f"{path}?payment={other}&find=cleo")
         assert "Cleo" in text and 'value="13.00"' in text
@@ -82,9 +82,9 @@ async def test_unmatched_payments_are_accepted_split_or_dismissed():
         text = await owner.send(amounts | {"action": "divide"})
         assert "must add up to the payment" in text
         await owner.send(amounts | {f"amount.{bo['id']}": "3", "action": "divide"})
-        assert [(await desk.balance(buyer))[1] for buyer in (bo, cleo)] == [300, 1000]
+        assert [(await payments.balance(buyer))[1] for buyer in (bo, cleo)] == [300, 1000]
 
-        await desk.send("Rent;700,00")
+        await payments.send("Rent;700,00")
         await owner.open(path)
         text = await owner.send({"action": "dismiss"})
         assert "open question" not in text
@@ -92,11 +92,11 @@ async def test_unmatched_payments_are_accepted_split_or_dismissed():
 
 async def test_manual_payment_records_date_and_method_and_can_be_undone():
     """After the undo, the buyer sees an amount due rather than a refund."""
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"transfer": BANK})
         order = (await platform.register(event, person("Ada"))).json()
-        ada, path = await browser(), f"/console/events/{event}/people/{order['registration']['id']}"
+        ada, path = await sign_in(), f"/console/events/{event}/people/{order['registration']['id']}"
         await ada.open(path)
         today = local_today()
         paid = {"action": "paid", "amount": "25.00", "source": "transfer"}
@@ -123,35 +123,35 @@ async def test_manual_payment_records_date_and_method_and_can_be_undone():
 
 
 async def test_payment_confirmed_as_duplicate_is_not_recorded_again():
-    async with running_console() as (platform, _, browser):
-        desk = EventPaymentsClient(platform, await platform.open_event(**TERMS))
-        ada = await order_by_transfer(platform, desk.event, "Ada")
+    async with running_console() as (platform, _, sign_in):
+        payments = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+        ada = await order_by_transfer(platform, payments.event, "Ada")
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
-        await desk.send(f"{ada['payment']['reference']};25,00")
-        owner = await browser()
-        text = await owner.open(f"/console/events/{desk.event}/payments")
+        await payments.send(f"{ada['payment']['reference']};25,00")
+        owner = await sign_in()
+        text = await owner.open(f"/console/events/{payments.event}/payments")
         (action,) = re.findall(r'name="action" value="(\w+)">Yes', text)
         await owner.send({"action": action})
-        assert await desk.balance(ada) == ("confirmed", 2500, 0)
-        assert await desk.questions() == []
+        assert await payments.balance(ada) == ("confirmed", 2500, 0)
+        assert await payments.questions() == []
 
 
 async def test_viewer_sees_unmatched_payments_without_actions():
-    async with running_console() as (platform, _, browser):
-        desk = EventPaymentsClient(platform, await platform.open_event(**TERMS))
-        await desk.send("Donation;13,00")
-        bob = await browser(Role.VIEWER)
-        text = await bob.open(f"/console/events/{desk.event}/payments")
+    async with running_console() as (platform, _, sign_in):
+        payments = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+        await payments.send("Donation;13,00")
+        bob = await sign_in(Role.VIEWER)
+        text = await bob.open(f"/console/events/{payments.event}/payments")
         assert "Donation" in text
         assert not re.findall(r'name="action"', text)
 
 
 async def test_statement_preview_shows_sums_and_records_nothing():
     """When uploaded to another event, the preview links to the matching event."""
-    async with running_console() as (platform, _, browser):
-        desk = EventPaymentsClient(platform, await platform.open_event(**TERMS))
-        ada = await order_by_transfer(platform, desk.event, "Ada")
-        owner, path = await browser(), f"/console/events/{desk.event}/payments/files"
+    async with running_console() as (platform, _, sign_in):
+        payments = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+        ada = await order_by_transfer(platform, payments.event, "Ada")
+        owner, path = await sign_in(), f"/console/events/{payments.event}/payments/files"
         fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await owner.open(path)))
         bank = f"Date,Amount,Purpose\n2031-01-02,25.00,{ada['payment']['reference']}\n".encode()
         for action, expected in (
@@ -168,20 +168,20 @@ async def test_statement_preview_shows_sums_and_records_nothing():
         )
         assert "No new payments" in repeated.text and "Record payments" not in repeated.text
         other = await platform.open_event(**TERMS, slug="spring")
-        await create_weekly_series(platform, event=desk.event)
+        await create_weekly_series(platform, event=payments.event)
         response = await owner.client.post(
             f"/console/events/{other}/files",
             data=fields | {"action": "check", "kind": "payments"},
             files={"file": ("a.csv", bank)},
         )
-        assert re.search(rf'for another event\s+·\s+<a href="[^"]+{desk.event}/payments"', response.text)
+        assert re.search(rf'for another event\s+·\s+<a href="[^"]+{payments.event}/payments"', response.text)
 
 
 async def test_online_refund_from_person_page_goes_to_buyer_even_after_transfer():
     provider = SimulatedProvider()
     provider.refunds_arrive = False
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -189,18 +189,20 @@ async def test_online_refund_from_person_page_goes_to_buyer_even_after_transfer(
         order = (await platform.register(event, person("Ada"))).json()
         registration, link = order["registration"]["id"], order["link"]
         response = await platform.public.post(
-            f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{link}/online-payments",
+            json={},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         provider.pay(response.json()["id"])
         await platform.public.get(f"/r/{link}/paid")
-        ada = await browser()
+        ada = await sign_in()
         page = f"/console/events/{event}/people/{registration}"
         await ada.open(page)
         refund_form = {
             "action": "give_back",
             "payment": response.json()["id"],
             "amount": "5.00",
-            "key": strong_key(),
+            "key": new_idempotency_key(),
         }
         assert "The refund is on its way." in await ada.send(refund_form, page)
         assert ada.confirmation.startswith("Refund €5 to Ada?")
@@ -223,14 +225,16 @@ async def test_online_refund_from_person_page_goes_to_buyer_even_after_transfer(
         text = await ada.open(page)
         assert "The refund goes to whoever bought it" in await refund_dialog(ada)
         assert "is being refunded" not in text, "that was not money of this registration"
-        assert "The refund is on its way." in await ada.send(refund_form | {"key": strong_key()}, page)
+        assert "The refund is on its way." in await ada.send(
+            refund_form | {"key": new_idempotency_key()}, page
+        )
         assert provider.page_of(response.json()["id"]).refunded_minor == 1000
 
 
 async def test_jointly_paid_date_is_not_mistaken_for_transferred_ticket():
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -242,7 +246,7 @@ async def test_jointly_paid_date_is_not_mistaken_for_transferred_ticket():
         provider.pay((await start_online_payment(platform, links[0]))["id"])
         await platform.public.get(f"/r/{links[0]}/paid")
         last = await registration_of(platform, links[1])
-        member = await browser()
+        member = await sign_in()
         await member.open(f"/console/events/{last['event']}/people/{last['id']}")
         text = await refund_dialog(member)
         assert "It goes to the card or account that paid" in text
@@ -251,8 +255,8 @@ async def test_jointly_paid_date_is_not_mistaken_for_transferred_ticket():
 async def test_dispute_and_failed_refund_stay_on_overview_until_handled():
     """The provider may also report its fee late."""
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -261,7 +265,7 @@ async def test_dispute_and_failed_refund_stay_on_overview_until_handled():
         response = await platform.public.post(
             f"/v1/registrations/{order['link']}/online-payments",
             json={},
-            headers={"idempotency-key": strong_key()},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         payment = response.json()["id"]
         provider.pay(payment)
@@ -270,7 +274,7 @@ async def test_dispute_and_failed_refund_stay_on_overview_until_handled():
         path = f"/v1/registrations/{order['registration']['id']}/refunds"
         refund = (await platform.organizer.post(path, json=body)).json()["refunds"][0]["id"]
         owner, overview, payments_path = (
-            await browser(),
+            await sign_in(),
             f"/console/events/{event}",
             f"/console/events/{event}/payments",
         )
@@ -293,8 +297,8 @@ async def test_dispute_and_failed_refund_stay_on_overview_until_handled():
 
 async def test_charged_back_payment_is_not_refunded_until_dispute_is_won():
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -330,7 +334,7 @@ async def test_charged_back_payment_is_not_refunded_until_dispute_is_won():
         await eventually(is_offset)
         assert "€25 charged back" in await read(platform, f"/r/{link}")
         assert (await refunds(), page.refunded_minor) == ([], 0)
-        text = await (await browser()).open(f"/console/events/{event}/people/{registration}")
+        text = await (await sign_in()).open(f"/console/events/{event}/people/{registration}")
         assert "refund nothing" in text and "Send the money, then" not in text
         await set_chargeback(0)
         await wait_for_refund(provider, payment, 1250)
@@ -338,13 +342,13 @@ async def test_charged_back_payment_is_not_refunded_until_dispute_is_won():
 
 async def test_refund_confirmation_excludes_chargebacks_and_failed_refunds():
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
         event = await platform.open_event(payment={"online": {}}, pools=[{"key": "main", "capacity": 9}])
-        path, owner = f"/v1/events/{event}", await browser()
+        path, owner = f"/v1/events/{event}", await sign_in()
         (_, _, good), (_, _, disputed), (cy, _, closed) = [
             await buy_online(platform, provider, event, name) for name in ("Ada", "Bo", "Cy")
         ]
@@ -371,7 +375,7 @@ async def test_refund_confirmation_excludes_chargebacks_and_failed_refunds():
         assert "In total, €4.50 is refunded" in text and "Another €2.50 is not sent" in text
         await owner.open(f"/console/events/{event}")
         confirmation = await owner.client.post(
-            f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"}
+            f"/console/events/{event}", data=owner.hidden_fields() | {"action": "cancel"}
         )
         assert "€45 (orders: 2)" in confirmation.text and "Another €30 is not sent" in confirmation.text
         await platform.organizer.post(f"{path}/cancel")
@@ -401,17 +405,17 @@ async def test_refund_confirmation_excludes_chargebacks_and_failed_refunds():
     ],
 )
 def test_refund_failure_codes_are_translated_into_plain_text(detail, expected):
-    assert why_failed(detail, "en") == expected
+    assert describe_refund_failure(detail, "en") == expected
 
 
 async def test_payment_after_cancellation_is_undecided_until_refund_is_granted():
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**TERMS)
         ada = await order_by_transfer(platform, event, "Ada")
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/cancel")
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500})
-        owner, pages = await browser(), (f"people/{ada['id']}", "people?payment=refund_owed")
+        owner, pages = await sign_in(), (f"people/{ada['id']}", "people?payment=refund_owed")
         for is_decided in (False, True):
             text = await owner.open(f"/console/events/{event}/payments")
             assert ("€25 to refund" in text, "€25 undecided" in text) == (is_decided, not is_decided)
@@ -429,9 +433,9 @@ async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rul
     async with running_console(payment_providers={"stripe": provider}, rules_version=rules) as (
         platform,
         _,
-        browser,
+        sign_in,
     ):
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -445,7 +449,7 @@ async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rul
         await fail_first_refund(platform, provider, event, payment)
         holder = (await platform.public.get(f"/r/{platform.signer.link(registration, 2)}?lang=en")).text
         assert ("Order cancelled" in holder, "your card" in holder, sums(holder)) == (True, False, {})
-        owner, payments_path = await browser(), f"/console/events/{event}/payments"
+        owner, payments_path = await sign_in(), f"/console/events/{event}/payments"
         page, payer_note = (
             f"/console/events/{event}/people/{registration}",
             "belongs to Ada (ada@example.org)",
@@ -470,8 +474,8 @@ async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rul
 
 async def test_amount_due_after_partial_refund_can_be_waived():
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -479,29 +483,31 @@ async def test_amount_due_after_partial_refund_can_be_waived():
         order = (await platform.register(event, person("Ada"))).json()
         registration, link = order["registration"]["id"], order["link"]
         response = await platform.public.post(
-            f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{link}/online-payments",
+            json={},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         provider.pay(response.json()["id"])
         await platform.public.get(f"/r/{link}/paid")
-        ada, page = await browser(), f"/console/events/{event}/people/{registration}"
+        ada, page = await sign_in(), f"/console/events/{event}/people/{registration}"
         assert 'value="enough"' not in await ada.open(page)
         refund = {"payment": response.json()["id"], "amount_minor": 500}
         path = f"/v1/registrations/{registration}"
         await platform.organizer.post(
-            f"{path}/refunds", json=refund, headers={"idempotency-key": strong_key()}
+            f"{path}/refunds", json=refund, headers={"idempotency-key": new_idempotency_key()}
         )
         assert 'value="enough"' in await ada.open(page)
-        await ada.send({"action": "enough", "key": strong_key()}, page)
+        await ada.send({"action": "enough", "key": new_idempotency_key()}, page)
         assert (await platform.organizer.get(path)).json()["registration"]["payment"]["due_minor"] == 0
 
 
 async def test_refunds_are_paid_with_bank_transfer_file():
-    async with running_console() as (platform, _, browser):
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo")
-        await office.refund(ada, bo)
-        owner, page = await browser(), f"/console/events/{office.event}/payments/refunds"
-        assert page in await owner.open(f"/console/events/{office.event}/payments")
+    async with running_console() as (platform, _, sign_in):
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo")
+        await refund_client.refund(ada, bo)
+        owner, page = await sign_in(), f"/console/events/{refund_client.event}/payments/refunds"
+        assert page in await owner.open(f"/console/events/{refund_client.event}/payments")
         assert "no account yet" in await owner.open(page)
         await owner.send({"action": "ask"}, page)
         assert owner.confirmation.startswith("Ask people for their bank account? 1 person gets an e-mail.")
@@ -516,29 +522,29 @@ async def test_refunds_are_paid_with_bank_transfer_file():
         assert owner.confirmation.startswith(
             "Has the bank received the file for €25? 1 person gets an e-mail."
         )
-        assert (await office.due(ada), await office.due(bo)) == (0, -2500)
-        bob = await browser(Role.VIEWER)
+        assert (await refund_client.due(ada), await refund_client.due(bo)) == (0, -2500)
+        bob = await sign_in(Role.VIEWER)
         assert 'name="action"' not in await bob.open(page)
 
 
 async def test_the_sums_and_the_list_of_payments_agree():
     """Revenue is money received minus refunds, on the payments page and on the overview."""
-    async with running_console() as (platform, _, browser):
-        desk = EventPaymentsClient(platform, await platform.open_event(**TERMS))
-        ada = await order_by_transfer(platform, desk.event, "Ada")
+    async with running_console() as (platform, _, sign_in):
+        payments = EventPaymentsClient(platform, await platform.open_event(**TERMS))
+        ada = await order_by_transfer(platform, payments.event, "Ada")
         for amount_minor in (5100, -2550):
             body = {"amount_minor": amount_minor}
             paid = await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
             assert paid.status_code == 200
-        owner = await browser()
-        text = await owner.open(f"/console/events/{desk.event}/payments")
+        owner = await sign_in()
+        text = await owner.open(f"/console/events/{payments.event}/payments")
         assert (figures(text)["Received"], figures(text)["Refunded"]) == ("€51", "€25.50")
         assert "recorded by hand" in text
         assert re.findall(r'<td class="at-end number">([^<]+)<', text) == ["\N{MINUS SIGN}€25.50", "€51.00"]
         assert re.search(
-            r"Revenue</dt>\s*<dd>\s*<strong>€25.50<", await owner.open(f"/console/events/{desk.event}")
+            r"Revenue</dt>\s*<dd>\s*<strong>€25.50<", await owner.open(f"/console/events/{payments.event}")
         )
-        text = await owner.open(f"/console/events/{desk.event}/people/{ada['id']}")
+        text = await owner.open(f"/console/events/{payments.event}/people/{ada['id']}")
         assert re.findall(r'<span class="number">([^<]+)<', text)[-5:-2] == [
             "€25.00",
             "€51.00",
@@ -547,20 +553,20 @@ async def test_the_sums_and_the_list_of_payments_agree():
 
 
 async def test_refund_due_is_shown_once_for_several_payments():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**TERMS)
         ada = await order_by_transfer(platform, event, "Ada")
         for _ in range(2):
             await platform.organizer.post(
                 f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 2500}
             )
-        text = await (await browser()).open(f"/console/events/{event}/payments")
+        text = await (await sign_in()).open(f"/console/events/{event}/payments")
         assert text.count("€25 to refund") == 1
 
 
 async def test_cash_refund_does_not_link_to_bank_transfer_file():
-    async with running_console() as (platform, _, browser):
-        event, owner = await platform.open_event(payment={"at_door": True}), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await platform.open_event(payment={"at_door": True}), await sign_in()
         assert "No payments to show." in await owner.open(f"/console/events/{event}/payments")
         ada = (await platform.register(event, person())).json()["registration"]
         path = f"/v1/registrations/{ada['id']}"
@@ -571,8 +577,8 @@ async def test_cash_refund_does_not_link_to_bank_transfer_file():
 
 async def test_organizer_grants_undecided_refund_and_it_is_paid_online():
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -585,7 +591,7 @@ async def test_organizer_grants_undecided_refund_and_it_is_paid_online():
         page = (await platform.public.get(f"/r/{link}")).text
         assert sums(page) == {"Paid": "€25.00", "Not decided yet": "€25.00"}
 
-        owner = await browser()
+        owner = await sign_in()
         text = await owner.open(f"/console/events/{event}/people/{buyer}")
         assert "Send the money, then" not in text
         assert "Keep as fee" in text
@@ -602,17 +608,19 @@ async def test_organizer_grants_undecided_refund_and_it_is_paid_online():
 
 async def test_provider_refusal_is_shown_to_buyer_and_organizer(monkeypatch):
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"}
         )
         event = await platform.open_event(payment={"online": {}})
         _, link = await create_held_order(platform, event)
         monkeypatch.setattr(provider, "open", _refused)
-        paid = await platform.public.post(f"/r/{link}/pay", data={"key": strong_key()}, follow_redirects=True)
+        paid = await platform.public.post(
+            f"/r/{link}/pay", data={"key": new_idempotency_key()}, follow_redirects=True
+        )
         assert "The payment page couldn’t be opened." in paid.text
-        owner, page = await browser(), f"/console/events/{event}"
+        owner, page = await sign_in(), f"/console/events/{event}"
         text = await owner.open(page)
         assert "Your payment provider refused the last online payment." in text
         assert "nobody pays real money, but the tickets are valid" in text
@@ -628,8 +636,8 @@ async def _refused(*_):
 
 async def test_invalid_refund_amount_is_refused_before_confirmation():
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -638,7 +646,7 @@ async def test_invalid_refund_amount_is_refused_before_confirmation():
         payment = (await start_online_payment(platform, link))["id"]
         provider.pay(payment)
         await platform.public.get(f"/r/{link}/paid")
-        owner = await browser()
+        owner = await sign_in()
         await owner.open(f"/console/events/{event}/people/{buyer}")
         for amount in ("100.00", "some", "0", "-3"):
             text = await owner.send({"action": "give_back", "payment": payment, "amount": amount})
@@ -650,7 +658,7 @@ async def test_invalid_refund_amount_is_refused_before_confirmation():
 async def test_buyer_of_cancelled_event_sees_refund_as_undecided_until_granted():
     provider = SimulatedProvider()
     async with running_console(payment_providers={"stripe": provider}) as (platform, _, _):
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -666,10 +674,10 @@ async def test_buyer_of_cancelled_event_sees_refund_as_undecided_until_granted()
 
 
 async def test_partial_refund_for_cancelled_event_warns_that_rest_is_kept():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**TERMS)
         ada = (await platform.register(event, person("Ada") | {"payment": "transfer"})).json()
-        registration, owner = ada["registration"]["id"], await browser()
+        registration, owner = ada["registration"]["id"], await sign_in()
         person_path = f"/console/events/{event}/people/{registration}"
         await platform.organizer.post(
             f"/v1/registrations/{registration}/payments", json={"amount_minor": 1000}
@@ -686,10 +694,10 @@ async def test_partial_refund_for_cancelled_event_warns_that_rest_is_kept():
 
 
 async def test_nobody_owes_anything_for_a_cancelled_event():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"at_door": True})
         ada = (await platform.register(event, person("Ada") | {"payment": "at_door"})).json()
-        event_path, owner = f"/console/events/{event}", await browser()
+        event_path, owner = f"/console/events/{event}", await sign_in()
         person_path = f"{event_path}/people/{ada['registration']['id']}"
 
         async def debt_indicators():
@@ -723,12 +731,12 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
 
 
 async def test_ending_test_mode_lists_events_with_only_online_payment():
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(title="Ball", payment={"online": {}})
         await platform.open_event(title="Fair", payment={"online": {}, "at_door": True})
-        owner, page = await browser(), "/console/payment-account"
+        owner, page = await sign_in(), "/console/payment-account"
         await owner.open(page)
         await owner.send({"action": "remove"}, page)
         assert "only online payments: Ball. Their sales stop until" in owner.confirmation
@@ -740,8 +748,8 @@ async def test_ending_test_mode_lists_events_with_only_online_payment():
 async def test_refund_promised_after_venue_change_cannot_be_kept():
     """Such refunds are automatic, and cancelling the moved event refunds everything."""
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -754,13 +762,13 @@ async def test_refund_promised_after_venue_change_cannot_be_kept():
         await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
         ada = orders[0][0]
         await platform.organizer.post(f"/v1/registrations/{ada}/cancel")
-        owner = await browser()
+        owner = await sign_in()
         text = await owner.open(f"/console/events/{event}/people/{ada}")
         assert "Keep as fee" not in text
         await wait_for_recorded_refund(platform, provider, payments[0], 2500)
         await owner.open(f"/console/events/{event}")
         confirmation = await owner.client.post(
-            f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"}
+            f"/console/events/{event}", data=owner.hidden_fields() | {"action": "cancel"}
         )
         assert "Everybody is refunded: €25" in confirmation.text
         assert "Those who bought before the event was moved" in confirmation.text, (
@@ -775,15 +783,15 @@ async def test_refund_promised_after_venue_change_cannot_be_kept():
 
 
 async def test_payments_before_and_after_event_cancellation_count_as_refundable():
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"transfer": BANK})
         order = (await platform.register(event, person("Ada"))).json()
         path = f"/v1/registrations/{order['registration']['id']}/payments"
         await platform.organizer.post(path, json={"amount_minor": 1000})
         await platform.organizer.post(f"/v1/events/{event}/cancel")
         await platform.organizer.post(path, json={"amount_minor": 1500})
-        owner = await browser()
+        owner = await sign_in()
 
         async def is_counted():
             text = await owner.open(f"/console/events/{event}/payments")

@@ -11,7 +11,7 @@ async def upload_statement(browser, event, name, content, action):
     """Upload a bank statement and return the resulting page."""
     path = f"/console/events/{event}/payments/files"
     await browser.open(path)
-    fields = {"csrf": browser.hidden()["csrf"], "kind": "payments", "action": action}
+    fields = {"csrf": browser.hidden_fields()["csrf"], "kind": "payments", "action": action}
     browser.page = await browser.client.post(
         path, data=fields, files={"file": (name, content)}, follow_redirects=True
     )
@@ -19,10 +19,10 @@ async def upload_statement(browser, event, name, content, action):
 
 
 async def test_unknown_columns_are_mapped_then_previewed_and_recorded():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**TERMS)
         ada = (await platform.register(event, person("Ada", payment="transfer"))).json()["registration"]
-        eve = await browser()
+        eve = await sign_in()
         text = await upload_statement(
             eve, event, "x.csv", UNKNOWN.format(ada["payment"]["reference"]), "check"
         )
@@ -39,8 +39,8 @@ async def test_unknown_columns_are_mapped_then_previewed_and_recorded():
 
 
 async def test_ambiguous_amount_asks_for_decimal_separator():
-    async with running_console() as (platform, _, browser):
-        event, eve = await platform.open_event(**TERMS), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, eve = await platform.open_event(**TERMS), await sign_in()
         await upload_statement(eve, event, "x.csv", "Datum;Zweck;Betrag\n04.05.2026;x;1.250\n", "check")
         text = await eve.send(
             {"column.A": "day", "column.B": "text", "column.C": "amount", "action": "check"}

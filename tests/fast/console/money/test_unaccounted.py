@@ -13,8 +13,8 @@ from veltrix.ports.payment_provider import ProviderPaymentState
 
 async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled():
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -35,7 +35,7 @@ async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled()
             items = (await platform.organizer.get("/v1/unaccounted-payments")).json()["items"]
             return {item["provider_id"]: item["id"] for item in items} if len(items) == 3 else None
 
-        payments, owner, path = await eventually(ids), await browser(), "/console/finances/unaccounted"
+        payments, owner, path = await eventually(ids), await sign_in(), "/console/finances/unaccounted"
         assert "3 online payments or refunds are" in await owner.open(f"/console/events/{event}")
         assert "3 online payments or refunds are unaccounted for" in await owner.open("/console/finances")
         assert "cleo@example.org" in await owner.open(path)

@@ -12,21 +12,25 @@ from veltrix.ports.members import Role
 
 async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
     """The mail warning disappears afterwards, and no page shows the password."""
-    async with mail_account_harness(tmp_path) as office:
-        platform, owner, manager = office.platform, await office.sign_in(), await office.sign_in(Role.MANAGER)
+    async with mail_account_harness(tmp_path) as harness:
+        platform, owner, manager = (
+            harness.platform,
+            await harness.sign_in(),
+            await harness.sign_in(Role.MANAGER),
+        )
         await platform.register(await platform.open_event(), person())
-        await until(office.files)
+        await until(harness.files)
         assert "Mail doesn’t work." in await owner.open("/console/team")
         assert "Only an owner" in await manager.open("/console/mail-account")
         await owner.open("/console/mail-account")
-        fields = {name: str(value) for name, value in office.account.items()}
+        fields = {name: str(value) for name, value in harness.account.items()}
         text = await owner.send(fields | {"password": "not-this"})
         assert ("refused the user name or password" in text, "not-this" in text) == (True, False)
         text = await owner.send(fields)
         assert "A test was sent to owner@example.org" in text
         assert "1 person is waiting for their tickets (all events)." in text
         assert "on their way" in await owner.send({}, "/console/mail-account/catch-up")
-        await until(lambda: len(office.sent()) == 2)
+        await until(lambda: len(harness.sent()) == 2)
         assert "Mail doesn’t work." not in await owner.open("/console/team")
         form = await owner.open("/console/mail-account?edit=1")
         assert fields["password"] not in form.replace("client secret", "")
@@ -37,8 +41,8 @@ async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
 
 async def test_seller_details_and_legal_texts_are_saved_in_one_dialog():
     """Texts can be typed or linked, invalid input is preserved, and saving returns to the event."""
-    async with running_console() as (platform, _, browser):
-        ada, event = await browser(), f"/console/events/{await platform.open_event()}"
+    async with running_console() as (platform, _, sign_in):
+        ada, event = await sign_in(), f"/console/events/{await platform.open_event()}"
         path = f"/console/legal?back={event}"
         assert 'value="owner@example.org"' in await ada.open(path)
         fields = {"name": "Pottery", "address": "Quay 1, Hamburg", "contact": "a@example.org"}

@@ -15,8 +15,8 @@ async def test_pages_follow_the_region_and_the_offered_languages():
 
     Saving the branding without region and languages keeps both.
     """
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         assert "English, Deutsch, Français" in await member.open("/console/branding")
         await member.open(DIALOG)
         assert 'value="US" selected' in await member.send({"region": "US"})

@@ -5,19 +5,21 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.imports.files import send
 from tests.support.messaging.accounts import mail_account_harness, until
-from tests.support.platform import person, quick
+from tests.support.platform import fast_settings, person
 
 
 async def test_no_dialog_promises_a_mail_while_mail_is_not_set_up():
-    async with running_console(quick(mail_leaves=False)) as (platform, _, browser):
-        event, member = await platform.open_event(), await browser()
+    async with running_console(fast_settings(mail_leaves=False)) as (platform, _, sign_in):
+        event, member = await platform.open_event(), await sign_in()
         base = f"/console/events/{event}"
         pages = [await member.open(f"{base}/add")]
         added = await member.send({"name": "Ada", "email": "ada@example.org", "category": "std"})
         assert "get an e-mail" not in added
         order = member.page.url.path
         pages.append(await member.open(f"{order}?open=edit"))
-        pages.append((await member.client.post(order, data=member.hidden() | {"action": "cancel"})).text)
+        pages.append(
+            (await member.client.post(order, data=member.hidden_fields() | {"action": "cancel"})).text
+        )
         await member.open(f"{base}/actions")
         pages.append(await member.send({"action": "cancel"}))
         for page in pages:
@@ -27,10 +29,10 @@ async def test_no_dialog_promises_a_mail_while_mail_is_not_set_up():
 
 async def test_sending_missed_tickets_needs_confirmation_and_skips_silent_imports(tmp_path):
     """A person who was imported without mail is not waiting for a ticket, even after missing a message."""
-    async with mail_account_harness(tmp_path) as office:
-        platform, event = office.platform, await office.platform.open_event()
+    async with mail_account_harness(tmp_path) as harness:
+        platform, event = harness.platform, await harness.platform.open_event()
         await platform.register(event, person("Ada"))
-        await until(office.files)
+        await until(harness.files)
         rows, _ = await send(
             platform, event, "name,email,categories\nIna,ina@example.org,std\n", query="?mail=false"
         )
@@ -44,20 +46,20 @@ async def test_sending_missed_tickets_needs_confirmation_and_skips_silent_import
             ] == 2
 
         await until(is_written)
-        await office.save()
-        assert await office.status() == {"state": "working", "waiting": 1}
-        owner = await office.sign_in()
+        await harness.save()
+        assert await harness.status() == {"state": "working", "waiting": 1}
+        owner = await harness.sign_in()
         await owner.open("/console/mail-account")
         await owner.send({}, "/console/mail-account/catch-up")
         assert "1 person gets an e-mail." in owner.confirmation
-        await until(office.sent)
-        assert [mail[1] for mail in office.server.accepted] == [["ada@example.org"]]
+        await until(harness.sent)
+        assert [mail[1] for mail in harness.server.accepted] == [["ada@example.org"]]
 
 
 @pytest.mark.parametrize("mail_leaves", [True, False])
 async def test_venue_change_confirmation_describes_mail_only_if_mail_works(mail_leaves):
-    async with running_console(quick(mail_leaves=mail_leaves)) as (platform, _, browser):
-        event, member = await platform.open_event(), await browser()
+    async with running_console(fast_settings(mail_leaves=mail_leaves)) as (platform, _, sign_in):
+        event, member = await platform.open_event(), await sign_in()
         await platform.register(event, person("Ada"))
         await member.open(f"/console/events/{event}/settings/venue")
         await member.send({"venue": "Old Boathouse"})

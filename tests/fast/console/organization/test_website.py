@@ -11,12 +11,12 @@ from veltrix.domain import limits
 
 async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
     """Unchanged fields are kept, and invalid input is shown with an error at its field."""
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(), await sign_in()
 
         async def send(path, files=None, **fields):
             await ada.open(path if "events" in path else f"{path}/look")
-            data = {"csrf": ada.hidden()["csrf"], "colour": "#3b3fb6"} | fields
+            data = {"csrf": ada.hidden_fields()["csrf"], "colour": "#3b3fb6"} | fields
             no_file = {"logo": ("", b"", "application/octet-stream")}
             ada.page = await ada.client.post(path, data=data, files=files or no_file, follow_redirects=True)
             return ada.page.text
@@ -42,11 +42,11 @@ async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
 
 
 async def test_embedding_sites_and_unlisted_events_are_saved():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event, other = await platform.open_event(title="One"), await platform.open_event(title="Two")
         deleted_event = "evt_" + "0" * 32
         await platform.organizer.put("/v1/website", json={"unlisted": [deleted_event]})
-        ada = await browser()
+        ada = await sign_in()
         assert f"/console/website/code/{other}" in await ada.open("/console/website")
         text = await ada.open(f"/console/website/code/{event}")
         assert f"embed.js&#34; data-event=&#34;{event}&#34; async" in text
@@ -66,8 +66,8 @@ async def test_embedding_sites_and_unlisted_events_are_saved():
 
 
 async def test_mail_template_is_previewed_tested_saved_and_deleted():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         await ada.open("/console/templates?kind=reminder&locale=en")
         assert ada.page.url.path == "/console/templates/reminder/en"
         assert "Sample event" in ada.page.text, "the standard text"
@@ -92,8 +92,8 @@ async def test_mail_template_is_previewed_tested_saved_and_deleted():
 
 async def test_suppressed_address_is_added_found_and_removed():
     """Only the complete address finds the entry, because the address itself is not stored."""
-    async with running_console() as (_, _, browser):
-        ada = await browser()
+    async with running_console() as (_, _, sign_in):
+        ada = await sign_in()
         await ada.open("/console/suppressions/new")
         await ada.send({"email": "nobody"}, "/console/suppressions")
         assert (ada.page.status_code, 'aria-invalid="true"' in ada.page.text) == (422, True)
@@ -105,8 +105,8 @@ async def test_suppressed_address_is_added_found_and_removed():
 
 
 async def test_webhook_is_created_pinged_rotated_disabled_and_deleted():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         await ada.open("/console/webhooks/new")
         await ada.send({"url": "https://127.0.0.1/x"}, "/console/webhooks")
         assert (ada.page.status_code, 'aria-invalid="true"' in ada.page.text) == (422, True)
@@ -130,8 +130,8 @@ async def test_webhook_is_created_pinged_rotated_disabled_and_deleted():
 
 async def test_a_new_event_is_continued_on_another_device():
     """The draft keeps all input, and is deleted when the event is created."""
-    async with running_console() as (platform, _, browser):
-        phone, desktop = await browser(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        phone, desktop = await sign_in(), await sign_in()
         await phone.open("/console/events/new")
         typed = {"title": "Summer party", "begins": "2031-06-10T10:00", "price": "12,50", "at_door": "1"}
         await phone.send(typed, "/console/drafts")
@@ -147,8 +147,8 @@ async def test_a_new_event_is_continued_on_another_device():
 
 async def test_a_file_that_is_too_large_is_refused_at_its_field(monkeypatch):
     monkeypatch.setattr(limits, "IMAGE_MAX_BYTES", 2**20)
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(), await sign_in()
         for path in ("/console/branding", f"/console/events/{event}/picture"):
             page = await ada.client.post(path, files={"file": ("photo.jpg", bytes(2**21))})
             assert re.search(r'type="file"[^>]*aria-invalid="true"', page.text)

@@ -8,7 +8,7 @@ import asyncio
 import pytest
 
 from tests.support.console.browsing import running_console
-from tests.support.messaging.office import message_harness
+from tests.support.messaging.harness import message_harness
 from tests.support.notification.mails import parse_mail
 from tests.support.platform import person, running_platform
 
@@ -36,8 +36,8 @@ async def add_person(platform, member, event, fields):
 )
 async def test_an_added_person_has_no_deadline(fields, due_minor, expected):
     """The default is to pay later. Orders that are free or paid elsewhere show no zero amounts."""
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**PAID), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**PAID), await sign_in()
         assert 'value="pay_later" checked' in await member.open(f"/console/events/{event}/add")
         registration = await add_person(platform, member, event, fields)
         assert (registration["status"], registration["payment"]["due_minor"]) == ("confirmed", due_minor)
@@ -48,19 +48,21 @@ async def test_an_added_person_has_no_deadline(fields, due_minor, expected):
 @pytest.mark.parametrize("arrangement", ["paid_elsewhere", "free"])
 async def test_cancelling_mentions_money_paid_elsewhere(arrangement):
     """Veltrix cannot refund such money."""
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**PAID), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**PAID), await sign_in()
         await member.open(f"/console/events/{event}/add")
         await add_person(platform, member, event, {"arrangement": arrangement})
-        question = await member.client.post(member.page.url.path, data=member.hidden() | {"action": "cancel"})
+        question = await member.client.post(
+            member.page.url.path, data=member.hidden_fields() | {"action": "cancel"}
+        )
         assert ("outside Veltrix" in question.text) == (arrangement == "paid_elsewhere")
 
 
 async def test_an_order_with_an_amount_due_is_not_called_free():
     """A change to a dearer ticket costs the difference."""
     categories = [*PAID["categories"], {"key": "vip", "price": {"amount_minor": 7000, "currency": "EUR"}}]
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**PAID | {"categories": categories}), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**PAID | {"categories": categories}), await sign_in()
         await member.open(f"/console/events/{event}/add")
         registration = await add_person(platform, member, event, {"arrangement": "free"})
         body = {"seat": registration["seats"][0]["number"], "category": "vip"}
@@ -80,8 +82,8 @@ async def test_only_organizers_make_an_arrangement():
 
 
 async def test_arrangements_are_unavailable_under_rules_version_10():
-    async with running_console(rules_version=10) as (platform, _, browser):
-        event, member = await platform.open_event(**PAID), await browser()
+    async with running_console(rules_version=10) as (platform, _, sign_in):
+        event, member = await platform.open_event(**PAID), await sign_in()
         path = f"/v1/events/{event}/registrations"
         refused = await platform.organizer.post(path, json=person(arrangement="free"))
         assert "until the upgrade" in refused.json()["errors"][0]["fault"]
@@ -89,31 +91,31 @@ async def test_arrangements_are_unavailable_under_rules_version_10():
         assert (await add_person(platform, member, event, {}))["status"] == "held"
 
 
-async def mails_after_adding(office, **fields):
-    response = await office.platform.organizer.post(
-        f"/v1/events/{office.event}/registrations", json=person(**fields)
+async def mails_after_adding(harness, **fields):
+    response = await harness.platform.organizer.post(
+        f"/v1/events/{harness.event}/registrations", json=person(**fields)
     )
     assert response.status_code == 201, response.text
-    await office.until(office.notification.settled)
-    return response.json(), [parse_mail(mail.content) for mail in office.mailbox.sent.values()]
+    await harness.until(harness.notification.settled)
+    return response.json(), [parse_mail(mail.content) for mail in harness.mailbox.sent.values()]
 
 
 async def test_a_guest_who_has_paid_gets_one_mail_that_asks_for_nothing():
-    async with message_harness(**PAID) as office:
-        order, (mail,) = await mails_after_adding(office, paid=True)
+    async with message_harness(**PAID) as harness:
+        order, (mail,) = await mails_after_adding(harness, paid=True)
         payment = order["registration"]["payment"]
         assert (payment["paid_minor"], payment["due_minor"]) == (5000, 0)
         assert "Paid" in mail.text and "IBAN" not in mail.text
         entries = [
-            entry for fact in await office.platform.ledger.facts(0, 0, 99) for entry in fact.fact.entries
+            entry for fact in await harness.platform.ledger.facts(0, 0, 99) for entry in fact.fact.entries
         ]
         assert [(entry.kind, entry.amount_minor) for entry in entries] == [("payment", 5000)]
 
 
 async def test_a_guest_who_pays_later_online_gets_a_link_to_pay():
-    async with message_harness(**PAID | {"payment": {"online": {}}}) as office:
-        await office.platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        order, (mail,) = await mails_after_adding(office, arrangement="pay_later")
+    async with message_harness(**PAID | {"payment": {"online": {}}}) as harness:
+        await harness.platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
+        order, (mail,) = await mails_after_adding(harness, arrangement="pay_later")
         assert (order["registration"]["status"], order["registration"]["hold_deadline"]) == (
             "confirmed",
             None,
@@ -123,8 +125,8 @@ async def test_a_guest_who_pays_later_online_gets_a_link_to_pay():
 
 async def test_a_guest_can_be_added_without_a_mail():
     """The console sends `mail: false` if the box is not ticked."""
-    async with message_harness(**PAID) as office:
-        _, mails = await mails_after_adding(office, paid=True, mail=False)
+    async with message_harness(**PAID) as harness:
+        _, mails = await mails_after_adding(harness, paid=True, mail=False)
         assert mails == []
 
 
@@ -147,8 +149,8 @@ async def test_money_is_recorded_only_by_organizers_and_only_for_a_seat():
 
 async def test_a_guest_who_has_paid_another_price_owes_nothing():
     """The entered amount becomes the ticket's price, but only with the arrangement "paid"."""
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**PAID), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**PAID), await sign_in()
         for arrangement, sums in ("paid", (3750, 3750)), ("pay_later", (5000, 0)):
             assert 'name="price"' in await member.open(f"/console/events/{event}/add")
             fields = {"arrangement": arrangement, "price": "37.50", "email": f"{arrangement}@example.org"}
@@ -167,10 +169,10 @@ async def create_course_with_first_day_cancelled(platform, categories):
 
 async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_has_fallen():
     """Another day is cancelled while the dialog is open."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event, member = (
             await create_course_with_first_day_cancelled(platform, PAID["categories"]),
-            await browser(),
+            await sign_in(),
         )
         page = await member.open(f"/console/events/{event}/add")
         assert "Records €37.50 as received" in page
@@ -182,9 +184,9 @@ async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_
 
 
 async def test_the_dialogs_show_todays_price_and_no_ticket_for_a_cancelled_day():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         categories = [*PAID["categories"], {"key": "opening", "days": ["day-1"]}]
-        event, member = await create_course_with_first_day_cancelled(platform, categories), await browser()
+        event, member = await create_course_with_first_day_cancelled(platform, categories), await sign_in()
         assert 'value="opening"' not in await member.open(f"/console/events/{event}/add")
         order = await add_person(platform, member, event, {})
         dialog = await member.open(f"/console/events/{event}/people/{order['id']}?open=seats")

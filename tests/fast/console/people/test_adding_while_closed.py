@@ -1,15 +1,15 @@
 """Adding people to an event whose sale is closed or paused."""
 
 from tests.support.console.browsing import running_console
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 
 
 async def test_only_console_adds_person_while_sale_is_closed():
     """An ordinary API request is refused even with an organizer's key, and the public cannot use
     `while_closed`.
     """
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event()
         assert (await platform.organizer.post(f"/v1/events/{event}/close")).is_success
         path = f"/v1/events/{event}/registrations"
@@ -18,10 +18,10 @@ async def test_only_console_adds_person_while_sale_is_closed():
             await platform.register(event, person("Cy") | {"while_closed": True}),
         ):
             assert refused.json()["type"].endswith(":not_open")
-        owner = await browser()
+        owner = await sign_in()
         await owner.open(page := f"/console/events/{event}/add")
         await owner.send(
-            {"name": "Di", "email": "di@example.org", "category": "std", "key": strong_key()}, page
+            {"name": "Di", "email": "di@example.org", "category": "std", "key": new_idempotency_key()}, page
         )
         listed = (await platform.organizer.get(path)).json()["items"]
         assert [order["contact"]["name"] for order in listed] == ["Di"]

@@ -73,8 +73,8 @@ async def test_a_full_event_with_a_waitlist_still_takes_applications():
 
 async def test_the_organizer_reads_answers_and_approves():
     """An application that changed after the page was loaded is not approved."""
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**APPROVAL), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**APPROVAL), await sign_in()
         (ada,) = await submit_applications(platform, event, "Ada")
         assert "1 application to answer" in await member.open(f"/console/events/{event}")
         assert "Ada likes boats" in await member.open(f"/console/events/{event}/guests")
@@ -93,8 +93,8 @@ async def test_the_organizer_reads_answers_and_approves():
 )
 async def test_the_page_says_beforehand_that_no_seat_is_left(waitlist, expected):
     """Without a waitlist, the page offers no approval."""
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**APPROVAL, waitlist=waitlist), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**APPROVAL, waitlist=waitlist), await sign_in()
         await submit_applications(platform, event, "Ada")
         await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
         page = await member.open(f"/console/events/{event}/guests")
@@ -103,8 +103,8 @@ async def test_the_page_says_beforehand_that_no_seat_is_left(waitlist, expected)
 
 
 async def test_decline_note_is_shown_to_applicant_exported_and_erased():
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**APPROVAL), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**APPROVAL), await sign_in()
         (ada,) = await submit_applications(platform, event, "Ada")
         registration_id = ada["registration"]["id"]
         assert "needs your answer" in await member.open(f"/console/events/{event}/people/{registration_id}")
@@ -124,8 +124,8 @@ async def test_decline_note_is_shown_to_applicant_exported_and_erased():
 
 async def test_approving_all_fills_seats_and_waitlist_in_order():
     """Applications that do not fit stay open, and are then declined with a shared note."""
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(needs_approval=True, **MOTIVATION_FORM), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(needs_approval=True, **MOTIVATION_FORM), await sign_in()
         *_, last = await submit_applications(platform, event, *"ABCDEF")
         await member.open(f"/console/events/{event}/guests")
         preview = await member.send({"action": "approve"})
@@ -159,8 +159,8 @@ async def test_applicants_do_not_count_towards_ticket_or_payment_totals():
 
 
 async def test_approval_can_be_enabled_per_event_and_per_ticket_type():
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**TERMS), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**TERMS), await sign_in()
         await member.open(f"/console/events/{event}/tickets?edit=t-vip")
         await member.send({"t1.approval": "1"})
         await member.open(f"/console/events/{event}/settings/approval")
@@ -217,8 +217,8 @@ async def test_approved_applicant_cannot_change_names_or_address():
 
 
 async def test_pages_show_approved_withdrawn_and_unanswered_applications():
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**APPROVAL), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**APPROVAL), await sign_in()
         ada, bob, _ = await submit_applications(platform, event, "Ada", "Bob", "Cy")
         await platform.organizer.post(f"/v1/registrations/{ada['registration']['id']}/approve", json={})
         await platform.public.post(f"/v1/registrations/{bob['link']}/cancel")
@@ -241,8 +241,8 @@ async def test_an_application_form_offers_an_invoice_without_a_payment_heading()
 
 async def test_the_tickets_of_a_series_offer_no_approval():
     """The API refuses approval in a series."""
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(), await sign_in()
         path = f"/console/events/{event}/tickets?edit=t-std"
         assert "People apply for it" in await member.open(path)
         await create_weekly_series(platform, event=event)

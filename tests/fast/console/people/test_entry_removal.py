@@ -11,12 +11,12 @@ from tests.support.site.ticket_form import registrations
 async def test_removing_an_entry_warns_of_the_public_proof(rules, action):
     """Under rules version 12, a removal before closing is not published in the proof."""
     async with running_console(rules_version=rules) as (platform, _, sign_in):
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event, browser = await open_draw(platform), await sign_in()
         await create_confirmed_entry(platform, event, "Ada")
         (entry,) = await registrations(platform, event)
         path = f"/console/events/{event}/people/{entry['id']}"
         await browser.open(path)
-        confirmation = await browser.client.post(path, data=browser.hidden() | {"action": action})
+        confirmation = await browser.client.post(path, data=browser.hidden_fields() | {"action": action})
     assert 'name="sure"' in confirmation.text
     assert ("public proof" in confirmation.text) == (rules == 13)

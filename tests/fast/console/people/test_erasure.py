@@ -7,7 +7,7 @@ from tests.support.series.courses import create_course_series
 
 
 async def test_person_is_erased_from_all_dates_of_a_course():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         _, course = await create_course_series(platform)
         assert (await book(platform, booking(course, "Zenobia", payment="at_door"))).is_success
 
@@ -15,12 +15,12 @@ async def test_person_is_erased_from_all_dates_of_a_course():
             return (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
 
         owner, path = (
-            await browser(),
+            await sign_in(),
             f"/console/events/{course[0]}/people/{(await people(course[0]))[0]['id']}",
         )
         assert "Other e-mails" in await owner.open(f"{path}/data")
         await owner.open(path)
-        confirmation = (await owner.client.post(path, data=owner.hidden() | {"action": "erase"})).text
+        confirmation = (await owner.client.post(path, data=owner.hidden_fields() | {"action": "erase"})).text
         assert f"This includes {len(course) - 1} other dates" in confirmation
         await owner.open(path)
         assert "The data is erased." in await owner.send({"action": "erase"}, path)

@@ -19,7 +19,7 @@ async def test_inviting_shows_who_gets_a_mail_first():
         path = f"/console/events/{event}/invite"
         assert f'href="{path}"' in await member.open(f"/console/events/{event}/people")
         await member.open(path)
-        fields = member.hidden() | {"addresses": ADDRESSES, "message": "Do come.", "companions": "1"}
+        fields = member.hidden_fields() | {"addresses": ADDRESSES, "message": "Do come.", "companions": "1"}
         preview = (await member.client.post(path, data=fields)).text
         for words in (
             "Invite 2 people?",
@@ -55,7 +55,7 @@ async def test_the_list_filters_reminds_and_revokes():
             False,
             True,
         )
-        csrf = {"csrf": member.hidden()["csrf"]}
+        csrf = {"csrf": member.hidden_fields()["csrf"]}
         assert "1 person gets an e-mail." in (await member.client.post(path, data=csrf)).text
         reminded = await member.client.post(path, data=csrf | {"sure": "yes"}, follow_redirects=True)
         assert "The reminders are being sent." in reminded.text

@@ -7,7 +7,7 @@ from tests.support.platform import person
 async def test_a_ticket_that_lowers_the_total_shows_the_reduction():
     """Two tickets cost €50, and three cost €37.50."""
     async with running_console() as (platform, _, sign_in):
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(
             payment={"at_door": True},
             quantity_discounts=[{"min_tickets": 3, "percent": 50, "all_tickets": True}],

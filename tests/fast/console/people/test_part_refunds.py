@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.console.browsing import running_console
 from tests.support.console.jobs import figures
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 REFUND = {"action": "paid", "refund": "1", "amount": "50"}
@@ -37,10 +37,10 @@ async def create_paid_order(platform, member):
 )
 async def test_refund_lowers_price_of_the_chosen_ticket(seat, amount, prices):
     """No ticket is preselected. An amount beyond the chosen ticket's price lowers the other ticket."""
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         api_path, page = await create_paid_order(platform, member)
-        confirmation = (await member.client.post(page, data=member.hidden() | REFUND)).text
+        confirmation = (await member.client.post(page, data=member.hidden_fields() | REFUND)).text
         radios = re.findall(r'<input[^>]*name="refund_for"[^>]*>', confirmation)
         assert [("required" in radio, "checked" in radio) for radio in radios] == [(True, False)] * 2
         await member.send(REFUND | {"cost_less": "1", "refund_for": seat, "amount": amount}, page)
@@ -50,8 +50,8 @@ async def test_refund_lowers_price_of_the_chosen_ticket(seat, amount, prices):
 
 
 async def test_ticket_number_is_accepted_only_for_refund_of_existing_ticket():
-    async with running_console() as (platform, _, browser):
-        api_path, _ = await create_paid_order(platform, await browser())
+    async with running_console() as (platform, _, sign_in):
+        api_path, _ = await create_paid_order(platform, await sign_in())
         for path, amount_minor, seat, problem in (
             ("payments", -100, 7, "unknown_seat"),
             ("payments", 100, 1, "invalid_body"),
@@ -66,8 +66,8 @@ async def test_ticket_number_is_accepted_only_for_refund_of_existing_ticket():
 
 
 async def test_more_than_was_paid_is_refused_at_the_field():
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         _, page = await create_paid_order(platform, member)
         text = await member.send(REFUND | {"amount": "500"}, page)
         assert not member.confirmation
@@ -76,16 +76,16 @@ async def test_more_than_was_paid_is_refused_at_the_field():
 
 
 async def test_overview_revenue_deducts_refunds():
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         _, page = await create_paid_order(platform, member)
         await member.send(REFUND | {"cost_less": "1", "refund_for": "1"}, page)
         assert figures(await member.open(page.partition("/people")[0]))["Revenue"] == "€218"
 
 
 async def test_error_title_ends_with_period_before_its_detail():
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         _, page = await create_paid_order(platform, member)
         assert "<b>No such ticket.</b> There" in await member.send({"action": "cancel", "seat": "7"}, page)
 
@@ -93,8 +93,8 @@ async def test_error_title_ends_with_period_before_its_detail():
 async def test_an_online_refund_lowers_the_chosen_ticket_whichever_payment_it_takes():
     """The second ticket has a payment of its own, and the refund from it is for the first."""
     provider = SimulatedProvider()
-    async with running_console(payment_providers={"stripe": provider}) as (platform, _, browser):
-        await platform.adopted()
+    async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -103,11 +103,13 @@ async def test_an_online_refund_lowers_the_chosen_ticket_whichever_payment_it_ta
         api_path, link = f"/v1/registrations/{order['registration']['id']}", order["link"]
         await platform.organizer.post(f"{api_path}/payments", json={"amount_minor": 2500})
         begun = await platform.public.post(
-            f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{link}/online-payments",
+            json={},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         provider.pay(payment := begun.json()["id"])
         await platform.public.get(f"/r/{link}/paid")
-        member = await browser()
+        member = await sign_in()
         await member.open(f"/console/events/{event}/people/{order['registration']['id']}")
         await member.send({"action": "give_back", "payment": payment, "amount": "5", "refund_for": "1"})
         registration = (await platform.organizer.get(api_path)).json()["registration"]

@@ -33,13 +33,13 @@ async def create_paid_event(platform):
 
 
 async def test_person_is_found_by_partial_name_then_edited_charged_and_cancelled():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         for name in ("Zoë Müller", "Bo <b>Bold</b>"):
             await platform.register(
                 event, person("x") | {"contact": {"name": name, "email": "x@example.org"}}
             )
-        ada = await browser()
+        ada = await sign_in()
         assert "Bo &lt;b&gt;Bold" in await ada.open(f"/console/events/{event}/people")
         text = await ada.open(f"/console/events/{event}/people?q=mueller&status=confirmed")
         (path,) = re.findall(rf'href="(/console/events/{event}/people/reg_\w+)"', text)
@@ -65,12 +65,12 @@ async def test_person_is_found_by_partial_name_then_edited_charged_and_cancelled
     ("currency", "minor"), [("EUR", 125000), ("GBP", 2500), ("CHF", 125000), ("JPY", 2500), ("KWD", 1250)]
 )
 async def test_suggested_amount_is_recorded_in_every_currency_and_language(currency, minor):
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(
             categories=[{"key": "std", "price": {"amount_minor": minor, "currency": currency}}],
             payment={"at_door": True},
         )
-        ada = await browser()
+        ada = await sign_in()
         for language in CONSOLE_LANGUAGES:
             registration_id = (await platform.register(event, person(language))).json()["registration"]["id"]
             path = f"/console/events/{event}/people/{registration_id}?lang={language}"
@@ -84,18 +84,18 @@ async def test_suggested_amount_is_recorded_in_every_currency_and_language(curre
 
 
 async def test_a_registration_is_only_shown_in_its_event():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         first, second = await create_paid_event(platform), await platform.open_event(slug="second")
         registration_id = (await platform.register(first)).json()["registration"]["id"]
-        ada = await browser()
+        ada = await sign_in()
         await ada.open(f"/console/events/{second}/people/{registration_id}")
         assert ada.page.status_code == 404
 
 
 async def test_adding_person_validates_fields_and_opens_their_page():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
-        ada = await browser()
+        ada = await sign_in()
         path = f"/console/events/{event}/add"
         await ada.open(path)
         text = await ada.send({"name": "Grace Hopper", "email": "grace", "category": "vip"})
@@ -107,11 +107,11 @@ async def test_adding_person_validates_fields_and_opens_their_page():
 
 async def test_a_bank_file_is_recorded_once():
     """Payments are found by reference; the same file again changes nothing."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration = (await platform.register(event)).json()["registration"]
         content = f"Date,Amount,Purpose\n2031-01-02,50.00,{registration['payment']['reference']}\n".encode()
-        ada = await browser()
+        ada = await sign_in()
         path = f"/console/events/{event}/files"
         fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await ada.open(path)))
         for expected in ("recorded</a>", "already recorded</a>"):
@@ -124,9 +124,9 @@ async def test_a_bank_file_is_recorded_once():
 
 
 async def test_bank_payment_without_reference_is_reported_as_unmatched():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"at_door": True})
-        ada = await browser()
+        ada = await sign_in()
         path = f"/console/events/{event}/files"
         fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await ada.open(path)))
         bank = b"Date,Amount,Purpose\n2031-01-02,50.00,Thanks\n"
@@ -138,10 +138,10 @@ async def test_bank_payment_without_reference_is_reported_as_unmatched():
 
 async def test_viewers_see_people_but_change_nothing():
     """Their pages have no forms, and a form that is sent anyway is refused."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event)).json()["registration"]["id"]
-        bob = await browser(Role.VIEWER)
+        bob = await sign_in(Role.VIEWER)
         path = f"/console/events/{event}/people/{registration_id}"
         text = await bob.open(path)
         assert "Ada" in text
@@ -154,10 +154,10 @@ async def test_viewers_see_people_but_change_nothing():
 async def test_the_history_shows_no_ids_of_members_without_a_name(monkeypatch):
     """Members invited from the command line may have no name."""
     monkeypatch.setattr(SignIns, "profile", lambda *_: Profile("", ""))
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event, person())).json()["registration"]["id"]
-        ada = await browser()
+        ada = await sign_in()
         path = f"/console/events/{event}/people/{registration_id}"
         await ada.open(path)
         text = await ada.send({"action": "edit", "name": "Zoë"}, path)
@@ -166,7 +166,7 @@ async def test_the_history_shows_no_ids_of_members_without_a_name(monkeypatch):
 
 
 async def test_person_page_edits_details_extras_note_and_holder_with_history():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(
             pools=[{"key": "main", "capacity": 9}],
             categories=[
@@ -190,7 +190,7 @@ async def test_person_page_edits_details_extras_note_and_holder_with_history():
         registration_id = (
             await platform.register(event, person(answers={"age": 7, "days": ["sat"]}))
         ).json()["registration"]["id"]
-        ada = await browser()
+        ada = await sign_in()
         path = f"/console/events/{event}/people/{registration_id}"
         await ada.open(path)
         form = {"answer.days": "", "answer.age": "7", "answer.news": ""}
@@ -235,7 +235,7 @@ async def test_person_page_edits_details_extras_note_and_holder_with_history():
 
 
 async def test_every_audit_operation_and_history_fact_has_a_label():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         recorded = {
             operation.name
             for endpoint in platform.service.app.paths.endpoints
@@ -247,7 +247,7 @@ async def test_every_audit_operation_and_history_fact_has_a_label():
             words = texts(language, "console")
             assert recorded - words["changes"].keys() == set(), language
             assert {kind for kind in FactKind if kind.startswith(("reg", "seat"))} <= words["happened"].keys()
-        ada = await browser()
+        ada = await sign_in()
         event = await platform.open_event()
         text = await ada.open("/console/changes?by=key&operation=openEvent")
         assert f'href="/console/events/{event}"' in text
@@ -255,23 +255,23 @@ async def test_every_audit_operation_and_history_fact_has_a_label():
 
 
 async def test_people_list_shows_quantity_of_identical_tickets():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         await platform.register(event, person(seats=3))
-        owner = await browser(Role.OWNER)
+        owner = await sign_in(Role.OWNER)
         text = await owner.open(f"/console/events/{event}/people")
         assert "3 × " in text
 
 
 async def test_cancelling_needs_confirmation_that_counts_mail_recipients():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         guest = {"category": "std", "attendee": {"name": "Bo", "email": "bo@example.org"}}
         response = await platform.register(event, person("Ada") | {"seats": [{"category": "std"}, guest]})
         path = f"/console/events/{event}/people/{response.json()['registration']['id']}"
-        ada = await browser()
+        ada = await sign_in()
         await ada.open(path)
-        form = ada.hidden() | {"action": "cancel", "seat": "1"}
+        form = ada.hidden_fields() | {"action": "cancel", "seat": "1"}
         confirmation = await ada.client.post(path, data=form)
         assert (confirmation.status_code, 'href="' + path in confirmation.text) == (200, True)
         assert "Cancel ticket" in await ada.open(path)
@@ -288,9 +288,9 @@ async def test_import_allows_missing_answers_and_asks_about_ambiguous_dates():
         {"key": "rules", "label": "House rules", "kind": "consent", "required": True},
         {"key": "born", "label": "Born", "kind": "date"},
     ]
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form={"questions": questions})
-        ada = await browser()
+        ada = await sign_in()
         content = b"Name,E-Mail,Born,Remark\nAda,a@example.org,10/3/1990,needs a wheelchair place\n"
         upload = await platform.organizer.post(
             f"/v1/events/{event}/uploads", content=content, headers={"content-type": "text/csv"}
@@ -325,10 +325,10 @@ async def test_import_allows_missing_answers_and_asks_about_ambiguous_dates():
 )
 async def test_the_preview_of_an_import_says_how_long_tickets_are_reserved(payment, expected):
     """People who paid elsewhere would lose their tickets unless the organizer records the payment."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         tickets = [{"key": "std", "title": "Standard", "price": {"amount_minor": 900, "currency": "EUR"}}]
-        await platform.adopted()
-        event, ada = await platform.open_event(payment=payment, categories=tickets), await browser()
+        await platform.wait_for_rules_adoption()
+        event, ada = await platform.open_event(payment=payment, categories=tickets), await sign_in()
         content, headers = b"Name,E-Mail\nAda,a@example.org\n", {"content-type": "text/csv"}
         upload = await platform.organizer.post(
             f"/v1/events/{event}/uploads", content=content, headers=headers
@@ -343,10 +343,10 @@ async def test_an_export_of_another_product_is_previewed():
 
     The preview lists everybody, and mail is off by default.
     """
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         tickets = [{"key": "std", "title": "Standard", "price": {"amount_minor": 900, "currency": "EUR"}}]
-        await platform.adopted()
-        event, ada = await platform.open_event(payment={"online": {}}, categories=tickets), await browser()
+        await platform.wait_for_rules_adoption()
+        event, ada = await platform.open_event(payment={"online": {}}, categories=tickets), await sign_in()
         content = (
             b"name,email,approval_status,ticket_name,amount\nIna Berg,ina@example.org,approved,Early,$7.00\n"
             b"Tom Wolf,tom@example.org,declined,Early,\n"
@@ -379,9 +379,9 @@ async def test_add_form_includes_required_questions():
         {"key": "rules", "label": "House rules", "kind": "consent", "required": True},
         {"key": "land", "label": "Country", "kind": "country", "scope": "seat"},
     ]
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form={"questions": questions})
-        ada, path = await browser(), f"/console/events/{event}/add"
+        ada, path = await sign_in(), f"/console/events/{event}/add"
         await ada.open(path)
         fields = {"name": "Bo", "email": "bo@example.org", "category": "std", "1.answer.land": "DE"}
         page = await ada.send(fields, path)
@@ -393,10 +393,10 @@ async def test_add_form_includes_required_questions():
 
 
 async def test_added_person_gets_the_selected_extras():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         categories = [{"key": "std"}, {"key": "dinner", "addon_to": []}, {"key": "tour", "addon_to": []}]
         event = await platform.open_event(categories=categories, pools=[{"key": "main", "capacity": 9}])
-        ada, path = await browser(), f"/console/events/{event}/add"
+        ada, path = await sign_in(), f"/console/events/{event}/add"
         await ada.open(path)
         await ada.send(
             {"name": "Bo", "email": "bo@example.org", "category": "std", "addon.dinner": "1"}, path
@@ -406,13 +406,13 @@ async def test_added_person_gets_the_selected_extras():
 
 
 async def test_concurrent_edits_merge_but_conflicting_note_is_refused():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
         registration_id = (await platform.register(event, person("Ada", answers={"diet": "none"}))).json()[
             "registration"
         ]["id"]
         path = f"/console/events/{event}/people/{registration_id}"
-        ada = await browser()
+        ada = await sign_in()
         forms = {}
         for action in ("edit", "note"):
             page = await ada.open(f"{path}?open={action}")
@@ -437,7 +437,7 @@ async def test_concurrent_edits_merge_but_conflicting_note_is_refused():
 
 
 async def test_quick_filters_show_counts_and_search_includes_cancelled():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         ids = {}
         for name, category in (("Ada", "std"), ("Bo", "vip"), ("Cleo", "vip")):
@@ -445,7 +445,7 @@ async def test_quick_filters_show_counts_and_search_includes_cancelled():
             ids[name] = response.json()["registration"]["id"]
         await platform.organizer.post(f"/v1/registrations/{ids['Cleo']}/cancel")
         await platform.organizer.post(f"/v1/registrations/{ids['Ada']}/payments", json={"amount_minor": 5000})
-        ada, path = await browser(), f"/console/events/{event}/people"
+        ada, path = await sign_in(), f"/console/events/{event}/people"
 
         def listed_names():
             return [name for name in ids if f">{name}</b>" in ada.page.text]
@@ -463,13 +463,13 @@ async def test_quick_filters_show_counts_and_search_includes_cancelled():
 
 
 async def test_bulk_actions_apply_to_selected_people_or_else_to_all():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         ids = [
             (await platform.register(event, person(name))).json()["registration"]["id"]
             for name in ("Ada", "Bo")
         ]
-        ada, path = await browser(), f"/console/events/{event}/people"
+        ada, path = await sign_in(), f"/console/events/{event}/people"
         for ticked, people in (({}, 2), ({f"chosen.{ids[0]}": "1"}, 1)):
             await ada.open(path)
             await ada.send(ticked | {"action": "write"}, path)
@@ -486,10 +486,10 @@ async def test_bulk_actions_apply_to_selected_people_or_else_to_all():
 
 async def test_person_page_flags_missing_money_refunds_and_duplicates_with_actions():
     transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"transfer": transfer})
         registration_id = (await platform.register(event)).json()["registration"]["id"]
-        ada, path = await browser(), f"/console/events/{event}/people/{registration_id}"
+        ada, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
         text = await ada.open(path)
         assert "€25 has not arrived yet." in text
         assert f'href="{path}?open=paid"' in text
@@ -518,14 +518,14 @@ async def test_person_page_flags_missing_money_refunds_and_duplicates_with_actio
 
 
 async def test_reminder_for_unpaid_door_payment_is_offered_only_after_event(monkeypatch):
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event)).json()["registration"]["id"]
-        ada, path = await browser(), f"/console/events/{event}/people/{registration_id}"
+        ada, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
         assert "Send a reminder" not in await ada.open(path)
         ends_ms = (await platform.service.base.event_cache.latest(event)).event.spec.ends_ms()
         wall_clock.freeze(ends_ms)
-        ada = await browser()
+        ada = await sign_in()
         assert "Send a reminder" in await ada.open(path)
         await ada.send({"action": "remind"}, path)
         (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
@@ -533,10 +533,10 @@ async def test_reminder_for_unpaid_door_payment_is_offered_only_after_event(monk
 
 
 async def test_refund_lowers_price_only_when_that_option_is_ticked():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
-        ada, path = await browser(), f"/console/events/{event}/people/{registration_id}"
+        ada, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
         refund = {"action": "paid", "amount": "20", "refund": "1"}
 
         async def total_and_due():
@@ -551,21 +551,21 @@ async def test_refund_lowers_price_only_when_that_option_is_ticked():
         assert await total_and_due() == (5000, 2000)
         await ada.send({"action": "paid", "amount": "20"}, path)
         await ada.open(path)
-        page = await ada.client.post(path, data=ada.hidden() | refund)
+        page = await ada.client.post(path, data=ada.hidden_fields() | refund)
         assert 'name="cost_less" value="1" checked' in page.text
         text = await ada.send(refund | {"cost_less": "1"}, path)
         assert await total_and_due() == (3000, 0)
         assert "is missing" not in text
         await ada.send({"action": "cancel"}, path)
-        page = await ada.client.post(path, data=ada.hidden() | refund)
+        page = await ada.client.post(path, data=ada.hidden_fields() | refund)
         assert "cost_less" not in page.text
 
 
 async def test_remainder_after_partial_refund_can_be_kept_as_fee():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
-        ada, path = await browser(), f"/console/events/{event}/people/{registration_id}"
+        ada, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
         await ada.open(path)
         await ada.send({"action": "paid", "amount": "50"}, path)
         await ada.send({"action": "cancel"}, path)
@@ -578,12 +578,12 @@ async def test_remainder_after_partial_refund_can_be_kept_as_fee():
 
 
 async def test_personal_data_is_exported_as_page_and_json_then_erased():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
         registration = (await platform.register(event, person("Ada", answers={"diet": "vegan"}))).json()[
             "registration"
         ]
-        ada, path = await browser(), f"/console/events/{event}/people/{registration['id']}"
+        ada, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
         text = await ada.open(f"{path}/data")
         for part in ("ada@example.org", "<dt>Diet</dt>", "vegan", "Standard"):
             assert part in text, part
@@ -597,15 +597,15 @@ async def test_personal_data_is_exported_as_page_and_json_then_erased():
 
 
 async def test_erasure_warns_of_money_owed_and_lists_retained_invoices():
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         event = await platform.open_event(**TAXED)
         registration = (await platform.register(event, person("Ada") | {"invoice": {}})).json()[
             "registration"
         ]
         await post_payment(platform, registration["id"], 21900)
-        ada, path = await browser(), f"/console/events/{event}/people/{registration['id']}"
+        ada, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
         await ada.open(path)
         text = await ada.send({"action": "erase"}, path)
         assert ada.confirmation.startswith("Erase the data of Ada, who is owed €100?")
@@ -613,21 +613,21 @@ async def test_erasure_warns_of_money_owed_and_lists_retained_invoices():
 
 
 async def test_cancel_confirmation_shows_amount_paid():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**TAXED)
         registration = (await platform.register(event, person("Ada"))).json()["registration"]
         await post_payment(platform, registration["id"], 11900)
-        ada, path = await browser(), f"/console/events/{event}/people/{registration['id']}"
+        ada, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
         await ada.open(path)
         await ada.send({"action": "cancel"}, path)
         assert "€119 was paid. Your refund policy applies" in ada.confirmation
 
 
 async def test_correcting_email_invalidates_old_link_without_a_transfer():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(one_per_email=True)
         order = (await platform.register(event, person("Hildegard"))).json()
-        ada, path = await browser(), f"/console/events/{event}/people/{order['registration']['id']}"
+        ada, path = await sign_in(), f"/console/events/{event}/people/{order['registration']['id']}"
         await ada.open(path)
         text = await ada.send({"action": "edit", "name": "Hildegard", "email": "hilde@"}, path)
         assert 'value="hilde@"' in text
@@ -645,10 +645,10 @@ async def test_correcting_email_invalidates_old_link_without_a_transfer():
 
 
 async def test_ticket_is_added_to_order_unless_sold_out():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 2}])
         registration_id = (await platform.register(event)).json()["registration"]["id"]
-        ada, path = await browser(), f"/console/events/{event}/people/{registration_id}"
+        ada, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
         await ada.open(path)
         text = await ada.send({"action": "seats", "category": "vip"}, path)
         assert "€124.00" in text
@@ -658,7 +658,7 @@ async def test_ticket_is_added_to_order_unless_sold_out():
 
 
 async def test_cancelling_a_ticket_type_previews_affected_orders_and_refunds():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         price = {"amount_minor": 3000, "currency": "EUR"}
         categories = [{"key": "std"}, {"key": "rust", "title": "Rust", "addon_to": [], "price": price}]
         event = await platform.open_event(categories=categories, payment={"at_door": True})
@@ -667,7 +667,7 @@ async def test_cancelling_a_ticket_type_previews_affected_orders_and_refunds():
         )
         ada_id = response.json()["registration"]["id"]
         await platform.organizer.post(f"/v1/registrations/{ada_id}/payments", json={"amount_minor": 3000})
-        owner = await browser()
+        owner = await sign_in()
         text = await owner.open(f"/console/events/{event}/people")
         text = await owner.open(re.search(r'href="([^"]+/actions\?action=end_tickets)"', text)[1])
         assert f"/console/events/{event}/tickets/rust/end" in text
@@ -684,9 +684,9 @@ async def test_cancelling_a_ticket_type_previews_affected_orders_and_refunds():
 
 
 async def test_retention_period_of_answers_can_be_set_and_removed():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        ada, path = await browser(), f"/console/events/{event}/privacy"
+        ada, path = await sign_in(), f"/console/events/{event}/privacy"
         assert "until you delete them" in await ada.open(f"/console/events/{event}/settings/advanced")
         await ada.open(path)
         text = await ada.send({"delete": "1", "days": "soon"})
@@ -700,7 +700,7 @@ async def test_retention_period_of_answers_can_be_set_and_removed():
 
 async def test_extras_are_listed_below_their_ticket():
     """A question label that ends in punctuation gets no extra colon."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(
             categories=[
                 {"key": "std", "title": "Standard"},
@@ -713,19 +713,19 @@ async def test_extras_are_listed_below_their_ticket():
             {"category": "std", "attendee": {"name": "Bob"}},
         ]
         response = await platform.register(event, person("Ada") | {"seats": seats})
-        member = await browser()
+        member = await sign_in()
         page = await member.open(f"/console/events/{event}/people/{response.json()['registration']['id']}")
         assert page.index("<b>Dinner</b>") < page.index("Bob</small>")
         assert "What do you eat? Soup" in page
 
 
 async def test_mail_combined_for_several_dates_is_not_shown_as_undeliverable():
-    async with running_console() as (platform, _, browser):
-        event, owner = await platform.open_event(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, owner = await platform.open_event(), await sign_in()
         registration_id = (await platform.register(event)).json()["registration"]["id"]
         await record_mail_notices(platform)
         for claim in await platform.notices.claim(10**15, 9, 1000):
-            result = Result(claim.notice.id, claim.fence, NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, 10)
+            result = Result(claim.notice.id, claim.fence, NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, at_ms=10)
             await platform.notices.finish([result])
         text = await owner.open(f"/console/events/{event}/people/{registration_id}")
         assert "Included in one e-mail for all dates" in text
@@ -735,11 +735,11 @@ async def test_mail_combined_for_several_dates_is_not_shown_as_undeliverable():
 async def test_each_attendee_of_an_order_has_a_row():
     """A second attendee is found by name, and tickets are counted as on the overview. Filters about money
     show the buyer."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         seats = [{"category": "std"}, {"category": "vip", "attendee": {"name": "Grace Hopper"}}]
         await platform.register(event, person("Ada") | {"seats": seats})
-        member, path = await browser(), f"/console/events/{event}/people"
+        member, path = await sign_in(), f"/console/events/{event}/people"
 
         async def names(query):
             return re.findall(r'class="row-link"[^>]*><b[^>]*>([^<]+)', await member.open(path + query))
@@ -753,13 +753,13 @@ async def test_each_attendee_of_an_order_has_a_row():
 
 
 async def test_every_person_dialog_opens_in_each_language_but_not_for_viewers():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(
             categories=[{"key": "std"}, {"key": "vip"}, {"key": "eat", "addon_to": []}],
             payment={"at_door": True},
         )
         registration_id = (await platform.register(event, person(seats=2))).json()["registration"]["id"]
-        member, viewer = await browser(), await browser(Role.VIEWER)
+        member, viewer = await sign_in(), await sign_in(Role.VIEWER)
         for action in sorted(DIALOGS.keys() - {"date", "spots"}):  # tested with a series and with a hall
             path = f"/console/events/{event}/people/{registration_id}?open={action}&seat=1"
             for language in CONSOLE_LANGUAGES:
@@ -769,8 +769,8 @@ async def test_every_person_dialog_opens_in_each_language_but_not_for_viewers():
 
 async def test_whoever_is_added_and_must_pay_online_has_a_visible_deadline():
     """Added people have a deadline only under old rules (version 10). Confirming keeps their ticket."""
-    async with running_console(rules_version=10) as (platform, _, browser):
-        event, member = await platform.open_event(payment={"online": {}}), await browser()
+    async with running_console(rules_version=10) as (platform, _, sign_in):
+        event, member = await platform.open_event(payment={"online": {}}), await sign_in()
         await member.open(f"/console/events/{event}/add")
         text = await member.send({"name": "Bo", "email": "bo@example.org", "category": "std"})
         assert re.search(r"€25 has not arrived yet.</b> Reserved for \d+ more minutes", text)

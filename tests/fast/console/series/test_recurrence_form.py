@@ -8,7 +8,13 @@ import pytest
 from tests.support.console.browsing import running_console
 from tests.support.series.rules import NOW, ZONE, random_rule, random_start, starts_of
 from tests.support.series.series import dates, wait_for_series
-from veltrix.console.series.recurrence_form import choice_labels, fields_of, planned, position_labels, rule_of
+from veltrix.console.series.recurrence_form import (
+    choice_labels,
+    fields_of,
+    plan_recurrence,
+    position_labels,
+    rule_of,
+)
 from veltrix.schemas.recurrence import DAYS, Recurrence
 from veltrix.schemas.recurrence_input import read_recurrence
 from veltrix.texts import texts
@@ -18,7 +24,7 @@ FIRST = "2031-03-18T19:00"
 
 
 def plan_of(fields, calendar):
-    return planned(fields, calendar, ZONE, NOW, WORDS, timedelta())
+    return plan_recurrence(fields, calendar, ZONE, NOW, WORDS, timedelta())
 
 
 @pytest.mark.parametrize(
@@ -94,8 +100,8 @@ def test_a_change_keeps_what_the_form_does_not_show():
 
 async def test_an_unticked_first_date_is_not_sold():
     """A series without any date is refused."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = await platform.open_event(starts_at=FIRST, ends_at="2031-03-18T21:00")
         path, form = f"/console/events/{event}/repeat", {"repeat": "day", "end": "count", "count": "2"}
         await ada.open(path)

@@ -36,14 +36,14 @@ async def test_staff_move_order_to_another_date_keeping_its_seat():
         path = f"/console/events/{events[0]}/people/{order['registration']['id']}"
         assert events[2] in await browser.open(f"{path}?open=date")
         await browser.send({"action": "date", "date": events[2]}, path)
-        assert [list(await platform.ledger.taken_spots(event)) for event in events[:3]] == [[], [], ["/B/1"]]
+        assert [list(await platform.ledger.taken_seats(event)) for event in events[:3]] == [[], [], ["/B/1"]]
 
 
 async def test_hall_change_skips_and_reports_date_with_conflicting_sold_seat():
     async with running_console() as (platform, _, sign_in):
         series, events = await create_run(platform)
         sold = await platform.register(events[2], person() | IN_LAST_ROW)
-        assert "/B/1" in await platform.ledger.taken_spots(events[2]), sold.text
+        assert "/B/1" in await platform.ledger.taken_seats(events[2]), sold.text
         change = {"event": events[0], "patch": {"hall": "A: 1-6"}}
         (await platform.organizer.post(f"/v1/series/{series}/changes", json=change)).raise_for_status()
         await wait_for_series(platform, series)
@@ -100,7 +100,7 @@ async def test_the_first_address_and_the_poster_lead_to_all_dates():
 
 async def create_moved_sale(platform, paid_by):
     """Move a box office sale without e-mail address to another date, and return its old and new paths."""
-    await platform.adopted()
+    await platform.wait_for_rules_adoption()
     _, events = await create_run(
         platform, {"amount_minor": 1400, "currency": "EUR"}, payment={"transfer": ACCOUNT}
     )

@@ -31,7 +31,7 @@ async def open_pottery_event(platform, **changes):
 
 def tick_all_dates(browser):
     """Return form fields that tick every date on the open page."""
-    return {name: "1" for name in browser.hidden() if name.startswith("on.")}
+    return {name: "1" for name in browser.hidden_fields() if name.startswith("on.")}
 
 
 def changed_fields(page):
@@ -43,8 +43,8 @@ def changed_fields(page):
 
 async def test_series_is_created_after_previewing_its_dates():
     """Adding a date or changing the rule shows the preview again instead of saving."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = await open_pottery_event(
             platform, access_codes=[{"code": "OLD", "label": "Friends", "locks": False}]
         )
@@ -79,7 +79,7 @@ async def test_series_is_created_after_previewing_its_dates():
 
 def form_defaults(browser):
     """Return the fields that a browser would submit from the unchanged open page."""
-    fields = browser.hidden()
+    fields = browser.hidden_fields()
     for tag in re.findall(r"<input[^>]*>", browser.page.text):
         name, value = re.search(r'name="([^"]*)"', tag), re.search(r'value="([^"]*)"', tag)
         if name and ("checked" in tag or not re.search(r'type="(radio|checkbox)"', tag)):
@@ -94,8 +94,8 @@ def form_defaults(browser):
 
 
 async def test_default_form_creates_requested_number_of_open_dates():
-    async with running_console() as (platform, _, browser):
-        ada, event = await browser(), await open_pottery_event(platform)
+    async with running_console() as (platform, _, sign_in):
+        ada, event = await sign_in(), await open_pottery_event(platform)
         await ada.open(f"/console/events/{event}/repeat")
         assert ">6 dates</h2>" in await ada.send(form_defaults(ada) | {"count": "6"})
         assert "Create 6 dates" in ada.page.text
@@ -110,8 +110,8 @@ async def test_default_form_creates_requested_number_of_open_dates():
 async def test_total_price_is_shown_for_series_sold_only_as_a_whole():
     price = {"amount_minor": 20000, "currency": "EUR"}
     ticket = {"key": "std", "title": "Course", "price": price}
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = await open_pottery_event(platform, categories=[ticket], payment={"at_door": True})
         await ada.open(f"/console/events/{event}/repeat")
         page = await ada.send(form_defaults(ada) | {"count": "8"})
@@ -138,8 +138,8 @@ async def test_total_price_is_shown_for_series_sold_only_as_a_whole():
 
 
 async def test_series_with_date_changes_warns_of_test_mode_limits():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         assert (await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
         body = {
             "event": await open_pottery_event(platform, payment={"online": {}}),
@@ -152,19 +152,19 @@ async def test_series_with_date_changes_warns_of_test_mode_limits():
 
 
 async def test_end_of_unsupported_rule_can_be_changed_without_losing_its_pattern():
-    async with running_console() as (platform, _, browser):
-        ada, event = await browser(), await open_pottery_event(platform)
+    async with running_console() as (platform, _, sign_in):
+        ada, event = await sign_in(), await open_pottery_event(platform)
         body = {"event": event, "rule": "FREQ=MONTHLY;BYMONTHDAY=1,15;BYDAY=TU,TH;COUNT=4"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
         await ada.open(f"/console/series/{series}/calendar")
         await ada.send(form_defaults(ada) | {"count": "6"})
-        assert ada.hidden()["for"] == "FREQ=MONTHLY;BYMONTHDAY=1,15;BYDAY=TU,TH;COUNT=6"
+        assert ada.hidden_fields()["for"] == "FREQ=MONTHLY;BYMONTHDAY=1,15;BYDAY=TU,TH;COUNT=6"
 
 
 async def test_series_page_lists_all_dates_and_event_list_shows_one_entry():
-    async with running_console() as (platform, _, browser):
-        ada, event = await browser(), await open_pottery_event(platform)
+    async with running_console() as (platform, _, sign_in):
+        ada, event = await sign_in(), await open_pottery_event(platform)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
@@ -181,15 +181,15 @@ async def test_series_page_lists_all_dates_and_event_list_shows_one_entry():
         for query in ("month=0000-01", "from=2031-03-01", "when=x"):  # obsolete or malformed queries
             assert second in await ada.open(f"/console/series/{series}?{query}"), query
         wall_clock.move_to(round(datetime(2031, 6, 1, tzinfo=UTC).timestamp() * 1000))
-        later = await browser(Role.MANAGER)
+        later = await sign_in(Role.MANAGER)
         assert second in await later.open(f"/console/series/{series}"), (
             "when it is over, all dates are listed"
         )
 
 
 async def test_cancelling_one_date_is_labelled_as_such_and_keeps_the_others():
-    async with running_console() as (platform, _, browser):
-        ada, event = await browser(), await open_pottery_event(platform)
+    async with running_console() as (platform, _, sign_in):
+        ada, event = await sign_in(), await open_pottery_event(platform)
         assert "Cancel event" in await ada.open(f"/console/events/{event}")
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
@@ -213,8 +213,8 @@ async def test_cancelling_one_date_is_labelled_as_such_and_keeps_the_others():
 
 
 async def test_calendar_form_excludes_date_and_keeps_unsupported_rule():
-    async with running_console() as (platform, _, browser):
-        ada, event = await browser(), await open_pottery_event(platform)
+    async with running_console() as (platform, _, sign_in):
+        ada, event = await sign_in(), await open_pottery_event(platform)
         body = {
             "event": event,
             "rule": "FREQ=MONTHLY;BYMONTHDAY=1,15;BYDAY=TU,TH;COUNT=4",
@@ -235,8 +235,8 @@ async def test_calendar_form_excludes_date_and_keeps_unsupported_rule():
 
 
 async def test_moved_dates_are_shown_and_added_with_actual_start_times():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         series = await create_weekly_series(
             platform, event=await open_pottery_event(platform), rule="FREQ=WEEKLY;COUNT=3"
         )
@@ -258,8 +258,8 @@ async def test_moved_dates_are_shown_and_added_with_actual_start_times():
 
 
 async def test_adding_dates_to_booked_course_warns_that_buyers_do_not_get_them():
-    async with running_console() as (platform, _, browser):
-        ada, event = await browser(), await open_pottery_event(platform)
+    async with running_console() as (platform, _, sign_in):
+        ada, event = await sign_in(), await open_pottery_event(platform)
         series = await create_weekly_series(
             platform, event=event, rule="FREQ=WEEKLY;COUNT=2", only_together=True
         )
@@ -277,8 +277,8 @@ async def test_adding_dates_to_booked_course_warns_that_buyers_do_not_get_them()
 
 async def test_later_dates_change_after_a_preview():
     """The preview lists the changes, and skips dates that were edited individually."""
-    async with running_console() as (platform, _, browser):
-        ada, event = await browser(), await open_pottery_event(platform)
+    async with running_console() as (platform, _, sign_in):
+        ada, event = await sign_in(), await open_pottery_event(platform)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=4"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
@@ -316,8 +316,8 @@ async def test_later_dates_change_after_a_preview():
 
 
 async def test_change_preview_shows_old_and_new_value_of_each_field():
-    async with running_console() as (platform, _, browser):
-        ada, event = await browser(), await open_pottery_event(platform)
+    async with running_console() as (platform, _, sign_in):
+        ada, event = await sign_in(), await open_pottery_event(platform)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
@@ -363,8 +363,8 @@ async def test_change_preview_shows_old_and_new_value_of_each_field():
 
 async def test_all_drafts_of_a_series_open_at_once():
     """The settings entered when opening the first date apply to all dates."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         response = await platform.organizer.post("/v1/events", json=PAID | DAY)
         event = response.json()["id"]
         await ada.open(f"/console/events/{event}/repeat")
@@ -405,8 +405,8 @@ async def test_all_drafts_of_a_series_open_at_once():
 
 
 async def test_opening_settings_of_one_date_can_be_applied_to_later_open_dates():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = (await platform.organizer.post("/v1/events", json=PAID | DAY)).json()["id"]
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3", "open": True}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
@@ -429,8 +429,8 @@ async def test_opening_settings_of_one_date_can_be_applied_to_later_open_dates()
 
 
 async def test_the_team_is_warned_once_of_dates_that_few_have_booked():
-    async with running_console() as (platform, _, browser):
-        await browser()
+    async with running_console() as (platform, _, sign_in):
+        await sign_in()
         soon = datetime.now(UTC) + timedelta(days=2)
         times = {"starts_at": f"{soon:%Y-%m-%dT19:00}", "ends_at": f"{soon:%Y-%m-%dT21:00}"}
         event = await platform.open_event(title="Pottery", **times)
@@ -449,13 +449,13 @@ async def test_the_team_is_warned_once_of_dates_that_few_have_booked():
 
 
 async def test_member_restricted_to_series_reaches_only_its_dates_including_new_ones():
-    async with running_console() as (platform, _, browser):
-        await browser()
+    async with running_console() as (platform, _, sign_in):
+        await sign_in()
         other, event = await platform.open_event(), await open_pottery_event(platform)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
-        limited = await browser(Role.MANAGER, events=(series,))
+        limited = await sign_in(Role.MANAGER, events=(series,))
         await platform.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-04-20T11:00"]})
         await wait_for_series(platform, series)
         new = (await dates(platform, series))[-1]["event"]
@@ -468,9 +468,9 @@ async def test_member_restricted_to_series_reaches_only_its_dates_including_new_
 
 
 async def test_member_restricted_to_one_date_sees_no_series_links():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await open_pottery_event(platform)
-        limited = await browser(Role.MANAGER, events=(event,))
+        limited = await sign_in(Role.MANAGER, events=(event,))
         await create_weekly_series(platform, event=event)
         assert f"/console/events/{event}" in await limited.open("/console")
         for page in ("", "/tickets", "/settings?done=saved"):
@@ -480,14 +480,14 @@ async def test_member_restricted_to_one_date_sees_no_series_links():
 
 async def test_saving_a_member_gives_them_no_other_events():
     """Dates of a series and deleted events must stay ticked, because an empty selection means all events."""
-    async with running_console() as (platform, sign_ins, browser):
-        ada, date = await browser(), await open_pottery_event(platform)
+    async with running_console() as (platform, sign_ins, sign_in):
+        ada, date = await sign_in(), await open_pottery_event(platform)
         await create_weekly_series(platform, event=date)
         deleted = await platform.open_event()
         await platform.organizer.post(f"/v1/events/{deleted}/cancel")
         assert (await platform.organizer.delete(f"/v1/events/{deleted}")).is_success
         for events in ([date], [deleted]):
-            await browser(Role.VIEWER, events=tuple(events))
+            await sign_in(Role.VIEWER, events=tuple(events))
             (member,) = [
                 candidate.id
                 for candidate in await sign_ins.members.members("acme")
@@ -501,15 +501,15 @@ async def test_saving_a_member_gives_them_no_other_events():
 
 
 async def test_restricted_member_keeps_dates_of_dissolved_series():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         other, event = await platform.open_event(), await open_pottery_event(platform)
         series = await create_weekly_series(platform, event=event)
         last = (await dates(platform, series))[-1]["event"]
-        limited = await browser(Role.MANAGER, events=(series,))
+        limited = await sign_in(Role.MANAGER, events=(series,))
         assert (await platform.organizer.delete(f"/v1/series/{series}")).status_code == 204
         listed = await limited.open("/console")
         assert (event in listed, last in listed, other in listed) == (True, True, False)
-        for member in (limited, await browser()):
+        for member in (limited, await sign_in()):
             for page in ("", "/tickets"):
                 assert "/console/series/" not in await member.open(f"/console/events/{last}{page}")
                 assert member.page.status_code == 200, page
@@ -517,10 +517,10 @@ async def test_restricted_member_keeps_dates_of_dissolved_series():
 
 async def test_member_over_event_limit_can_be_saved_but_gets_no_more_events():
     """Dissolving a long series can leave a member with more events than the limit."""
-    async with running_console() as (platform, sign_ins, browser):
-        ada, other = await browser(), await platform.open_event()
+    async with running_console() as (platform, sign_ins, sign_in):
+        ada, other = await sign_in(), await platform.open_event()
         events = [f"evt_{number:0{len(other) - 4}x}" for number in range(limits.EVENTS_PER_MEMBER_MAX + 1)]
-        await browser(Role.VIEWER, events=tuple(events))
+        await sign_in(Role.VIEWER, events=tuple(events))
         (member,) = [
             candidate.id
             for candidate in await sign_ins.members.members("acme")
@@ -534,8 +534,8 @@ async def test_member_over_event_limit_can_be_saved_but_gets_no_more_events():
 
 
 async def test_moved_date_is_listed_and_filtered_by_its_new_day():
-    async with running_console() as (platform, _, browser):
-        ada, event = await browser(), await open_pottery_event(platform)
+    async with running_console() as (platform, _, sign_in):
+        ada, event = await sign_in(), await open_pottery_event(platform)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
@@ -550,8 +550,8 @@ async def test_moved_date_is_listed_and_filtered_by_its_new_day():
 
 
 async def test_pass_is_offered_sold_and_adjusted_by_organizer():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = await open_pottery_event(platform, payment={"at_door": True})
         series = (
             await platform.organizer.post("/v1/series", json={"event": event, "rule": "FREQ=WEEKLY;COUNT=3"})
@@ -578,15 +578,15 @@ async def test_pass_is_offered_sold_and_adjusted_by_organizer():
             json={"amount_minor": 9000, "source": "at_door"},
         )
         assert paid.is_success, paid.text
-        limited = await browser(Role.MANAGER, events=(series,))
+        limited = await sign_in(Role.MANAGER, events=(series,))
         assert "€90.00" in await limited.open(f"/console/series/{series}/money")
         confirmation = await limited.open(f"/console/series/{series}/later?event={event}&what=cancel")
         assert "They have 12 visits left." in confirmation
 
 
 async def test_pass_is_not_called_on_sale_while_all_dates_are_drafts():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         draft = DAY | {
             "slug": "go",
             "title": "Go",
@@ -609,8 +609,8 @@ async def test_pass_is_not_called_on_sale_while_all_dates_are_drafts():
 
 async def test_a_date_says_where_online_payments_for_it_may_be_listed():
     """An empty list does not mean that nothing was paid."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = await open_pottery_event(platform)
         page = await ada.open(f"/console/events/{event}/payments/online")
         assert ("Nothing was paid" in page, "first of them" in page) == (False, False)
@@ -622,8 +622,8 @@ async def test_a_date_says_where_online_payments_for_it_may_be_listed():
 
 
 async def test_change_confirmation_can_include_all_later_dates():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = await open_pottery_event(platform)
         at_door = await platform.organizer.patch(f"/v1/events/{event}", json={"payment": {"at_door": True}})
         assert at_door.is_success, "the form says that there are no other ways to pay"
@@ -652,9 +652,9 @@ async def test_change_confirmation_can_include_all_later_dates():
 
 
 async def test_dates_are_distinct_in_comparison_menu_but_named_once_in_warning():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         ada, event = (
-            await browser(),
+            await sign_in(),
             await open_pottery_event(platform, **(PRICED | {"payment": {"online": {}}})),
         )
         assert (await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
@@ -673,8 +673,8 @@ async def test_dates_are_distinct_in_comparison_menu_but_named_once_in_warning()
 
 
 async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():
-    async with running_console() as (platform, _, browser):
-        ada, event = await browser(), await open_pottery_event(platform, **PRICED)
+    async with running_console() as (platform, _, sign_in):
+        ada, event = await sign_in(), await open_pottery_event(platform, **PRICED)
         await platform.organizer.put("/v1/invoice-details", json=INVOICE_DETAILS)
         series = await create_weekly_series(platform, event=event, rule="FREQ=WEEKLY;COUNT=2")
         events = [occurrence["event"] for occurrence in await dates(platform, series)]
@@ -695,7 +695,7 @@ async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():
 
 
 async def test_change_preview_names_ticket_type_whose_capacity_changes():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         kinds = [{"key": key, "title": key.title(), "pools": [key]} for key in ("seat", "wine")]
         pools = [{"key": kind["key"], "capacity": 5} for kind in kinds]
         event = await platform.open_event(
@@ -704,5 +704,5 @@ async def test_change_preview_names_ticket_type_whose_capacity_changes():
         series = await create_weekly_series(platform, event=event)
         larger_pools = [pools[0], pools[1] | {"capacity": 6}]
         await platform.organizer.patch(f"/v1/events/{event}", json={"pools": larger_pools})
-        page = await (await browser()).open(f"/console/series/{series}/later?event={event}")
+        page = await (await sign_in()).open(f"/console/series/{series}/later?event={event}")
         assert changed_fields(page) == {"Seats": ("5 (Wine)", "6 (Wine)")}

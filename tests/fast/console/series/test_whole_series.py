@@ -23,9 +23,9 @@ async def create_pottery_series(platform, **changes):
 
 
 async def test_old_series_slugs_keep_working_and_stay_reserved_until_dissolved():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         ada, (series, _), (other, _) = (
-            await browser(),
+            await sign_in(),
             await create_pottery_series(platform),
             await create_pottery_series(platform),
         )
@@ -45,9 +45,9 @@ async def test_old_series_slugs_keep_working_and_stay_reserved_until_dissolved()
 
 
 async def test_series_setting_applies_to_all_dates_that_do_not_override_it():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         ada, (series, events) = (
-            await browser(),
+            await sign_in(),
             await create_pottery_series(platform, payment={"at_door": True}),
         )
         await platform.organizer.patch(f"/v1/events/{events[1]}", json={"venue": "The old mill"})
@@ -68,21 +68,21 @@ async def test_series_setting_applies_to_all_dates_that_do_not_override_it():
 
 async def test_other_pages_of_events_do_not_act_on_a_series():
     """Those pages redirect to the series. Viewers and members without access to it cannot change it."""
-    async with running_console() as (platform, _, browser):
-        ada, (series, events) = await browser(), await create_pottery_series(platform)
+    async with running_console() as (platform, _, sign_in):
+        ada, (series, events) = await sign_in(), await create_pottery_series(platform)
         await ada.open(f"/console/events/{series}/settings/venue")
         await ada.send({"action": "cancel", "sure": "cancel_event"}, f"/console/events/{series}")
         assert ada.page.url.path == f"/console/series/{series}"
         assert [date["status"] for date in await dates(platform, series)] == ["open"] * 4
-        limited, viewer = await browser(Role.MANAGER, events=(events[0],)), await browser(Role.VIEWER)
+        limited, viewer = await sign_in(Role.MANAGER, events=(events[0],)), await sign_in(Role.VIEWER)
         assert (await limited.client.get(f"/console/events/{series}/settings")).status_code == 404
         assert "/options/" not in await viewer.open(f"/console/series/{series}")
         assert (await viewer.client.get(f"/console/series/{series}/options/booking")).status_code == 403
 
 
 async def test_person_has_one_row_with_all_dates_and_amount_due():
-    async with running_console() as (platform, _, browser):
-        ada, (series, events) = await browser(), await create_pottery_series(platform, **PRICED)
+    async with running_console() as (platform, _, sign_in):
+        ada, (series, events) = await sign_in(), await create_pottery_series(platform, **PRICED)
         for event, name in ((events[0], "Bo"), (events[2], "Bo"), (events[2], "Cy")):
             assert (await platform.register(event, person(name) | {"payment": "at_door"})).is_success
         page = await ada.open(f"/console/series/{series}/attendees")
@@ -94,8 +94,8 @@ async def test_person_has_one_row_with_all_dates_and_amount_due():
 
 
 async def test_a_dialog_changes_only_its_own_options():
-    async with running_console() as (platform, _, browser):
-        ada, (series, _) = await browser(), await create_pottery_series(platform)
+    async with running_console() as (platform, _, sign_in):
+        ada, (series, _) = await sign_in(), await create_pottery_series(platform)
         await ada.open(f"/console/series/{series}/options/booking")
         assert "Date changes until 2 days before" in await ada.send({"changeable_until": "48", "open": "1"})
         await ada.open(f"/console/series/{series}/options/warning")
@@ -107,9 +107,9 @@ async def test_a_dialog_changes_only_its_own_options():
 
 async def test_price_applies_to_all_dates_and_capacity_must_cover_fullest_date():
     """Single-use codes belong to single dates, so the tab offers none."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         ticket = {"key": "std", "title": "Evening", "price": {"amount_minor": 2500, "currency": "EUR"}}
-        ada = await browser()
+        ada = await sign_in()
         series, events = await create_pottery_series(platform, categories=[ticket], payment={"at_door": True})
         for name in ("Bo", "Cy"):
             assert (await platform.register(events[2], person(name))).is_success
@@ -145,9 +145,9 @@ async def test_pages_show_what_was_saved_while_dates_are_updated(monkeypatch, st
 
     A course's total appears only when all dates have the new price.
     """
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         ticket = {"key": "std", "title": "Evening", "price": {"amount_minor": 18000, "currency": "EUR"}}
-        ada = await browser()
+        ada = await sign_in()
         series, _ = await create_pottery_series(platform, categories=[ticket], payment={"at_door": True})
         await platform.organizer.patch(f"/v1/series/{series}", json={"only_together": True})
         released, tickets = (
@@ -170,8 +170,8 @@ async def test_pages_show_what_was_saved_while_dates_are_updated(monkeypatch, st
 
 async def test_a_new_course_has_one_price_and_asks_for_its_days():
     """Single dates have fields only once somebody edits them."""
-    async with running_console() as (_, _, browser):
-        ada = await browser()
+    async with running_console() as (_, _, sign_in):
+        ada = await sign_in()
         assert "Price for the whole course" not in await ada.open("/console/events/new")
         course = {"kind": "course", "title": "Clay", "begins": DAY["starts_at"], "time_zone": "UTC"}
         assert "Price for the whole course" in await ada.send(course | {"look": "1"})

@@ -8,8 +8,8 @@ PLANNED = ({"when": "before_start", "hours": 24}, {"when": "at", "time": "2031-0
 
 async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
     """Other times move by the same number of days and keep their local hour."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = await platform.open_event(
             starts_at="2031-03-20T19:00",
             ends_at="2031-03-21T01:00",

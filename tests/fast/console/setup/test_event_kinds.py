@@ -47,8 +47,8 @@ def tabs(page):
 )
 async def test_each_kind_opens_with_the_capacity_that_its_form_announced(typed, summary, capacity, own_tabs):
     """The console has a working tab for each part of the event, and nothing is unsellable."""
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         assert summary in page_text(await submit(member, typed | {"look": "1"}))
         event = await create_and_open(platform, member, typed)
         assert {pool["capacity"] for pool in event["pools"]} == {capacity}
@@ -83,8 +83,8 @@ async def test_each_kind_opens_with_the_capacity_that_its_form_announced(typed, 
 )
 async def test_a_wrong_input_is_shown_at_its_field_and_creates_nothing(typed, field, value):
     """The form keeps its kind and its other inputs."""
-    async with running_console() as (platform, _, browser):
-        page = await submit(await browser(), typed | {field: value})
+    async with running_console() as (platform, _, sign_in):
+        page = await submit(await sign_in(), typed | {field: value})
         assert re.findall(r'class="error" id="([\w.]+)-error"', page) == [field]
         assert (form_of(page)["kind"], form_of(page)["title"]) == (typed["kind"], "Harbour days")
         assert (await platform.organizer.get("/v1/events")).json()["items"] == []
@@ -92,8 +92,8 @@ async def test_a_wrong_input_is_shown_at_its_field_and_creates_nothing(typed, fi
 
 async def test_a_parent_books_one_time_with_each_host():
     """The slots appear neither as an extra nor in the programme, and a new host gets the same times."""
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         event = (await create_and_open(platform, member, PARENTS_EVENING))["id"]
         for second, is_booked in (("subject-1/5", False), ("subject-2/5", True)):
             slots = [{"category": "slots", "slot": slot} for slot in ("subject-1/1", second)]
@@ -110,8 +110,8 @@ async def test_a_parent_books_one_time_with_each_host():
 
 async def test_appointments_that_are_added_to_a_meetup_raise_its_capacity():
     """By default, each ticket can book one appointment."""
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         event = (await create_and_open(platform, member, MEETUP))["id"]
         initial = form_of(await member.open(f"/console/events/{event}/slots/new"))
         await member.send(initial | {"kind": "only", "titles": "Donation", "minutes": "15", "capacity": "4"})
@@ -125,8 +125,8 @@ async def test_performances_keep_their_own_times_and_can_reuse_a_hall():
 
     A few dates are shown as a list, and share the picture of their series.
     """
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         pools = [{"key": "front", "capacity": 4}, {"key": "rear", "capacity": 6}]
         source = await platform.open_event(
             hall="[front]\nA: 1-4\n[rear]\nB: 1-6",
@@ -149,8 +149,8 @@ async def test_performances_keep_their_own_times_and_can_reuse_a_hall():
 
 async def test_the_checklist_of_a_series_changes_and_opens_all_dates():
     """New dates of an endless series are then open too."""
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         await submit(member, TOURS)
         series = member.page.url.path.rpartition("/")[2]
         await wait_for_series(platform, series)
@@ -172,8 +172,8 @@ async def test_the_checklist_of_a_series_changes_and_opens_all_dates():
 
 async def test_tours_begin_on_their_first_weekday_and_are_one_choice_of_times():
     """Whoever books several dates without a time is asked for one."""
-    async with running_console() as (platform, _, browser):
-        event = await create_and_open(platform, await browser(), TOURS)
+    async with running_console() as (platform, _, sign_in):
+        event = await create_and_open(platform, await sign_in(), TOURS)
         assert (event["starts_at"], event["ends_at"]) == ("2027-04-10T11:00", "2027-04-10T15:30")
         page = (await platform.public.get(f"/e/{event['id']}")).text
         assert page.count('class="times"') == 1 and "Programme" not in page
@@ -183,8 +183,8 @@ async def test_tours_begin_on_their_first_weekday_and_are_one_choice_of_times():
 
 async def test_a_series_lists_its_messages_and_filters_its_people_by_tour():
     """A new message goes to all upcoming dates, and a new link for helpers is valid on all."""
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         event = await create_and_open(platform, member, TOURS)
         base = f"/console/series/{event['series']}"
         for name, slot in (("Early", "at-1100/1"), ("Late", "at-1400/1")):
@@ -207,8 +207,8 @@ async def test_a_series_lists_its_messages_and_filters_its_people_by_tour():
 )
 async def test_a_camp_has_its_days_and_asks_only_the_parent(meets, days):
     """Children need a name and a birth date but no address, and the second child gets the discount."""
-    async with running_console() as (platform, _, browser):
-        event = await create_and_open(platform, await browser(), CAMP | {"meets": meets})
+    async with running_console() as (platform, _, sign_in):
+        event = await create_and_open(platform, await sign_in(), CAMP | {"meets": meets})
         assert [(day["starts_at"][11:], day["ends_at"][11:]) for day in event["days"]] == [
             ("09:00", "16:00")
         ] * days
@@ -219,8 +219,8 @@ async def test_a_camp_has_its_days_and_asks_only_the_parent(meets, days):
 
 async def test_a_camp_order_is_edited_with_the_childs_name():
     """The label is that of the checkout, and does not suggest that the parent attends."""
-    async with running_console() as (platform, _, browser):
-        event = await create_and_open(platform, await browser(), CAMP)
+    async with running_console() as (platform, _, sign_in):
+        event = await create_and_open(platform, await sign_in(), CAMP)
         path = f"/e/{event['id']}"
         fields = form_of((await platform.public.get(f"{path}?step=details&n.ticket=1")).text)
         fields |= {"name": "Bo", "email": "bo@example.org", "q.phone": "030123456", "q.guardian": "true"}
@@ -231,8 +231,8 @@ async def test_a_camp_order_is_edited_with_the_childs_name():
 
 async def test_people_and_messages_are_selected_by_slot_or_by_row():
     """Processes of the last release cannot send such a message, so pinned rules refuse it."""
-    async with running_console(rules_version=12) as (platform, _, browser):
-        member, event = await browser(), await platform.open_event(**MUSEUM)
+    async with running_console(rules_version=12) as (platform, _, sign_in):
+        member, event = await sign_in(), await platform.open_event(**MUSEUM)
         for name, slot in (("Ada", "tour/1"), ("Bo", "tour/2"), ("Cy", "roof/1")):
             await platform.register(event, visit(name, "entry/1", slot))
         for slot, names in (("tour", ["Bo", "Ada"]), ("tour/2", ["Bo"]), ("tou", [])):
@@ -247,8 +247,8 @@ async def test_people_and_messages_are_selected_by_slot_or_by_row():
 
 async def test_guests_without_an_address_are_added_as_distinct_people():
     """The public still needs an address."""
-    async with running_console() as (platform, _, browser):
-        member, event = await browser(), await platform.open_event(one_per_email=True)
+    async with running_console() as (platform, _, sign_in):
+        member, event = await sign_in(), await platform.open_event(one_per_email=True)
         for name in ("Ada", "Bo"):
             await member.send(form_of(await member.open(f"/console/events/{event}/add")) | {"name": name})
             assert member.page.url.query == b"done=added"

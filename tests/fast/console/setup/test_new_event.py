@@ -27,8 +27,8 @@ NOW = datetime(2026, 12, 21, tzinfo=UTC)
 
 
 async def test_event_is_created_as_draft_and_opened_in_console():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         await ada.open("/console/events/new")
         await ada.send(FIELDS)
         assert ada.page.url.query == b"done=created"
@@ -51,8 +51,8 @@ async def test_event_is_created_as_draft_and_opened_in_console():
 )
 async def test_every_kind_of_event_can_be_opened(kind, language):
     """Each kind is tested with and without a price. Generated texts use the language of the page."""
-    async with running_console() as (platform, _, browser):
-        ada, page = await browser(), f"/console/events/new?lang={language}"
+    async with running_console() as (platform, _, sign_in):
+        ada, page = await sign_in(), f"/console/events/new?lang={language}"
         for price in ("", "120"):
             await ada.open(page)
             await ada.send(FIELDS | {"kind": kind, "seats": "", "price": price}, page)
@@ -104,8 +104,8 @@ def test_form_from_previous_release_is_converted():
 
 
 async def test_second_event_with_same_title_gets_numbered_slug():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         for _ in range(2):
             await ada.open("/console/events/new")
             await ada.send(FIELDS)
@@ -117,8 +117,8 @@ async def test_second_event_with_same_title_gets_numbered_slug():
 async def test_mistakes_are_shown_at_their_fields(language):
     """The input is preserved, and the message is in the language of the page."""
     words, page = texts(language, "console")["new_event"], f"/console/events/new?lang={language}"
-    async with running_console() as (_, _sign_ins, browser):
-        ada = await browser()
+    async with running_console() as (_, _sign_ins, sign_in):
+        ada = await sign_in()
         await ada.open(page)
         for field, value, fault in (
             ("title", " ", words["needs_title"]),
@@ -137,8 +137,8 @@ async def test_mistakes_are_shown_at_their_fields(language):
 
 async def test_prices_are_read_in_the_language_of_the_page():
     """An ambiguous amount is refused with an explanation at its field."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         await ada.open("/console/events/new")
         text = await ada.send(FIELDS | {"currency": "GBP", "price": "1.250", "seats": "1.5"})
         faults = dict(re.findall(r'<p class="error" id="([\w.]+)-error">\s*([^<]+?)\s*<', text))
@@ -160,8 +160,8 @@ async def test_prices_are_read_in_the_language_of_the_page():
 
 
 async def test_live_preview_shows_input_and_ignores_invalid_values():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         page = await ada.open("/console/events/new")
         assert re.findall(r'name="kind" value="(\w+)"', page) == ["free", "other", "conference"]
         assert "50 seats" in page
@@ -188,8 +188,8 @@ async def test_editing_a_default_text_drops_its_default_translations():
 
     The organizer's own translations are kept.
     """
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         await ada.open("/console/events/new")
         languages = {"language.en": "1", "language.de": "1"}
         await ada.send(FIELDS | languages | {"kind": "conference", "price": "199", "at_door": "1"})
@@ -212,10 +212,10 @@ async def test_editing_a_default_text_drops_its_default_translations():
 
 
 async def test_the_next_event_has_the_vat_and_payment_of_the_last():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         ticket = {"key": "std", "price": {"amount_minor": 500}, "tax_percent": 5.5}
         await platform.open_event(categories=[ticket], payment={"at_door": True})
-        ada = await browser()
+        ada = await sign_in()
         defaults = form_of(await ada.open("/console/events/new"))
         await ada.send(
             defaults | {"kind": "other", "title": "Next", "begins": FIELDS["begins"], "price": "9"}
@@ -226,9 +226,9 @@ async def test_the_next_event_has_the_vat_and_payment_of_the_last():
 
 async def test_a_new_event_begins_with_the_languages_that_the_organizer_chose():
     """The language of the console comes first, because the title is written in it."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         await platform.organizer.put("/v1/branding", json={"languages": ["fr", "en"]})
-        ada = await browser()
+        ada = await sign_in()
         await ada.open("/console/events/new")
         await ada.send(FIELDS)
         created = (await platform.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()

@@ -15,8 +15,8 @@ from veltrix.ports.notification.accounts import MailState
 
 
 async def test_paid_event_needs_seller_details_once_before_opening():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = (await platform.organizer.post("/v1/events", json=PAID)).json()["id"]
         text = await ada.open(f"/console/events/{event}")
         assert "1 step until you can sell" in text and "At the door" in text
@@ -36,8 +36,8 @@ async def test_paid_event_needs_seller_details_once_before_opening():
 
 async def test_the_form_of_the_last_release_still_opens_an_event():
     """That form submits seller, VAT and refund terms together."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = (await platform.organizer.post("/v1/events", json=PAID)).json()["id"]
         await ada.open(f"/console/events/{event}/opening")
         await ada.send(SELLER | {"tax": "included"})
@@ -53,13 +53,13 @@ async def test_the_form_of_the_last_release_still_opens_an_event():
 
 
 async def test_preview_uses_event_branding_and_is_private_to_its_organizer():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = (await platform.organizer.post("/v1/events", json=PAID)).json()["id"]
         await platform.organizer.put(f"/v1/events/{event}/branding", json={"name": "Sea Club"})
         page = await ada.open(f"/console/events/{event}/preview")
         assert "Sea Club" in page and "/console/" not in page
-        stranger = await browser(organizer="beta")
+        stranger = await sign_in(organizer="beta")
         assert (await stranger.client.get(f"/console/events/{event}/preview")).status_code == 404
         for other in ("nothing", "evt_" + "0" * 32):
             assert (await platform.organizer.post(f"/v1/preview?event={other}", json=PAID)).status_code == 404
@@ -70,9 +70,9 @@ async def test_opening_keeps_the_tax_of_each_ticket():
 
     The seller's address comes from the invoice details.
     """
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
+        await platform.wait_for_rules_adoption()
         details = {"name": "Acme e.V.", "street": "Quay Street 12", "postal_code": "20457", "city": "Hamburg"}
         saved = await platform.organizer.put(
             "/v1/invoice-details", json=details | {"country": "DE", "vat_id": "DE123456788"}
@@ -96,8 +96,8 @@ async def test_opening_keeps_the_tax_of_each_ticket():
 @pytest.mark.parametrize(("tax", "rates"), [("none", (0, 0)), ("included", (20, 7))])
 async def test_a_part_of_a_price_keeps_its_rate_only_if_tax_is_due(tax, rates):
     """Otherwise invoices would show VAT for the food, which the organizer does not charge."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         food = {"title": "Food", "amount_minor": 3000, "tax_percent": 7}
         dinner = {"key": "dinner", "price": {"amount_minor": 5000}, "tax_percent": 19, "tax_parts": [food]}
         event = (await platform.organizer.post("/v1/events", json=PAID | {"categories": [dinner]})).json()[
@@ -112,8 +112,8 @@ async def test_a_part_of_a_price_keeps_its_rate_only_if_tax_is_due(tax, rates):
 
 
 async def test_checklist_warns_of_missing_provider_and_of_test_mode():
-    async with running_console() as (platform, sign_ins, browser):
-        ada = await browser()
+    async with running_console() as (platform, sign_ins, sign_in):
+        ada = await sign_in()
         event = (await platform.organizer.post("/v1/events", json=PAID | {"payment": {"online": {}}})).json()[
             "id"
         ]
@@ -131,8 +131,8 @@ async def test_checklist_warns_of_missing_provider_and_of_test_mode():
 
 async def test_opening_with_provider_test_key_needs_confirmation():
     """With a test key, tickets are valid although nobody pays."""
-    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, browser):
-        ada = await browser()
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
+        ada = await sign_in()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"}
         )
@@ -141,7 +141,7 @@ async def test_opening_with_provider_test_key_needs_confirmation():
         path = f"/console/events/{event}/opening"
         await ada.open(path)
         answers = SELLER | {"tax": "none", "returning": "no"}
-        confirmation = await ada.client.post(path, data=ada.hidden() | answers)
+        confirmation = await ada.client.post(path, data=ada.hidden_fields() | answers)
         assert "Open the sale with a test key?" in confirmation.text
         assert (await platform.organizer.get(f"/v1/events/{event}")).json()["status"] == "draft"
         await ada.send(answers, path)
@@ -151,8 +151,8 @@ async def test_opening_with_provider_test_key_needs_confirmation():
 
 
 async def test_price_below_provider_minimum_is_flagged_on_related_pages():
-    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, browser):
-        ada = await browser()
+    async with running_console(payment_providers={"stripe": SimulatedProvider()}) as (platform, _, sign_in):
+        ada = await sign_in()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"}
         )
@@ -165,8 +165,8 @@ async def test_price_below_provider_minimum_is_flagged_on_related_pages():
 
 async def test_web_addresses_may_lack_their_scheme():
     """People type www.example.org, and the browser lets them."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = (await platform.organizer.post("/v1/events", json=PAID)).json()["id"]
         path = f"/console/events/{event}/opening"
         assert 'type="url"' not in await ada.open(path)
@@ -178,8 +178,8 @@ async def test_web_addresses_may_lack_their_scheme():
 
 async def test_a_planned_sale_is_not_called_open():
     """The page says when people can register, before and after the organizer opens the event."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         planned = EVENT | {
             "categories": [{"key": "std"}],
             "windows": [{"opens_at": "2031-04-01T10:00:00Z", "closes_at": "2031-04-30T10:00:00Z"}],
@@ -194,8 +194,8 @@ async def test_a_planned_sale_is_not_called_open():
 
 
 async def test_draft_preview_link_works_without_account_until_revoked():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = (await platform.organizer.post("/v1/events", json=EVENT)).json()["id"]
         await ada.open(f"/console/events/{event}/share")
         page = await ada.send({"link": "make"})
@@ -207,8 +207,8 @@ async def test_draft_preview_link_works_without_account_until_revoked():
 
 async def test_draft_with_code_batches_can_be_previewed_and_copied():
     """Read-only fields of a batch, such as its usage count, must not be sent for the new event."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         codes = [{"key": "press", "count": 3, "discount": {"percent": 20}}]
         event = (await platform.organizer.post("/v1/events", json=EVENT | {"code_batches": codes})).json()[
             "id"
@@ -225,8 +225,8 @@ async def test_draft_with_code_batches_can_be_previewed_and_copied():
 
 
 async def test_free_event_opens_despite_mail_warning():
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         event = (
             await platform.organizer.post("/v1/events", json=EVENT | {"categories": [{"key": "std"}]})
         ).json()["id"]

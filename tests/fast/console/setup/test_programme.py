@@ -17,8 +17,8 @@ TALK = {
 
 async def test_programme_table_is_saved_sorted_with_translations_and_without_empty_rows():
     """The fields are those of release 0.7. Times after midnight sort last."""
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(programme=[TALK]), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(programme=[TALK]), await sign_in()
         await member.open(f"/console/events/{event}/settings/item")
         typed = {
             "r0.was": "0", "r0.title": "Welcome", "r0.time": "09:30", "r0.details": "",
@@ -38,8 +38,8 @@ async def test_programme_table_is_saved_sorted_with_translations_and_without_emp
 
 
 async def test_item_dialog_keeps_invalid_input_and_can_add_another_item():
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(), await sign_in()
         await member.open(f"/console/events/{event}/settings/item")
         text = await member.send({"r0.title": "Talk 1", "r0.time": "noon"})
         assert re.findall(r'name="([^"]+)"[^>]+aria-invalid="true"', text) == ["r0.time"]
@@ -51,9 +51,9 @@ async def test_item_dialog_keeps_invalid_input_and_can_add_another_item():
 
 
 async def test_concurrent_edits_follow_moved_items_and_refuse_conflicts():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(programme=[TALK, {"time": "12:00", "title": "Lunch"}])
-        ada, bo, cy = await browser(), await browser(), await browser()
+        ada, bo, cy = await sign_in(), await sign_in(), await sign_in()
         page = await ada.open(f"/console/events/{event}/programme")
         talk, lunch = re.findall(r'href="([^"]+row=[^"]+)"', page)
         first, second = form_of(await bo.open(lunch)), form_of(await cy.open(lunch))

@@ -15,7 +15,7 @@ NIGHT = {"starts_at": "2031-10-25T20:00", "ends_at": "2031-10-26T08:00"}
 async def first_response(browser, path, **fields):
     """Submit a form and return the next page, without confirming."""
     await browser.open(path)
-    return (await browser.client.post(path, data=browser.hidden() | fields)).text
+    return (await browser.client.post(path, data=browser.hidden_fields() | fields)).text
 
 
 async def test_confirmation_lists_everything_that_moves_with_the_event():

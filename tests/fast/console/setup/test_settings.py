@@ -73,10 +73,10 @@ def invalid_fields(page):
 
 async def test_saving_the_unchanged_page_changes_nothing():
     """Whatever the form does not show stays as it is."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**FULL_EVENT)
         before = await read_event(platform, event)
-        ada = await browser()
+        ada = await sign_in()
         path = f"/console/events/{event}/settings"
         await ada.open(f"{path}/details")
         fields = fields_of(before) | {"version": str(before["version"])}
@@ -92,9 +92,9 @@ async def test_saving_the_unchanged_page_changes_nothing():
 
 async def test_legacy_form_saves_all_its_settings_at_once():
     """The form of release 0.7 has texts, questions, rules and payment. Tickets and codes stay as they are."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**FULL_EVENT)
-        ada = await browser()
+        ada = await sign_in()
         path = f"/console/events/{event}/settings"
         changed = {
             "title": "Großes Fest",
@@ -134,9 +134,9 @@ async def test_legacy_form_saves_all_its_settings_at_once():
 
 
 async def test_payment_deadlines_are_saved_validated_and_reset_by_empty_input():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**FULL_EVENT)
-        ada = await browser()
+        ada = await sign_in()
 
         async def times():
             payment = (await read_event(platform, event))["payment"]
@@ -160,9 +160,9 @@ async def test_payment_deadlines_are_saved_validated_and_reset_by_empty_input():
 
 
 async def test_buyers_and_organizer_are_warned_when_only_payment_method_has_ended():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         day = datetime.fromtimestamp(platform.clock.now_ms() / 1000, UTC).date() + timedelta(days=10)
-        times, ada = {"starts_at": f"{day}T10:00", "ends_at": f"{day}T18:00"}, await browser()
+        times, ada = {"starts_at": f"{day}T10:00", "ends_at": f"{day}T18:00"}, await sign_in()
         for days, at_door, ended in ((20, False, True), (5, False, False), (20, True, False)):
             payment = {
                 "transfer": FULL_EVENT["payment"]["transfer"] | {"ends_days": days},
@@ -177,8 +177,8 @@ async def test_buyers_and_organizer_are_warned_when_only_payment_method_has_ende
 async def test_questions_are_added_moved_and_removed():
     """Removing a question needs a confirmation, because people may have answered it."""
     questions = [{"key": key, "label": key.title()} for key in ("one", "two", "three")]
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(form={"questions": questions}), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(form={"questions": questions}), await sign_in()
         await ada.open(f"/console/events/{event}/settings/questions")
         for row, action in (
             ("three", "up"),
@@ -199,11 +199,11 @@ async def test_questions_are_added_moved_and_removed():
 
 async def test_settings_page_shows_summaries_instead_of_inputs():
     """Payment settings appear only for paid events. Viewers get no edit links."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         paid, ada, viewer = (
             await platform.open_event(**FULL_EVENT),
-            await browser(),
-            await browser(Role.VIEWER),
+            await sign_in(),
+            await sign_in(Role.VIEWER),
         )
         page = await ada.open(f"/console/events/{paid}/settings")
         for sentence in ("Up to 7 people can wait", "Bank transfer within 14 days", "Sent 1 day before"):
@@ -220,8 +220,8 @@ async def test_settings_page_shows_summaries_instead_of_inputs():
 
 async def test_refund_steps_appear_one_by_one():
     """Adding a step previews the text for buyers without saving."""
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(**FULL_EVENT), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(**FULL_EVENT), await sign_in()
         assert "back.1." not in await ada.open(f"/console/events/{event}/settings/refunds")
         page = await save_dialog(
             ada, event, "refunds", {"terms": "", "back.0.percent": "100", "back.0.hours": "336", "more": "1"}
@@ -242,8 +242,8 @@ async def test_refund_steps_appear_one_by_one():
 
 async def test_the_check_in_lists_of_the_days_follow_the_event():
     """Otherwise everybody is turned away after a change of dates."""
-    async with running_console() as (platform, _, browser):
-        ada = await browser()
+    async with running_console() as (platform, _, sign_in):
+        ada = await sign_in()
         await ada.open("/console/events/new")
         times = {"begins": "2031-05-01T09:00", "ends": "2031-05-02T17:00", "time_zone": "UTC"}
         await ada.send({"kind": "conference", "title": "Days"} | times)
@@ -267,9 +267,9 @@ async def test_the_check_in_lists_of_the_days_follow_the_event():
 
 
 async def test_invalid_input_is_marked_and_preserved():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**FULL_EVENT)
-        ada = await browser()
+        ada = await sign_in()
         path = f"/console/events/{event}/settings"
         for name, value in (("begins", "99:99"), ("waitlist", "few"), ("iban", "DE00")):
             await ada.open(f"{path}/details")
@@ -283,11 +283,11 @@ async def test_invalid_input_is_marked_and_preserved():
 
 
 async def test_form_for_outdated_version_is_refused_with_412():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**FULL_EVENT)
         before = await read_event(platform, event)
         await platform.organizer.patch(f"/v1/events/{event}", json={"venue": "Elsewhere"})
-        ada = await browser()
+        ada = await sign_in()
         path = f"/console/events/{event}/settings"
         await ada.open(f"{path}/details")
         fields = fields_of(before) | {"version": str(before["version"])}
@@ -297,10 +297,10 @@ async def test_form_for_outdated_version_is_refused_with_412():
 
 
 async def test_concurrent_edits_are_merged_and_conflicts_show_both_values():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**FULL_EVENT)
         path = f"/console/events/{event}/settings"
-        ada, bo = await browser(), await browser()
+        ada, bo = await sign_in(), await sign_in()
         await ada.open(f"{path}/details")
         await bo.open(f"{path}/details")
         opened = await legacy_form_fields(platform, event)
@@ -324,11 +324,11 @@ async def test_concurrent_edits_are_merged_and_conflicts_show_both_values():
 
 async def test_edit_applies_to_right_question_after_another_is_removed():
     questions = [{"key": key, "label": key} for key in ("one", "two", "three")]
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form={"questions": questions})
         path = f"/console/events/{event}/settings"
-        ada, bo = await browser(), await browser()
-        cy = await browser()
+        ada, bo = await sign_in(), await sign_in()
+        cy = await sign_in()
         editing = form_of(await bo.open(f"{path}/question?row=two"))
         await cy.open(f"{path}/question")
         await ada.open(f"{path}/questions")
@@ -343,10 +343,10 @@ async def test_edit_applies_to_right_question_after_another_is_removed():
 async def test_answer_is_kept_when_its_choice_is_renamed_or_removed():
     diet = {"key": "diet", "label": "Diet", "kind": "choice", "choices": {"a": "Vegitarian", "b": "Vegan"}}
     form = {"questions": [diet]}
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form=form)
         order = (await platform.register(event, person("Ada", answers={"diet": "a"}))).json()
-        ada, own_page = await browser(), f"/r/{order['link']}/change"
+        ada, own_page = await sign_in(), f"/r/{order['link']}/change"
         for text, choices in (("Vegetarian", ["a", "b"]), ("", ["b"])):
             await save_dialog(ada, event, "question?row=diet", {"q0.choice.a": text})
             assert list((await read_event(platform, event))["form"]["questions"][0]["choices"]) == choices
@@ -362,12 +362,12 @@ async def test_answer_is_kept_when_its_choice_is_renamed_or_removed():
 
 
 async def test_only_new_time_venue_or_closing_the_sale_needs_confirmation():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(
             **FULL_EVENT | {"access_codes": [], "windows": [], "form": {"version": 1}}
         )
         await platform.register(event, person(category="std"))
-        ada = await browser()
+        ada = await sign_in()
         path = f"/console/events/{event}/settings"
         form = await legacy_form_fields(platform, event)
         for fields, question in (
@@ -389,8 +389,8 @@ async def test_only_new_time_venue_or_closing_the_sale_needs_confirmation():
 
 
 async def test_event_languages_limit_its_pages_and_messages():
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(), await sign_in()
         assert 'hreflang="fr"' in (await platform.public.get(f"/e/{event}")).text
         await save_dialog(member, event, "languages", {"language.fr": ""})
         assert (await read_event(platform, event))["languages"] == ["en", "de"]

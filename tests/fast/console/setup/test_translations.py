@@ -42,8 +42,8 @@ async def translate(member, event, translations, meanwhile=None):
 
 async def test_translations_reach_visitors_and_can_be_removed():
     """Translating the venue does not relocate the event, so it triggers no mail and no refund offer."""
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(**DINNER), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(**DINNER), await sign_in()
         assert (await platform.register(event, person())).is_success
         notices = await notices_of(platform)
         for is_translated in True, False:
@@ -58,10 +58,10 @@ async def test_translations_reach_visitors_and_can_be_removed():
 
 
 async def test_translating_a_series_translates_its_occurrences():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         first = await platform.open_event(**DINNER, starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
         series = await create_weekly_series(platform, event=first)
-        await translate(await browser(), series, GERMAN)
+        await translate(await sign_in(), series, GERMAN)
         await wait_for_series(platform, series)
         assert "Rathaus" in await fetch_html(
             platform, f"/e/{(await dates(platform, series))[-1]['event']}?lang=de"
@@ -69,10 +69,10 @@ async def test_translating_a_series_translates_its_occurrences():
 
 
 async def test_concurrently_changed_original_prevents_saving_and_keeps_other_input():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**DINNER)
         change = platform.organizer.patch(f"/v1/events/{event}", json={"title": "Lunch"})
-        typed = form_of(await translate(await browser(), event, GERMAN, change)).values()
+        typed = form_of(await translate(await sign_in(), event, GERMAN, change)).values()
         assert "Rathaus" in typed
         assert "Abendessen" not in typed
         assert "Rathaus" not in await fetch_html(platform, f"/e/{event}?lang=de")
@@ -80,6 +80,6 @@ async def test_concurrently_changed_original_prevents_saving_and_keeps_other_inp
 
 @pytest.mark.parametrize("original", GERMAN)
 async def test_overlong_translation_is_marked_at_its_field(original):
-    async with running_console() as (platform, _, browser):
-        page = await translate(await browser(), await platform.open_event(**DINNER), {original: "x" * 20_001})
+    async with running_console() as (platform, _, sign_in):
+        page = await translate(await sign_in(), await platform.open_event(**DINNER), {original: "x" * 20_001})
         assert page.count('aria-invalid="true"') == 1

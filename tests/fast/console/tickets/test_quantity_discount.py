@@ -3,7 +3,7 @@
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import restorable_shop
 from tests.support.platform import person
-from tests.support.tasks.stage import member
+from tests.support.tasks.organization import member
 
 
 @in_simulated_time

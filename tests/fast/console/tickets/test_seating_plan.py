@@ -55,13 +55,13 @@ class Theatre:
 
 @asynccontextmanager
 async def running_theatre(*, draft=False):
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = (
             (await platform.organizer.post("/v1/events", json=EVENT | ONE_TICKET)).json()["id"]
             if draft
             else await platform.open_event(**ONE_TICKET)
         )
-        theatre = Theatre(platform, await browser(), event)
+        theatre = Theatre(platform, await sign_in(), event)
         assert "Seating plan · 18" in await theatre.submit("seating/rows", ROWS)
         yield theatre
 

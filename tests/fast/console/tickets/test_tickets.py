@@ -92,9 +92,9 @@ def text_fields(page: str) -> dict[str, str]:
 
 
 async def test_saving_an_unchanged_page_changes_nothing():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**CONFERENCE)
-        before, ada = await get_event(platform, event), await browser()
+        before, ada = await get_event(platform, event), await sign_in()
         await submit_form(platform, ada, event)
         assert ada.page.url.query == b"done=saved", ada.page.text
         after = await get_event(platform, event)
@@ -116,8 +116,8 @@ async def create_draft(platform: Any, **changes: Any) -> str:
 
 
 async def test_form_creates_early_bird_price_speaker_codes_and_alternative_workshops():
-    async with running_console() as (platform, _, browser):
-        event, ada = await create_draft(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await create_draft(platform), await sign_in()
         await submit_form(
             platform, ada, event, p0__seats="400", t0__title="Regular", t0__price="199", t0__tax="19",
             t0__s0__until="2027-03-01", t0__s0__sold="100", t0__s0__price="149", t0__s0__title="Early bird",
@@ -153,10 +153,10 @@ async def test_form_creates_early_bird_price_speaker_codes_and_alternative_works
 @pytest.mark.parametrize("place", [{"venue": "Hall"}, {"venue": None, "join_url": "https://example.org/j"}])
 async def test_the_first_price_of_an_open_event_leads_to_payment_and_vat(place, payment):
     """Online events default to online payment. The overview reminds organizers who skip the VAT step."""
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).is_success
-        event, ada = await create_draft(platform, **place, payment=payment), await browser()
+        event, ada = await create_draft(platform, **place, payment=payment), await sign_in()
         await platform.organizer.post(f"/v1/events/{event}/open")
         base = f"/console/events/{event}"
         await submit_form(platform, ada, event, t0__price="20")
@@ -173,10 +173,10 @@ async def test_the_first_price_of_an_open_event_leads_to_payment_and_vat(place, 
 
 
 async def test_first_price_of_an_online_draft_enables_online_payment():
-    async with running_console() as (platform, _, browser):
-        await platform.adopted()
+    async with running_console() as (platform, _, sign_in):
+        await platform.wait_for_rules_adoption()
         event = await create_draft(platform, venue=None, join_url="https://example.org/j")
-        await submit_form(platform, await browser(), event, t0__price="20")
+        await submit_form(platform, await sign_in(), event, t0__price="20")
         assert (await get_event(platform, event))["payment"]["online"] is not None
 
 
@@ -197,8 +197,8 @@ INVALID_INPUTS = (
 
 
 async def test_invalid_input_is_marked_at_its_field_and_other_input_is_kept():
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(**CONFERENCE), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(**CONFERENCE), await sign_in()
         for name, text, error in INVALID_INPUTS:
             page = await submit_form(
                 platform, ada, event, t0__summary="Two days", **{name.replace(".", "__"): text}
@@ -215,8 +215,8 @@ async def test_invalid_input_is_marked_at_its_field_and_other_input_is_kept():
 
 
 async def test_amounts_and_percentages_are_parsed_in_the_users_locale():
-    async with running_console() as (platform, _, browser):
-        event, ada = await create_draft(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await create_draft(platform), await sign_in()
         path = f"/console/events/{event}/tickets?lang=de"
         await ada.open(f"{path}&edit=t-seat")
         fields = {
@@ -234,8 +234,8 @@ async def test_amounts_and_percentages_are_parsed_in_the_users_locale():
 
 
 async def test_revealing_optional_fields_keeps_input_and_saves_nothing():
-    async with running_console() as (platform, _, browser):
-        event, ada = await create_draft(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await create_draft(platform), await sign_in()
         path = f"/console/events/{event}/tickets"
         assert not text_fields(await ada.open(path))
         page = await ada.open(f"{path}?add=t")
@@ -260,16 +260,16 @@ async def test_revealing_optional_fields_keeps_input_and_saves_nothing():
 
 @pytest.mark.parametrize(("letter", "field"), [("t", "t1.title"), ("c", "c0.code"), ("b", "b0.count")])
 async def test_empty_new_row_marks_its_required_field(letter, field):
-    async with running_console() as (platform, _, browser):
-        event, ada = await create_draft(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await create_draft(platform), await sign_in()
         page = await ada.send(text_fields(await ada.open(f"/console/events/{event}/tickets?add={letter}")))
         assert re.findall(r'<input id="([\w.]+)"[^>]*aria-invalid', page) == [field]
 
 
 async def test_the_menu_of_a_row_moves_and_deletes_it():
     """Deleting needs confirmation, and is refused for a ticket type that a code depends on."""
-    async with running_console() as (platform, _, browser):
-        event, ada = await create_draft(platform, **CONFERENCE), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await create_draft(platform, **CONFERENCE), await sign_in()
 
         async def press(action: str, row: str) -> str:
             await ada.open(f"/console/events/{event}/tickets")
@@ -289,8 +289,8 @@ async def test_the_menu_of_a_row_moves_and_deletes_it():
 
 
 async def test_a_code_is_shown_with_a_link_that_applies_it():
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(**CONFERENCE), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(**CONFERENCE), await sign_in()
         path = f"/console/events/{event}/tickets"
         await ada.open(f"{path}?add=c")
         await ada.send({"c1.code": "Talk & Tea", "c1.for.speaker": "1"})
@@ -307,15 +307,15 @@ async def test_a_code_is_shown_with_a_link_that_applies_it():
 
 async def test_an_old_code_is_shown_by_its_label():
     """Rules version 10 does not store the text of a code."""
-    async with running_console(rules_version=10) as (platform, _, browser):
-        event, ada = await platform.open_event(**CONFERENCE), await browser()
+    async with running_console(rules_version=10) as (platform, _, sign_in):
+        event, ada = await platform.open_event(**CONFERENCE), await sign_in()
         page = await ada.open(f"/console/events/{event}/tickets")
         assert ">Friends<" in page and "?code=" not in page
 
 
 async def test_code_added_to_a_series_applies_to_its_occurrences():
-    async with running_console() as (platform, _, browser):
-        series, ada = await create_weekly_series(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        series, ada = await create_weekly_series(platform), await sign_in()
         assert 'name="c0.code"' in await ada.open(f"/console/events/{series}/tickets?add=c")
         await ada.send({"c0.code": "FRIENDS", "c0.kind": "free"})
         await wait_for_series(platform, series)
@@ -326,8 +326,8 @@ async def test_code_added_to_a_series_applies_to_its_occurrences():
 
 
 async def test_event_vat_rate_applies_to_all_ticket_types_without_their_own_rate():
-    async with running_console() as (platform, _, browser):
-        event, ada = await create_draft(platform, **CONFERENCE), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await create_draft(platform, **CONFERENCE), await sign_in()
 
         async def rates() -> list[float]:
             return [category["tax_percent"] for category in (await get_event(platform, event))["categories"]]
@@ -350,8 +350,8 @@ async def test_event_vat_rate_applies_to_all_ticket_types_without_their_own_rate
 
 
 async def test_concurrent_edits_are_merged_unless_they_conflict():
-    async with running_console() as (platform, _, browser):
-        event, ada, bo = await platform.open_event(**CONFERENCE), await browser(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada, bo = await platform.open_event(**CONFERENCE), await sign_in(), await sign_in()
         path = f"/console/events/{event}/tickets"
         await ada.open(f"{path}?edit=t-regular")
         await bo.open(f"{path}?edit=t-speaker")
@@ -373,8 +373,8 @@ async def test_concurrent_edits_are_merged_unless_they_conflict():
 
 
 async def test_sold_ticket_type_can_be_taken_off_sale_but_not_deleted():
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(**CONFERENCE), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(**CONFERENCE), await sign_in()
         await platform.register(event, person(category="regular"))
         page = await submit_form(platform, ada, event, t0__gone="1")
         assert "has been sold once" in page
@@ -403,8 +403,8 @@ async def test_sold_ticket_type_can_be_taken_off_sale_but_not_deleted():
 
 
 async def test_one_ticket_type_of_a_code_locked_event_can_be_made_public():
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(access_codes=[{"code": "members"}]), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(access_codes=[{"code": "members"}]), await sign_in()
         assert (await platform.register(event, person())).json()["refusal"] == "access_code_required"
         await submit_form(platform, ada, event, t0__who="")
         assert (await platform.register(event, person())).status_code == 201
@@ -417,8 +417,8 @@ async def test_one_ticket_type_of_a_code_locked_event_can_be_made_public():
 
 
 async def test_new_price_step_inherits_pools_check_in_lists_and_add_ons():
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(**CONFERENCE), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(**CONFERENCE), await sign_in()
         await submit_form(platform, ada, event, t0__s1__until="2031-04-01", t0__s1__price="179")
         saved = await get_event(platform, event)
         (step,) = (category for category in saved["categories"] if category["price"]["amount_minor"] == 17900)
@@ -434,8 +434,8 @@ async def test_new_price_step_inherits_pools_check_in_lists_and_add_ons():
 
 
 async def test_batch_codes_are_available_as_a_printable_page_and_as_csv():
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(**CONFERENCE), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(**CONFERENCE), await sign_in()
         batch = (await platform.organizer.get(f"/v1/events/{event}/code-batches/speakers")).json()
         first = batch["codes"][0]["code"]
         await platform.register(event, person(category="speaker", access_code=first))
@@ -451,16 +451,16 @@ async def test_batch_codes_are_available_as_a_printable_page_and_as_csv():
 
 
 async def test_page_is_read_only_for_viewers():
-    async with running_console() as (platform, _, browser):
-        event, vic = await platform.open_event(**CONFERENCE), await browser(Role.VIEWER)
+    async with running_console() as (platform, _, sign_in):
+        event, vic = await platform.open_event(**CONFERENCE), await sign_in(Role.VIEWER)
         page = await vic.open(f"/console/events/{event}/tickets?edit=t-regular")
         assert '<fieldset class="stack" disabled>' in page
         assert not re.search(r'<button(?![^>]*type="button")', page.partition("<main")[2])
 
 
 async def test_limit_covers_all_price_steps_and_deleting_all_ticket_types_is_refused():
-    async with running_console() as (platform, _, browser):
-        event, ada = await create_draft(platform, **CONFERENCE), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await create_draft(platform, **CONFERENCE), await sign_in()
         await submit_form(platform, ada, event, t0__seats="180")
         early, regular = (await get_event(platform, event))["categories"][:2]
         assert set(regular["pools"]) < set(early["pools"])
@@ -480,17 +480,17 @@ async def test_limit_covers_all_price_steps_and_deleting_all_ticket_types_is_ref
 
 @pytest.mark.parametrize("row", ["t1", "x0"])
 async def test_unlimited_ticket_type_grows_with_the_event_capacity(row):
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await create_draft(platform, pools=[{"key": "main", "capacity": 6}])
-        ada = await browser()
+        ada = await sign_in()
         await submit_form(platform, ada, event, **{f"{row}__title": "Child"})
         await submit_form(platform, ada, event, p0__seats="20")
         assert [pool["capacity"] for pool in (await get_event(platform, event))["pools"]] == [20, 20]
 
 
 async def test_waitlisted_people_do_not_count_as_sold():
-    async with running_console() as (platform, _, browser):
-        event, ada = await platform.open_event(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await platform.open_event(), await sign_in()
         for name in ("Ann", "Bo", "Cy", "Di", "Ed"):
             await platform.register(event, person(name))
         page = await submit_form(platform, ada, event, p0__seats="2")
@@ -501,8 +501,8 @@ async def test_waitlisted_people_do_not_count_as_sold():
 
 async def test_part_of_a_price_can_have_its_own_tax_rate():
     """The part, here the food at a dinner, is scaled down for a cheaper price step."""
-    async with running_console() as (platform, _, browser):
-        event, ada = await create_draft(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, ada = await create_draft(platform), await sign_in()
         dinner = {
             "t0__title": "Dinner",
             "t0__price": "45",
@@ -536,10 +536,10 @@ async def test_part_of_a_price_can_have_its_own_tax_rate():
 
 
 async def test_access_codes_are_hidden_from_viewers():
-    async with running_console() as (platform, _, browser):
-        event, vic = await platform.open_event(access_codes=[{"code": "SESAME"}]), await browser(Role.VIEWER)
+    async with running_console() as (platform, _, sign_in):
+        event, vic = await platform.open_event(access_codes=[{"code": "SESAME"}]), await sign_in(Role.VIEWER)
         (code,) = (await platform.organizer.get(f"/v1/events/{event}")).json()["access_codes"]
         for query in ("", f"?edit=c-{code['id']}"):
             path = f"/console/events/{event}/tickets{query}"
-            assert "SESAME" in await (await browser()).open(path)
+            assert "SESAME" in await (await sign_in()).open(path)
             assert "SESAME" not in (await vic.client.get(path)).text

@@ -36,8 +36,8 @@ async def submit(member, event, page, fields):
     ],
 )
 async def test_the_console_refuses_a_pair_and_names_the_alternative(body, page, fields):
-    async with running_console() as (platform, _, browser):
-        member, event = await browser(), await platform.open_event(**body)
+    async with running_console() as (platform, _, sign_in):
+        member, event = await sign_in(), await platform.open_event(**body)
         before = (await platform.organizer.get(f"/v1/events/{event}")).json()
         assert "warnings" not in before
         assert "a series with one date for each" in await submit(member, event, page, fields)
@@ -47,8 +47,8 @@ async def test_the_console_refuses_a_pair_and_names_the_alternative(body, page, 
 @pytest.mark.parametrize("body", [DAY_TICKETS, SHOWINGS])
 async def test_the_api_accepts_a_pair_with_a_warning_and_the_console_can_still_edit_it(body):
     """Only the organizer sees the warning."""
-    async with running_console() as (platform, _, browser):
-        member, event = await browser(), await platform.open_event(**body)
+    async with running_console() as (platform, _, sign_in):
+        member, event = await sign_in(), await platform.open_event(**body)
         path = f"/v1/events/{event}"
         (warning,) = (await platform.organizer.patch(path, json=HALL)).json()["warnings"]
         assert "use a series" in warning["remedy"]
@@ -61,9 +61,9 @@ async def test_entry_times_and_a_price_for_late_joiners_are_refused_in_the_conso
     """A visit on the second day would cost half. The API accepts the pair with a warning."""
     show = {"time": "19:00", "title": "Show", "slots": SLOTS | {"day": "day-2"}}
     tickets = [{"key": "std", "price": {"amount_minor": 2000}}]
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**DAY_TICKETS | {"categories": tickets, "programme": [show]})
-        page = await submit(await browser(), event, "settings?edit=prorated", {"prorated": "1"})
+        page = await submit(await sign_in(), event, "settings?edit=prorated", {"prorated": "1"})
         assert "a ticket type for each day" in page
         changed = await platform.organizer.patch(f"/v1/events/{event}", json={"prorated": True})
         assert [warning["field"] for warning in changed.json()["warnings"]] == ["/prorated"]

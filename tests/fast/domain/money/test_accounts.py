@@ -11,9 +11,9 @@ from msgspec import UNSET
 
 from tests.support.domain.account_laws import JournalSums
 from tests.support.domain.conference import TRANSFER
-from tests.support.domain.partition import sealed, under_rules
+from tests.support.domain.partition import dummy_payload, under_rules
 from tests.support.domain.refunds import STEPS, paid_conference
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource, Pot, RefundStatus
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
@@ -52,7 +52,7 @@ class RandomWalk:
         """Decide a command as the gateway would append it, and return whether it was accepted."""
         command = command if self.is_current else for_old_rules(command)
         holder = registration.holder if actor is Actor.REGISTRANT else None
-        judgement = self.partition.ask(command, registration.event, actor=actor, holder=holder)
+        judgement = self.partition.submit(command, registration.event, actor=actor, holder=holder)
         self.record_facts(judgement)
         return judgement.decision.refusal is None
 
@@ -70,7 +70,7 @@ class RandomWalk:
                     assert self.payers.setdefault(entry.payment, entry.payer) == entry.payer, "payer changed"
 
     def step(self):
-        self.partition.later(self.random.choice([0, 1, 20_000]))
+        self.partition.advance_time(self.random.choice([0, 1, 20_000]))
         if len(self.ids) < 2 or self.random.random() < 0.06:
             tickets = self.random.choices(TICKETS, k=self.random.randint(1, 3))
             method = self.random.choice(list(PaymentMethod))
@@ -93,23 +93,25 @@ class RandomWalk:
         reference = payment_id(str(self.partition.asked)) if source is MoneySource.PROVIDER else ""
         if self.send(
             registration,
-            ask.RecordPayment(registration.id, registration.person, amount_minor, reference, source),
+            commands.RecordPayment(registration.id, registration.person, amount_minor, reference, source),
         ):
             self.cash += amount_minor
 
     def change(self, registration):
         random, registration_id = self.random, registration.id
         seat, person = random.choice(registration.seats).number, f"person-{self.partition.asked}"
-        transfer = ask.Transfer(registration_id, person, sealed("cmd_1"), random.choice([seat, None]))
+        transfer = commands.Transfer(
+            registration_id, person, dummy_payload("cmd_1"), random.choice([seat, None])
+        )
         command = random.choice(
             [
-                ask.Cancel(registration_id, random.choice([seat, seat, None])),
-                ask.Move(registration_id, seat, random.choice(TICKETS)),
-                ask.ChooseAddOn(registration_id, seat, random.choice(ADDONS)),
-                ask.ReturnMoney(registration_id, **random.choice([{}, {"keep": True}, {"percent": 15}])),
-                ask.ExpireHold(registration_id, registration.hold_number),
+                commands.Cancel(registration_id, random.choice([seat, seat, None])),
+                commands.Move(registration_id, seat, random.choice(TICKETS)),
+                commands.ChooseAddOn(registration_id, seat, random.choice(ADDONS)),
+                commands.ReturnMoney(registration_id, **random.choice([{}, {"keep": True}, {"percent": 15}])),
+                commands.ExpireHold(registration_id, registration.hold_number),
                 transfer,
-                ask.CancelEvent() if random.random() < 0.05 else ask.SettleAccount(registration_id),
+                commands.CancelEvent() if random.random() < 0.05 else commands.SettleAccount(registration_id),
             ]
         )
         before = self.totals()
@@ -136,9 +138,9 @@ class RandomWalk:
         common_args = registration.id, registration.person, amount_minor, MoneySource.BY_HAND
         command = self.random.choice(
             [
-                ask.ReversePayment(*common_args),
-                ask.RecordRefund(*common_args),
-                ask.RecordRefund(*common_args, accept_less=True),
+                commands.ReversePayment(*common_args),
+                commands.RecordRefund(*common_args),
+                commands.RecordRefund(*common_args, accept_less=True),
             ]
         )
         if self.send(registration, command):
@@ -152,38 +154,45 @@ class RandomWalk:
         payment, amount_minor = lines[0].payment.id, lines[0].automatic_minor
         common_args = registration.id, registration.person, f"refund-{self.partition.asked}"
         money = amount_minor, MoneySource.PROVIDER, payment
-        assert self.send(registration, ask.BeginRefund(*common_args, *money, (payment,))), (
+        assert self.send(registration, commands.BeginRefund(*common_args, *money, (payment,))), (
             "what is owed can be sent"
         )
         if self.random.random() < 0.5:
             self.change(self.partition.registration(registration.id))
         outcome = self.random.choice([["sent"], ["sent"], ["failed"], ["sent", "failed"]])
         for status in outcome:
-            assert self.send(registration, ask.EndRefund(*common_args, RefundStatus(status), *money))
+            assert self.send(registration, commands.EndRefund(*common_args, RefundStatus(status), *money))
         self.cash -= amount_minor if outcome == ["sent"] else 0
 
     def rebook(self, old):
         target = self.events[old.event == self.events[0]]
         tickets = old.tickets()
-        addons = [seat for seat in old.active_seats() if seat.addon]
+        addons = [seat for seat in old.active_tickets() if seat.addon]
         if not tickets or old.status not in ("held", "confirmed"):
             return
         before, index = self.totals(), {ticket.number: position for position, ticket in enumerate(tickets)}
         categories = tuple(ticket.category for ticket in tickets)
-        chosen = tuple(ask.ChosenAddOn(index[seat.addon.ticket], seat.category) for seat in addons)
-        register = ask.Register(old.person, old.box, categories, 1, addons=chosen, order=order_of(old))
-        judgement = self.partition.ask(register, target)
+        chosen = tuple(commands.ChosenAddOn(index[seat.addon.ticket], seat.category) for seat in addons)
+        register = commands.Register(
+            old.person, old.box, categories, form_version=1, addons=chosen, order=order_of(old)
+        )
+        judgement = self.partition.submit(register, target)
         self.record_facts(judgement)
         if judgement.decision.refusal is not None:
             return
         new = self.partition.registration(judgement.decision.subject)
         seats = tuple(seat.number for seat in (*tickets, *addons))
-        if not self.send(old, ask.LeaveOccurrence(old.id, old.person, new.id, seats), Actor.SYSTEM):
+        if not self.send(old, commands.LeaveOccurrence(old.id, old.person, new.id, seats), Actor.SYSTEM):
             return
         account = self.partition.registration(old.id).account
         seats = tuple(ticket.number for ticket in new.seats)
-        join = ask.JoinOccurrence(
-            new.id, new.person, seats, account.rebooked, True, test_payments=account.test_payments or UNSET
+        join = commands.JoinOccurrence(
+            new.id,
+            new.person,
+            seats,
+            account.rebooked,
+            confirm=True,
+            test_payments=account.test_payments or UNSET,
         )
         assert self.send(new, join, Actor.SYSTEM)
         all_seated = all(seat.has_place for seat in (*addons, *new.seats)) and new.status != "waitlisted"
@@ -205,7 +214,7 @@ def run_walk(seed, pinned_steps, steps=150):
     state = RandomWalk(seed, 10)
     for number in range(steps):
         if number == pinned_steps:
-            state.partition.ask(ask.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+            state.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
         state.step()
         state.check()
 
@@ -236,7 +245,7 @@ def test_payment_marked_as_test_is_removed_from_all_journal_accounts(seed):
             for registration_id in state.ids:
                 state.send(
                     state.partition.registration(registration_id),
-                    ask.SettleAccount(registration_id, payment),
+                    commands.SettleAccount(registration_id, payment),
                     Actor.SYSTEM,
                 )
         state.check()

@@ -6,7 +6,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.support.domain.account_laws import check_account
-from tests.support.domain.partition import category, event_spec, sealed, text, under_rules
+from tests.support.domain.partition import category, dummy_payload, event_spec, text, under_rules
 from tests.support.domain.refunds import statement
 from veltrix.domain.commands import (
     Actor,
@@ -36,7 +36,7 @@ SPEC = event_spec(
         category("workshop", price_minor=500, addon_to=tuple(PRICES)),
     ),
     payment=PaymentTerms(at_door=True),
-    refund_steps=(RefundStep(1, 50),),
+    refund_steps=(RefundStep(hours=1, percent=50),),
     check_in_lists=tuple(CheckInList(day.key, text(day.key), categories=ALL_DAYS) for day in DAYS[3:]),
 ).with_days(DAYS)
 TICKETS, INDEX = st.sampled_from(list(PRICES)), st.integers(0, 2)
@@ -63,30 +63,30 @@ def run_steps(tickets, steps, job_after):
     for number, step in enumerate(steps):
         follows_day = number > 0 and steps[number - 1][0] == "cancel_day"
         if not follows_day and (due_minor := statement(partition, order).due_minor):
-            partition.ask(RecordPayment(order.id, order.person, due_minor), event)
-        partition.later(1)
+            partition.submit(RecordPayment(order.id, order.person, due_minor), event)
+        partition.advance_time(1)
         seats = [ticket.number for ticket in partition.registration(order.id).tickets()] * 3 or [0] * 3
         match step:
             case "cancel_day", day if not partition.event(event).spec.day(day).cancelled:
-                assert partition.ask(CancelDay(day, refund=True), event).decision.refusal is None
+                assert partition.submit(CancelDay(day, refund=True), event).decision.refusal is None
                 pending.append(day)
             case "move", index, key, actor:
-                partition.ask(Move(order.id, seats[index], key), event, actor=actor, holder=1)
+                partition.submit(Move(order.id, seats[index], key), event, actor=actor, holder=1)
             case "add", key:
-                partition.ask(AddTicket(order.id, key), event)
+                partition.submit(AddTicket(order.id, key), event)
             case "workshop", index:
-                partition.ask(ChooseAddOn(order.id, seats[index], "workshop"), event)
+                partition.submit(ChooseAddOn(order.id, seats[index], "workshop"), event)
             case "cancel", index, actor:
-                partition.ask(Cancel(order.id, seats[index]), event, actor=actor, holder=1)
+                partition.submit(Cancel(order.id, seats[index]), event, actor=actor, holder=1)
             case "transfer", index:
-                transfer = Transfer(order.id, f"friend{number}", sealed(f"cmd_{number}"), seats[index])
-                partition.ask(transfer, event)
+                transfer = Transfer(order.id, f"friend{number}", dummy_payload(f"cmd_{number}"), seats[index])
+                partition.submit(transfer, event)
         while pending and (number in job_after or number == len(steps) - 1):
-            partition.ask(RefundDay(order.id, pending.pop(0)), event, actor=Actor.SYSTEM)
+            partition.submit(RefundDay(order.id, pending.pop(0)), event, actor=Actor.SYSTEM)
     prices, sums = [], []
     for registration in partition.state.events[event].registrations.values():
         check_account(partition.event(event), registration)
-        prices += [(ticket.category, ticket.price_minor) for ticket in registration.active_seats()]
+        prices += [(ticket.category, ticket.price_minor) for ticket in registration.active_tickets()]
         money = statement(partition, registration)
         sums.append((money.total_minor, money.due_minor, money.owed_minor, money.undecided_minor))
     return prices, sums
@@ -114,16 +114,19 @@ def test_command_before_the_job_applies_pending_day_refunds_first():
     event = partition.create(SPEC)
     order, other = (partition.registered(event, "full", "full") for _ in range(2))
     for day in "day-4", "day-2":
-        partition.later(1)
-        partition.ask(CancelDay(day, refund=True), event)
-    cancelled, refused = partition.ask(Cancel(order), event), partition.ask(Cancel(other, 99), event)
+        partition.advance_time(1)
+        partition.submit(CancelDay(day, refund=True), event)
+    cancelled, refused = (
+        partition.submit(Cancel(order), event),
+        partition.submit(Cancel(other, seat=99), event),
+    )
     assert [fact.reason for fact in cancelled.facts] == [DAY_REFUND, DAY_REFUND, None]
     own = cancelled.facts[cancelled.decision.own_seq - cancelled.decision.first_seq]
     assert own.kind is FactKind.REGISTRATION_CANCELLED
     assert (refused.decision.refusal, refused.decision.own_seq) == (Refusal.UNKNOWN_SEAT, None)
     days = [fact.registration.payment.refunded_days for fact in refused.facts]
     assert days == [("day-4",), ("day-4", "day-2")]
-    assert not partition.ask(RefundDay(other, "day-4"), event, actor=Actor.SYSTEM).facts
+    assert not partition.submit(RefundDay(other, "day-4"), event, actor=Actor.SYSTEM).facts
 
 
 def test_changing_the_ticket_type_deducts_a_refunded_day_exactly_once():
@@ -140,9 +143,9 @@ def test_later_ticket_change_does_not_affect_the_cancelled_day_fan_out(first, se
     partition = under_rules()
     event = partition.create(SPEC)
     order = partition.registration(partition.registered(event, first))
-    partition.later(1)
-    cancelled = partition.ask(CancelDay("day-2", refund=True), event).facts[0]
-    partition.ask(
+    partition.advance_time(1)
+    cancelled = partition.submit(CancelDay("day-2", refund=True), event).facts[0]
+    partition.submit(
         AddTicket(order.id, second) if adds else Move(order.id, order.seats[0].number, second), event
     )
     assert is_in_fan_out(cancelled, partition.registration(order.id)) is (first == "free")
@@ -155,12 +158,12 @@ def test_an_application_costs_the_same_if_it_was_declined_meanwhile(ticket, days
     partition = under_rules()
     event = partition.create(replace(SPEC, needs_approval=True))
     waiting, declined = (partition.registration(partition.registered(event, ticket)) for _ in range(2))
-    assert partition.ask(Decline(declined.id, declined.person), event).decision.refusal is None
+    assert partition.submit(Decline(declined.id, declined.person), event).decision.refusal is None
     for day in days:
-        partition.later(1)
-        partition.ask(CancelDay(day, refund=True), event)
+        partition.advance_time(1)
+        partition.submit(CancelDay(day, refund=True), event)
     for order in waiting, declined:
-        assert partition.ask(Approve(order.id, order.person), event).decision.refusal is None
+        assert partition.submit(Approve(order.id, order.person), event).decision.refusal is None
     first, second = (partition.registration(order.id) for order in (waiting, declined))
     assert second.total_minor() == first.total_minor()
     check_account(partition.event(event), second)
@@ -172,7 +175,7 @@ def test_a_declined_application_for_a_cancelled_day_is_not_approved():
     tickets = (*SPEC.categories, replace(category("second", price_minor=3_000), valid_days=("day-2",)))
     event = partition.create(replace(SPEC, needs_approval=True, categories=tickets))
     order = partition.registration(partition.registered(event, "second"))
-    partition.ask(Decline(order.id, order.person), event)
-    partition.ask(CancelDay("day-2", refund=False), event)
-    decision = partition.ask(Approve(order.id, order.person), event).decision
+    partition.submit(Decline(order.id, order.person), event)
+    partition.submit(CancelDay("day-2", refund=False), event)
+    decision = partition.submit(Approve(order.id, order.person), event).decision
     assert decision.refusal is Refusal.CATEGORY_NOT_ON_SALE

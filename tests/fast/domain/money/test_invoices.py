@@ -16,12 +16,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import UNSET
 
-from tests.support.domain.conference import TRANSFER, by_contact
-from tests.support.domain.partition import Partition, category, event_spec, sealed, text, under_rules
+from tests.support.domain.conference import TRANSFER, submit_as_buyer
+from tests.support.domain.partition import Partition, category, dummy_payload, event_spec, text, under_rules
 from tests.support.domain.random_commands import CommandGenerator, any_intent, any_spec
 from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES, Judgement
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms, PoolSpec, TaxPart, Waitlist
@@ -33,7 +32,7 @@ from veltrix.domain.money.invoicing import (
     net_total,
     part_prices,
     rate_sums,
-    reaches_beyond,
+    spans_other_registrations,
 )
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import addressees
@@ -51,9 +50,9 @@ from veltrix.domain.rules.billing import invoiced_orders, invoices_of, open_invo
 from veltrix.domain.statement import statement_of
 from veltrix.invoices.content import title_of
 
-BOX = sealed("cmd_" + "7" * 32)
+BOX = dummy_payload("cmd_" + "7" * 32)
 INVOICE_REQUEST = InvoiceWish("HC27-", "en", BOX)
-FOOD = TaxPart(text("food"), 3_000, 700)
+FOOD = TaxPart(text("food"), price_minor=3_000, rate_bp=700)
 
 amounts = st.integers(0, 10**9)
 invoice_line_lists = st.lists(
@@ -88,15 +87,17 @@ def event(partition: Partition) -> str:
 
 
 def issue_invoice(partition: Partition, registration: Registration, **envelope: Any) -> Judgement:
-    return partition.ask(
-        ask.IssueInvoice(registration.id, "HC27-", "en", BOX), registration.event, **envelope
+    return partition.submit(
+        commands.IssueInvoice(registration.id, "HC27-", "en", BOX), registration.event, **envelope
     )
 
 
 def record_payment(partition: Partition, registration: Registration, amount_minor: int) -> None:
     """Record a bank transfer, or a refund if the amount is negative."""
-    body = ask.RecordPayment(registration.id, registration.person, amount_minor, source=MoneySource.TRANSFER)
-    assert partition.ask(body, registration.event).decision.refusal is None
+    body = commands.RecordPayment(
+        registration.id, registration.person, amount_minor, source=MoneySource.TRANSFER
+    )
+    assert partition.submit(body, registration.event).decision.refusal is None
 
 
 def current_invoice(registration: Registration) -> Invoice | None:
@@ -138,7 +139,7 @@ def test_tax_parts_never_exceed_the_discounted_ticket_price(parts: list[int], re
     ticket_type = category(
         "std",
         price_minor=sum(parts) + rest,
-        tax_parts=tuple(TaxPart(text("part"), part_minor, 700) for part_minor in parts),
+        tax_parts=tuple(TaxPart(text("part"), part_minor, rate_bp=700) for part_minor in parts),
     )
     assert part_prices(ticket_type, ticket_type.price_minor) == parts
     prices = part_prices(ticket_type, price_minor)
@@ -169,7 +170,7 @@ def test_partial_refund_replaces_the_invoice(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std", "std"))
     record_payment(partition, registration, 29_800)
     issue_invoice(partition, registration)
-    partition.ask(ask.Cancel(registration.id, registration.seats[0].number), event)
+    partition.submit(commands.Cancel(registration.id, registration.seats[0].number), event)
     assert documents(partition, registration) == [("HC27-0001", 29_800)]
     record_payment(partition, registration, -10_000)
     assert documents(partition, registration)[1:] == [("HC27-0002", -29_800), ("HC27-0003", 19_800)]
@@ -183,10 +184,12 @@ def test_remainder_is_labelled_kept_only_after_the_organizer_decides(partition, 
     registration = partition.registration(partition.registered(event, "std", "std"))
     record_payment(partition, registration, 29_800)
     issue_invoice(partition, registration)
-    partition.ask(ask.Cancel(registration.id, registration.seats[0].number), event)
+    partition.submit(commands.Cancel(registration.id, registration.seats[0].number), event)
     record_payment(partition, registration, -10_000)
     if decides:
-        assert partition.ask(ask.ReturnMoney(registration.id, keep=True), event).decision.refusal is None
+        assert (
+            partition.submit(commands.ReturnMoney(registration.id, keep=True), event).decision.refusal is None
+        )
         assert len(documents(partition, registration)) == 3, "“not refunded” is still true"
         issue_invoice(partition, registration)
     lines = current_invoice(partition.registration(registration.id)).lines
@@ -205,7 +208,7 @@ def test_cancelled_ticket_has_no_benefit_value_since_rules_9(version: int, kept_
     registration = partition.registration(partition.registered(event, "std", "std"))
     record_payment(partition, registration, 50_000)
     issue_invoice(partition, registration)
-    partition.ask(ask.Cancel(registration.id, registration.seats[0].number), event)
+    partition.submit(commands.Cancel(registration.id, registration.seats[0].number), event)
     record_payment(partition, registration, -12_500)
     lines = current_invoice(partition.registration(registration.id)).lines
     assert [line.worth_minor for line in lines] == [kept_worth_minor, 8_000]
@@ -222,7 +225,7 @@ def test_the_thousandth_ticket_is_charged_once(version: int, last_minor: int):
     issue_invoice(partition, registration)
     record_payment(partition, registration, 100)
     assert documents(partition, registration)[-1][1] == last_minor
-    partition.ask(ask.AdoptRules(NEWEST_RULES), "")
+    partition.submit(commands.AdoptRules(NEWEST_RULES), "")
     record_payment(partition, registration, 100)
     assert documents(partition, registration)[-1][1] == 14_900
 
@@ -232,7 +235,7 @@ def test_automatic_correction_after_a_transfer_is_not_sent_to_the_new_holder(
 ):
     registration = partition.registration(partition.registered(event, "std"))
     issue_invoice(partition, registration)
-    partition.ask(ask.Transfer(registration.id, "b" * 32, sealed("cmd_" + "8" * 32)), event)
+    partition.submit(commands.Transfer(registration.id, "b" * 32, dummy_payload("cmd_" + "8" * 32)), event)
     (fact,) = issue_invoice(partition, registration, actor=Actor.SYSTEM).facts
     assert (fact.registration.holder, fact.registration.invoices[-1].holder) == (2, 1)
     assert addressees(fact) == []
@@ -242,13 +245,15 @@ def test_price_reduction_sends_a_mail_only_if_there_is_an_invoice(partition: Par
     """The online refund may follow days later, and has its own mail."""
     for count in (0, 1):
         registration = partition.registration(partition.registered(event, "std"))
-        partition.ask(
-            ask.RecordPayment(registration.id, registration.person, 14_900, source=MoneySource.PROVIDER),
+        partition.submit(
+            commands.RecordPayment(
+                registration.id, registration.person, amount_minor=14_900, source=MoneySource.PROVIDER
+            ),
             event,
         )
         if count:
             issue_invoice(partition, registration)
-        lowered = partition.ask(ask.ReturnMoney(registration.id, percent=10), event)
+        lowered = partition.submit(commands.ReturnMoney(registration.id, percent=10), event)
         notice_kinds = [addressee.kind for fact in lowered.facts for addressee in addressees(fact)]
         assert notice_kinds == [NoticeKind.INVOICE] * count
 
@@ -264,7 +269,9 @@ def test_reversing_a_mistaken_payment_replaces_only_an_invoice_marked_paid(
     if paid_first:
         issue_invoice(partition, registration)
     before = partition.registration(registration.id).invoices
-    partition.ask(ask.RecordPayment(registration.id, registration.person, -14_900, mistaken=True), event)
+    partition.submit(
+        commands.RecordPayment(registration.id, registration.person, -14_900, mistaken=True), event
+    )
     after = partition.registration(registration.id).invoices
     assert (len(before), len(after)) == (1, 3 if paid_first else 1)
     assert after[-1].paid_minor == 0
@@ -276,7 +283,7 @@ def test_invoice_without_a_hold_is_due_by_the_event_start_unless_that_has_passed
     partition: Partition, event: str, hours, days
 ):
     registration = partition.registration(partition.registered(event, "std"))
-    partition.ask(ask.ConfirmHold(registration.id), event)
+    partition.submit(commands.ConfirmHold(registration.id), event)
     partition.now_ms = partition.event(event).spec.starts_ms() + hours * 3_600_000
     issue_invoice(partition, registration)
     (invoice,) = partition.registration(registration.id).invoices
@@ -286,8 +293,8 @@ def test_invoice_without_a_hold_is_due_by_the_event_start_unless_that_has_passed
 def test_expired_hold_cancels_the_invoice_and_late_payment_issues_a_new_one(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std"))
     issue_invoice(partition, registration)
-    partition.later(15 * 86_400)
-    partition.ask(ask.ExpireHold(registration.id, 1), event, actor=Actor.SYSTEM)
+    partition.advance_time(15 * 86_400)
+    partition.submit(commands.ExpireHold(registration.id, hold_number=1), event, actor=Actor.SYSTEM)
     assert documents(partition, registration) == [("HC27-0001", 14_900), ("HC27-0002", -14_900)]
     record_payment(partition, registration, 14_900)
     assert partition.registration(registration.id).status is RegistrationStatus.CONFIRMED
@@ -297,13 +304,13 @@ def test_expired_hold_cancels_the_invoice_and_late_payment_issues_a_new_one(part
 def test_retained_late_payment_is_invoiced_and_pays_for_a_reinstated_ticket(partition: Partition):
     std = category("std", price_minor=14_900, tax_bp=1_900)
     spec = event_spec(
-        categories=(std,), pools=(PoolSpec("main", 1),), payment=PaymentTerms(transfer=TRANSFER)
+        categories=(std,), pools=(PoolSpec("main", capacity=1),), payment=PaymentTerms(transfer=TRANSFER)
     )
     event = partition.create(spec)
     registration = partition.registration(partition.registered(event, "std"))
     issue_invoice(partition, registration)
-    partition.later(15 * 86_400)
-    partition.ask(ask.ExpireHold(registration.id, 1), event, actor=Actor.SYSTEM)
+    partition.advance_time(15 * 86_400)
+    partition.submit(commands.ExpireHold(registration.id, hold_number=1), event, actor=Actor.SYSTEM)
     other = partition.registered(event, "std")
     record_payment(partition, registration, 14_900)
     late = partition.registration(registration.id)
@@ -311,9 +318,9 @@ def test_retained_late_payment_is_invoiced_and_pays_for_a_reinstated_ticket(part
         RegistrationStatus.EXPIRED,
         14_900,
     )
-    partition.ask(ask.ReturnMoney(registration.id, keep=True), event)
+    partition.submit(commands.ReturnMoney(registration.id, keep=True), event)
     assert documents(partition, registration)[2:] == [("HC27-0003", 14_900)]
-    partition.ask(ask.ReleaseHold(other), event)
+    partition.submit(commands.ReleaseHold(other), event)
     record_payment(partition, registration, 100)
     reinstated = partition.registration(registration.id)
     assert (reinstated.status, reinstated.total_minor()) == (RegistrationStatus.CONFIRMED, 14_900)
@@ -336,8 +343,8 @@ def test_a_transferred_ticket_stays_on_its_invoice(partition: Partition, event: 
     record_payment(partition, registration, 34_300)
     issue_invoice(partition, registration)
     ticket = registration.seats[1].number
-    by_contact(partition, registration, ask.Transfer(registration.id, "colleague", BOX, ticket))
-    partition.ask(ask.Move(registration.id, registration.seats[0].number, "vip"), event)
+    submit_as_buyer(partition, registration, commands.Transfer(registration.id, "colleague", BOX, ticket))
+    partition.submit(commands.Move(registration.id, registration.seats[0].number, "vip"), event)
     assert documents(partition, registration) == [("HC27-0001", 34_300)]
     assert partition.registration(received_id(registration.id, ticket)).invoices is UNSET
 
@@ -347,21 +354,21 @@ def test_each_order_of_a_registration_has_its_own_documents(partition: Partition
     registration = partition.registration(partition.registered(event, "std"))
     record_payment(partition, registration, 14_900)
     issue_invoice(partition, registration)
-    buyer, other_box = order_of(registration), sealed("cmd_" + "9" * 32)
-    partition.ask(ask.Transfer(registration.id, "b" * 32, sealed("cmd_" + "8" * 32)), event)
+    buyer, other_box = order_of(registration), dummy_payload("cmd_" + "9" * 32)
+    partition.submit(commands.Transfer(registration.id, "b" * 32, dummy_payload("cmd_" + "8" * 32)), event)
     holder = order_of(partition.registration(registration.id))
 
     def request_invoice(order: str, version: int) -> Refusal | None:
-        body = ask.IssueInvoice(registration.id, "HC27-", "en", other_box, order=order)
-        return partition.ask(body, event, actor=Actor.REGISTRANT, holder=version).decision.refusal
+        body = commands.IssueInvoice(registration.id, "HC27-", "en", other_box, order=order)
+        return partition.submit(body, event, actor=Actor.REGISTRANT, holder=version).decision.refusal
 
     assert request_invoice(holder, 2) is Refusal.NOT_ACTIVE
     assert request_invoice(buyer, 2) is Refusal.ORGANIZER_MUST_CHANGE
-    partition.ask(ask.ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
+    partition.submit(commands.ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
     assert request_invoice(holder, 1) is Refusal.LINK_REPLACED
     assert request_invoice(holder, 2) is None
-    partition.ask(ask.Cancel(registration.id), event)
-    partition.ask(ask.ReturnMoney(registration.id), event)
+    partition.submit(commands.Cancel(registration.id), event)
+    partition.submit(commands.ReturnMoney(registration.id), event)
     after = partition.registration(registration.id)
     for order, total_minor, box in ((buyer, 14_900, BOX), (holder, 4_500, other_box)):
         chain = [
@@ -378,8 +385,8 @@ def transfer_under_rules_10(partition: Partition, event: str) -> tuple[Registrat
     record_payment(partition, registration, 44_900)
     issue_invoice(partition, registration)
     ticket = registration.seats[1].number
-    by_contact(partition, registration, ask.Transfer(registration.id, "colleague", BOX, ticket))
-    partition.ask(ask.AdoptRules(NEWEST_RULES), "")
+    submit_as_buyer(partition, registration, commands.Transfer(registration.id, "colleague", BOX, ticket))
+    partition.submit(commands.AdoptRules(NEWEST_RULES), "")
     return registration, partition.registration(received_id(registration.id, ticket))
 
 
@@ -388,7 +395,7 @@ def test_parts_of_an_invoice_split_by_old_rules_are_credited_separately(
     partition: Partition, event: str, step
 ):
     buyer, colleague = transfer_under_rules_10(partition, event)
-    partition.ask(ask.CancelEvent(), event)
+    partition.submit(commands.CancelEvent(), event)
     for registration, paid_minor in [(buyer, 14_900), (colleague, 30_000)][::step]:
         record_payment(partition, registration, -paid_minor)
         if registration is buyer:
@@ -402,7 +409,7 @@ def test_refund_for_a_cancelled_event_cancels_the_invoice(partition: Partition, 
     registration = partition.registration(partition.registered(event, "std"))
     record_payment(partition, registration, 14_900)
     issue_invoice(partition, registration)
-    partition.ask(ask.CancelEvent(), event)
+    partition.submit(commands.CancelEvent(), event)
     record_payment(partition, registration, -14_900)
     assert documents(partition, registration) == [("HC27-0001", 14_900), ("HC27-0002", -14_900)]
 
@@ -413,7 +420,7 @@ def test_invoice_is_refused_for_a_single_ticket_link_or_an_inactive_order(partit
         partition, registration, actor=Actor.REGISTRANT, holder=1, seat=registration.seats[0].number
     )
     assert by_ticket.decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
-    partition.ask(ask.ReleaseHold(registration.id), event)
+    partition.submit(commands.ReleaseHold(registration.id), event)
     assert issue_invoice(partition, registration).decision.refusal is Refusal.NOT_ACTIVE
 
 
@@ -426,7 +433,7 @@ def test_corrections_stop_at_the_document_limit(
     registration = partition.registration(partition.registered(event, "std"))
     issue_invoice(partition, registration)
     for key in ("vip", "std", "vip", "std"):
-        partition.ask(ask.Move(registration.id, registration.seats[0].number, key), event)
+        partition.submit(commands.Move(registration.id, registration.seats[0].number, key), event)
     assert [total for _, total in documents(partition, registration)] == [14_900, -14_900, 30_000, -30_000]
     assert issue_invoice(partition, registration).decision.refusal is Refusal.PAYMENT_REFUSED
 
@@ -451,9 +458,9 @@ def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int
             if candidates:
                 registration = random.choice(candidates)
                 envelope = partition.envelope(
-                    ask.IssueInvoice(registration.id, "X", "en", BOX), registration.event
+                    commands.IssueInvoice(registration.id, "X", "en", BOX), registration.event
                 )
-        if envelope is not None and isinstance(envelope.body, ask.Register) and random.random() < 0.3:
+        if envelope is not None and isinstance(envelope.body, commands.Register) and random.random() < 0.3:
             envelope.body.invoice = INVOICE_REQUEST
         for fact in partition.judge(envelope).facts if envelope is not None else ():
             after = fact.registration
@@ -470,7 +477,7 @@ def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int
                 )
             for order in invoiced_orders(after):
                 chain = invoices_of(after, order)
-                if not reaches_beyond(chain[-1], after):
+                if not spans_other_registrations(chain[-1], after):
                     charges = () if after.account is UNSET else after.account.charges
                     invoiced_minor = sum(
                         (-1 if entry.cancels else 1) * entry.total_minor() for entry in chain
@@ -489,8 +496,8 @@ def test_event_changes_appear_only_on_later_documents(partition: Partition, even
     issue_invoice(partition, registration)
     before = partition.registration(registration.id).invoices
     spec = replace(partition.event(event).spec, title=text("Other"), starts_local="2027-05-01T09:00")
-    partition.ask(ask.ChangeEvent(spec, partition.event(event).version), event)
-    partition.ask(ask.Move(registration.id, registration.seats[0].number, "vip"), event)
+    partition.submit(commands.ChangeEvent(spec, partition.event(event).version), event)
+    partition.submit(commands.Move(registration.id, registration.seats[0].number, "vip"), event)
     after = partition.registration(registration.id).invoices or ()
     assert after[:1] == before
     assert [(invoice.title, invoice.starts[-5:]) for invoice in after[1:]] == [
@@ -531,7 +538,7 @@ def test_waitlisted_order_is_invoiced_when_it_is_promoted(partition: Partition):
     first = partition.registration(partition.registered(event, "std", payment=PaymentMethod.AT_DOOR))
     registration = register_with_invoice(partition, event, "std", method=PaymentMethod.AT_DOOR)
     assert (registration.status, registration.invoices) == (RegistrationStatus.WAITLISTED, UNSET)
-    partition.ask(ask.Cancel(first.id), event)
+    partition.submit(commands.Cancel(first.id), event)
     assert documents(partition, registration) == [("HC27-0001", 14_900)]
 
 
@@ -551,43 +558,50 @@ def test_online_order_is_invoiced_only_after_payment(partition: Partition):
     event = partition.create(event_spec(categories=prices, payment=PaymentTerms(online=OnlinePayment())))
     registration = register_with_invoice(partition, event, "std", method=PaymentMethod.ONLINE)
     assert (registration.status, registration.invoices) == (RegistrationStatus.HELD, UNSET)
-    body = ask.RecordPayment(registration.id, registration.person, 14_900, "pay_1", MoneySource.PROVIDER)
-    partition.ask(body, event, actor=Actor.SYSTEM)
+    body = commands.RecordPayment(
+        registration.id,
+        registration.person,
+        amount_minor=14_900,
+        reference="pay_1",
+        source=MoneySource.PROVIDER,
+    )
+    partition.submit(body, event, actor=Actor.SYSTEM)
     assert documents(partition, registration) == [("HC27-0001", 14_900)]
 
 
 def test_payment_for_a_cancelled_order_is_invoiced_only_if_retained(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std"))
     issue_invoice(partition, registration)
-    partition.ask(ask.Cancel(registration.id), event)
+    partition.submit(commands.Cancel(registration.id), event)
     record_payment(partition, registration, 14_900)
     assert documents(partition, registration) == [("HC27-0001", 14_900), ("HC27-0002", -14_900)]
     assert issue_invoice(partition, registration).decision.refusal is Refusal.NOT_ACTIVE
     record_payment(partition, registration, -10_000)
-    partition.ask(ask.ReturnMoney(registration.id, keep=True), event)
+    partition.submit(commands.ReturnMoney(registration.id, keep=True), event)
     assert documents(partition, registration)[2:] == [("HC27-0003", 4_900)]
 
 
 @pytest.mark.parametrize(
-    ("ending", "undecided"), [(ask.ExpireHold, []), (ask.ReleaseHold, [10_000]), (ask.Cancel, [10_000])]
+    ("ending", "undecided"),
+    [(commands.ExpireHold, []), (commands.ReleaseHold, [10_000]), (commands.Cancel, [10_000])],
 )
 def test_a_part_payment_for_a_hold_is_invoiced_as_it_is_charged(partition, event, ending, undecided):
     """An expired hold was never sold. One that is given up stays charged until the organizer has decided."""
     registration = partition.registration(partition.registered(event, "std"))
     issue_invoice(partition, registration)
     record_payment(partition, registration, 10_000)
-    body = ending(registration.id, 1) if ending is ask.ExpireHold else ending(registration.id)
-    partition.later(15 * 86_400 if ending is ask.ExpireHold else 0)
-    partition.ask(body, event, actor=Actor.SYSTEM)
+    body = ending(registration.id, 1) if ending is commands.ExpireHold else ending(registration.id)
+    partition.advance_time(15 * 86_400 if ending is commands.ExpireHold else 0)
+    partition.submit(body, event, actor=Actor.SYSTEM)
     assert [total for _, total in documents(partition, registration)] == [14_900, -14_900, *undecided]
-    partition.ask(ask.ReturnMoney(registration.id), event)
+    partition.submit(commands.ReturnMoney(registration.id), event)
     assert sum(total for _, total in documents(partition, registration)) == 0
 
 
 def test_payment_for_an_already_cancelled_ticket_is_not_invoiced(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std", "std"))
     issue_invoice(partition, registration)
-    partition.ask(ask.Cancel(registration.id, registration.seats[0].number), event)
+    partition.submit(commands.Cancel(registration.id, registration.seats[0].number), event)
     record_payment(partition, registration, 29_800)
     assert [total for _, total in documents(partition, registration)] == [29_800, -29_800, 14_900]
 
@@ -597,9 +611,9 @@ def test_cancellation_drops_an_unpaid_addon_from_the_invoice_but_keeps_the_paid_
 ):
     registration = partition.registration(partition.registered(event, "std"))
     record_payment(partition, registration, 14_900)
-    partition.ask(ask.ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
+    partition.submit(commands.ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
     issue_invoice(partition, registration)
-    partition.ask(ask.Cancel(registration.id), event)
+    partition.submit(commands.Cancel(registration.id), event)
     assert [total for _, total in documents(partition, registration)] == [19_400, -19_400, 14_900]
     *_, invoice = partition.registration(registration.id).invoices or ()
     assert [line.title for line in invoice.lines] == ["Std"]
@@ -619,7 +633,7 @@ def test_part_payment_for_a_cancelled_event_stays_invoiced_until_refunded(method
         registration = partition.registration(partition.registered(event, "std", "std", payment=method))
         issue_invoice(partition, registration)
         record_payment(partition, registration, 10_000)
-        partition.ask(ask.CancelEvent(), event)
+        partition.submit(commands.CancelEvent(), event)
         issue_invoice(partition, registration)
         assert [total for _, total in documents(partition, registration)] == [
             29_800,
@@ -628,7 +642,7 @@ def test_part_payment_for_a_cancelled_event_stays_invoiced_until_refunded(method
         ]
     record_payment(partition, registration, -4_000)
     assert sum(total for _, total in documents(partition, registration)) == 6_000
-    partition.ask(ask.ReturnMoney(registration.id, keep=True), event)
+    partition.submit(commands.ReturnMoney(registration.id, keep=True), event)
     assert sum(total for _, total in documents(partition, registration)) == 6_000
     record_payment(partition, registration, -6_000)
     assert sum(total for _, total in documents(partition, registration)) == 0

@@ -5,8 +5,8 @@ from msgspec import UNSET
 
 from tests.support.domain.account_laws import check_account
 from tests.support.domain.conference import TRANSFER, registration_after
-from tests.support.domain.partition import category, event_spec, sealed, under_rules
-from veltrix.domain import commands as ask
+from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
+from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
@@ -15,7 +15,7 @@ from veltrix.domain.orders.registration import InvoiceWish, PaymentMethod, Regis
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.statement import payable_minor, statement_of
 
-BOX = sealed("cmd_" + "7" * 32)
+BOX = dummy_payload("cmd_" + "7" * 32)
 CHECKOUT = "pay_" + "1" * 32
 
 
@@ -31,8 +31,8 @@ class Purchase:
         }
         self.event, self.other = (self.partition.create(event_spec(slug=slug, **terms)) for slug in "ab")
         wish = InvoiceWish("A-", "en", BOX) if invoice else UNSET
-        command = ask.Register("ada", BOX, categories, 1, payment=method, invoice=wish)
-        registration = registration_after(self.partition.ask(command, self.event))
+        command = commands.Register("ada", BOX, categories, form_version=1, payment=method, invoice=wish)
+        registration = registration_after(self.partition.submit(command, self.event))
         self.id, self.order = registration.id, order_of(registration)
 
     def get(self, registration_id=None):
@@ -40,7 +40,7 @@ class Purchase:
 
     def submit(self, command):
         event = self.get(command.registration).event
-        judged = self.partition.ask(command, event, actor=Actor.SYSTEM)
+        judged = self.partition.submit(command, event, actor=Actor.SYSTEM)
         assert judged.decision.refusal is None
         for fact in judged.facts:
             check_account(self.partition.event(event), fact.registration)
@@ -49,7 +49,7 @@ class Purchase:
     def pay(self, amount_minor, payer=None, registration_id=None):
         registration = self.get(registration_id)
         self.submit(
-            ask.RecordPayment(
+            commands.RecordPayment(
                 registration.id, registration.person, amount_minor,
                 source=MoneySource.TRANSFER, payer=payer or self.order,
             )
@@ -57,27 +57,33 @@ class Purchase:
 
     def transfer(self, seat=None):
         """Transfer one ticket or the whole registration to Bo, and return the id of Bo's registration."""
-        return self.submit(ask.Transfer(self.id, "bo", BOX, seat)).facts[seat is not None].registration.id
+        return (
+            self.submit(commands.Transfer(self.id, "bo", BOX, seat)).facts[seat is not None].registration.id
+        )
 
     def expire(self, *registration_ids):
         self.partition.now_ms = self.get(registration_ids[0]).hold_deadline_ms
         for registration in map(self.get, registration_ids):
             if registration.status is RegistrationStatus.HELD:
-                self.submit(ask.ExpireHold(registration.id, registration.hold_number))
+                self.submit(commands.ExpireHold(registration.id, registration.hold_number))
         assert self.get(registration_ids[0]).status is RegistrationStatus.EXPIRED
 
     def cancel_event(self):
-        self.partition.ask(ask.CancelEvent(), self.event)
-        self.submit(ask.SettleAccount(self.id))
+        self.partition.submit(commands.CancelEvent(), self.event)
+        self.submit(commands.SettleAccount(self.id))
 
     def rebook(self):
         """Rebook to the other occurrence, and return the id of the new registration."""
         old = self.get()
-        command = ask.Register(old.person, BOX, self.categories, 1, booking="bok_1", order=order_of(old))
-        new = registration_after(self.partition.ask(command, self.other))
+        command = commands.Register(
+            old.person, BOX, self.categories, form_version=1, booking="bok_1", order=order_of(old)
+        )
+        new = registration_after(self.partition.submit(command, self.other))
         old_seats, new_seats = (tuple(ticket.number for ticket in side.seats) for side in (old, new))
-        self.submit(ask.LeaveOccurrence(old.id, old.person, new.id, old_seats))
-        self.submit(ask.JoinOccurrence(new.id, new.person, new_seats, self.get().account.rebooked, False))
+        self.submit(commands.LeaveOccurrence(old.id, old.person, new.id, old_seats))
+        self.submit(
+            commands.JoinOccurrence(new.id, new.person, new_seats, self.get().account.rebooked, confirm=False)
+        )
         return new.id
 
     def statement(self, registration_id=None):
@@ -126,7 +132,7 @@ def test_the_buyer_gets_a_new_invoice_for_a_reinstated_ticket():
     purchase = Purchase("std", invoice=True)
     purchase.expire(purchase.transfer())
     assert open_invoice(purchase.get(), purchase.order) is None
-    purchase.submit(ask.RecordPayment(purchase.id, "bo", 4_000))
+    purchase.submit(commands.RecordPayment(purchase.id, "bo", amount_minor=4_000))
     assert open_invoice(purchase.get(), purchase.order).total_minor() == 4_000
     assert [line.payment.payer for line in purchase.statement().payments] == [purchase.order]
 
@@ -139,7 +145,7 @@ def test_an_invoiced_ticket_stays_on_its_order_when_a_cancelled_occurrence_is_re
     purchase.transfer()
     purchase.cancel_event()
     if refunds:
-        purchase.submit(ask.ReturnMoney(purchase.id))
+        purchase.submit(commands.ReturnMoney(purchase.id))
     new = purchase.rebook()
     assert purchase.charges(new) == [(purchase.order, 7_000)]
     assert purchase.statement(new).due_minor == 7_000 - paid_minor
@@ -148,10 +154,17 @@ def test_an_invoiced_ticket_stays_on_its_order_when_a_cancelled_occurrence_is_re
 def test_a_requested_invoice_keeps_a_transferred_ticket_on_its_order():
     """The payment provider reports the payment only after the ticket transfer."""
     purchase = Purchase("std", "vip", invoice=True, method=PaymentMethod.ONLINE)
-    purchase.submit(ask.OpenPayment(purchase.id, CHECKOUT))
+    purchase.submit(commands.OpenPayment(purchase.id, CHECKOUT))
     received = purchase.transfer(2)
     purchase.submit(
-        ask.RecordPayment(purchase.id, "ada", 11_000, CHECKOUT, MoneySource.PROVIDER, question=CHECKOUT)
+        commands.RecordPayment(
+            purchase.id,
+            "ada",
+            amount_minor=11_000,
+            reference=CHECKOUT,
+            source=MoneySource.PROVIDER,
+            question=CHECKOUT,
+        )
     )
     assert purchase.charges(received) == [(purchase.order, 7_000)]
     assert purchase.statement(received).due_minor == 0

@@ -14,15 +14,15 @@ from tests.support.domain.conference import (
     DAY_S,
     TRANSFER,
     addons,
-    by_contact,
     conference,
     registration_after,
+    submit_as_buyer,
     with_workshop,
 )
-from tests.support.domain.partition import Partition, kinds, sealed, under_rules
+from tests.support.domain.partition import Partition, dummy_payload, kinds, under_rules
 from tests.support.domain.refunds import held_money
 from tests.support.rules_versions import MONEY_SOURCES
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES, Judgement
 from veltrix.domain.events.event import PaymentTerms
@@ -61,23 +61,27 @@ def record_payment(
     partition: Partition, registration: Registration, amount_minor: int, **overrides: Any
 ) -> Judgement:
     """Record a bank transfer, or a refund if the amount is negative."""
-    body = ask.RecordPayment(registration.id, registration.person, amount_minor, source=MoneySource.TRANSFER)
-    return partition.ask(replace(body, **overrides), registration.event)
+    body = commands.RecordPayment(
+        registration.id, registration.person, amount_minor, source=MoneySource.TRANSFER
+    )
+    return partition.submit(replace(body, **overrides), registration.event)
 
 
 def expire_hold(partition: Partition, registration: Registration) -> Judgement:
     number = partition.registration(registration.id).hold_number
-    return partition.ask(ask.ExpireHold(registration.id, number), registration.event, actor=Actor.SYSTEM)
+    return partition.submit(
+        commands.ExpireHold(registration.id, number), registration.event, actor=Actor.SYSTEM
+    )
 
 
 def transfer_ticket(
     partition: Partition, registration: Registration, person: str, seat: int = 0
 ) -> Registration:
     """Transfer a ticket and return the new holder's registration."""
-    transfer = ask.Transfer(
-        registration.id, person, sealed("cmd_" + "1" * 32), registration.seats[seat].number
+    transfer = commands.Transfer(
+        registration.id, person, dummy_payload("cmd_" + "1" * 32), registration.seats[seat].number
     )
-    judgement = by_contact(partition, registration, transfer)
+    judgement = submit_as_buyer(partition, registration, transfer)
     assert judgement.decision.refusal is None, judgement.decision.detail
     return partition.registration(received_id(registration.id, registration.seats[seat].number))
 
@@ -108,7 +112,7 @@ def test_payment_from_before_rules_6_counts_as_manual_and_is_refunded_last():
     event = older.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
     held = registration_after(older.register(event, "std"))
     record_payment(older, held, 10_000, source=UNSET)
-    older.ask(ask.AdoptRules(NEWEST_RULES), "", actor=Actor.SYSTEM)
+    older.submit(commands.AdoptRules(NEWEST_RULES), "", actor=Actor.SYSTEM)
     assert registration_after(record_payment(older, held, 20_000, reference="bank 2")).status is CONFIRMED
     assert held_money(older, held) == [
         (MoneySource.BY_HAND, 10_000, ""),
@@ -123,13 +127,13 @@ def test_paying_90_percent_extends_the_hold_until_the_event_starts(partition: Pa
     underpaid = registration_after(partition.register(event, "std"))
     record_payment(partition, nearly_paid, 27_000)
     record_payment(partition, underpaid, 26_999)
-    partition.later(14 * DAY_S)
+    partition.advance_time(14 * DAY_S)
     assert kinds(expire_hold(partition, underpaid)) == [FactKind.REGISTRATION_EXPIRED]
     (fact,) = expire_hold(partition, nearly_paid).facts
     assert (fact.kind, fact.reason) == (FactKind.REGISTRATION_HOLD_EXTENDED, NEARLY_PAID)
     starts_ms = partition.event(event).spec.starts_ms()
     assert partition.registration(nearly_paid.id).hold_deadline_ms == starts_ms
-    partition.later((starts_ms - partition.now_ms) // 1000)
+    partition.advance_time((starts_ms - partition.now_ms) // 1000)
     assert kinds(expire_hold(partition, nearly_paid)) == [FactKind.REGISTRATION_EXPIRED]
 
 
@@ -138,11 +142,11 @@ def test_only_a_nearly_paid_addon_outlasts_its_hold(partition: Partition, event:
     registration = registration_after(partition.register(event, "std"))
     record_payment(partition, registration, 30_000)
     for key in ("rust", "dinner"):
-        by_contact(
-            partition, registration, ask.ChooseAddOn(registration.id, registration.seats[0].number, key)
+        submit_as_buyer(
+            partition, registration, commands.ChooseAddOn(registration.id, registration.seats[0].number, key)
         )
     record_payment(partition, registration, 3_900)
-    partition.later(14 * DAY_S)
+    partition.advance_time(14 * DAY_S)
     assert kinds(expire_hold(partition, registration)) == [FactKind.ADDON_EXPIRED]
     after = partition.registration(registration.id)
     assert addons(after) == {"rust": AddOnStatus.EXPIRED, "dinner": AddOnStatus.HELD}
@@ -154,26 +158,26 @@ def test_only_a_nearly_paid_addon_outlasts_its_hold(partition: Partition, event:
 def test_unmatched_payment_silently_extends_the_hold(partition: Partition, event: str):
     """If the payment turns out to be someone else's, the buyer is notified and has three more days."""
     held = registration_after(partition.register(event, "std"))
-    question = ask.QuestionPayment(held.id, "q1")
-    (asked,) = partition.ask(question, event).facts
+    question = commands.QuestionPayment(held.id, "q1")
+    (asked,) = partition.submit(question, event).facts
     assert (asked.kind, asked.reason) == (FactKind.REGISTRATION_CHANGED, PAYMENT_QUESTION)
-    assert partition.ask(question, event).facts == []
-    partition.later(14 * DAY_S)
+    assert partition.submit(question, event).facts == []
+    partition.advance_time(14 * DAY_S)
     (extended,) = expire_hold(partition, held).facts
     assert (extended.kind, extended.reason) == (FactKind.REGISTRATION_HOLD_EXTENDED, PAYMENT_QUESTION)
     assert addressees(asked) == addressees(extended) == []
-    (answered,) = partition.ask(replace(question, answered=True), event).facts
+    (answered,) = partition.submit(replace(question, answered=True), event).facts
     assert [addressee.kind for addressee in addressees(answered)] == [NoticeKind.HOLD_EXTENDED]
     assert partition.registration(held.id).hold_deadline_ms == partition.now_ms + 3 * DAY_S * 1000
-    partition.later(3 * DAY_S)
+    partition.advance_time(3 * DAY_S)
     assert kinds(expire_hold(partition, held)) == [FactKind.REGISTRATION_EXPIRED]
 
 
 def test_unmatched_payment_resolved_in_time_keeps_the_deadline(partition: Partition, event: str):
     held = registration_after(partition.register(event, "std"))
-    partition.ask(ask.QuestionPayment(held.id, "q1"), event)
-    partition.ask(ask.QuestionPayment(held.id, "q2"), event)
-    partition.ask(ask.QuestionPayment(held.id, "q1", answered=True), event)
+    partition.submit(commands.QuestionPayment(held.id, "q1"), event)
+    partition.submit(commands.QuestionPayment(held.id, "q2"), event)
+    partition.submit(commands.QuestionPayment(held.id, "q1", answered=True), event)
     assert partition.registration(held.id).hold_deadline_ms == held.hold_deadline_ms
     after = registration_after(record_payment(partition, held, 30_000, question="q2"))
     assert after.payment
@@ -196,7 +200,10 @@ def test_unpaid_transferred_ticket_is_held_for_its_new_holder(partition: Partiti
     assert (cleo.status, cleo.person, cleo.total_minor()) == (HELD, "cleo", 35_000)
     assert cleo.hold_deadline_ms == anna.hold_deadline_ms
     assert partition.registration(anna.id).status is RegistrationStatus.CANCELLED
-    assert by_contact(partition, anna, ask.Cancel(anna.id, 1)).decision.refusal is Refusal.NOT_ACTIVE
+    assert (
+        submit_as_buyer(partition, anna, commands.Cancel(anna.id, seat=1)).decision.refusal
+        is Refusal.NOT_ACTIVE
+    )
     assert kinds(record_payment(partition, cleo, 35_000)) == [FactKind.REGISTRATION_CONFIRMED]
 
 
@@ -243,7 +250,7 @@ def test_payment_solely_for_a_transferred_ticket_notifies_only_its_new_holder(
 def test_late_group_payment_also_reinstates_a_transferred_ticket(partition: Partition, event: str):
     anna = registration_after(partition.register(event, "std", "std"))
     cleo = transfer_ticket(partition, anna, "cleo")
-    partition.later(14 * DAY_S)
+    partition.advance_time(14 * DAY_S)
     for registration in (anna, cleo):
         assert kinds(expire_hold(partition, registration)) == [FactKind.REGISTRATION_EXPIRED]
     late = record_payment(partition, anna, 60_000)
@@ -255,8 +262,8 @@ def test_late_group_payment_also_reinstates_a_transferred_ticket(partition: Part
 def test_transferring_the_unpaid_ticket_confirms_the_paid_remainder(partition: Partition, event: str):
     anna = registration_after(partition.register(event, "std", "std"))
     record_payment(partition, anna, 30_000)
-    transfer = ask.Transfer(anna.id, "cleo", sealed("cmd_" + "1" * 32), anna.seats[1].number)
-    judgement = by_contact(partition, anna, transfer)
+    transfer = commands.Transfer(anna.id, "cleo", dummy_payload("cmd_" + "1" * 32), anna.seats[1].number)
+    judgement = submit_as_buyer(partition, anna, transfer)
     assert kinds(judgement) == [
         FactKind.REGISTRATION_TRANSFERRED,
         FactKind.REGISTRATION_RECEIVED,
@@ -274,10 +281,12 @@ def test_buyer_cannot_cancel_a_transferred_ticket_of_a_waitlisted_party(partitio
     partition.registered(event)
     party = registration_after(partition.register(event, "std", "std"))
     kept, transferred = (ticket.number for ticket in party.seats)
-    by_contact(partition, party, ask.Transfer(party.id, "cleo", sealed("cmd_1"), transferred))
-    attempt = by_contact(partition, party, ask.Cancel(party.id, transferred))
+    submit_as_buyer(
+        partition, party, commands.Transfer(party.id, "cleo", dummy_payload("cmd_1"), transferred)
+    )
+    attempt = submit_as_buyer(partition, party, commands.Cancel(party.id, transferred))
     assert attempt.decision.refusal is Refusal.UNKNOWN_SEAT
-    by_contact(partition, party, ask.Cancel(party.id))
+    submit_as_buyer(partition, party, commands.Cancel(party.id))
     after = partition.registration(party.id)
     assert [(ticket.number, ticket.active) for ticket in after.seats] == [(kept, False), (transferred, True)]
     assert after.status is CONFIRMED, "there was room for one"

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.conference import addons, by_contact, conference, registration_after
+from tests.support.domain.conference import addons, conference, registration_after, submit_as_buyer
 from tests.support.domain.online_payments import (
     FIRST_PAYMENT,
     SECOND_PAYMENT,
@@ -14,8 +14,7 @@ from tests.support.domain.online_payments import (
 )
 from tests.support.domain.partition import Partition, kinds, under_rules
 from tests.support.domain.refunds import held_money
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import FactKind
@@ -41,12 +40,16 @@ def event(partition):
 
 def close_payment(partition, registration, payment=FIRST_PAYMENT):
     """Report that the provider no longer accepts this payment."""
-    return partition.ask(ask.ClosePayment(registration.id, payment), registration.event, actor=Actor.SYSTEM)
+    return partition.submit(
+        commands.ClosePayment(registration.id, payment), registration.event, actor=Actor.SYSTEM
+    )
 
 
 def try_expire_hold(partition, registration):
     number = partition.registration(registration.id).hold_number
-    return partition.ask(ask.ExpireHold(registration.id, number), registration.event, actor=Actor.SYSTEM)
+    return partition.submit(
+        commands.ExpireHold(registration.id, number), registration.event, actor=Actor.SYSTEM
+    )
 
 
 def test_timely_payment_confirms_the_registration(partition: Partition, event: str):
@@ -66,26 +69,26 @@ def test_timely_payment_confirms_the_registration(partition: Partition, event: s
 def test_hold_expires_only_after_its_open_payment_is_closed(partition: Partition, event: str):
     held = registration_after(partition.register(event, "std"))
     open_payment(partition, held)
-    partition.later(31 * MINUTE_S)
+    partition.advance_time(31 * MINUTE_S)
     extended = try_expire_hold(partition, held)
     assert kinds(extended) == [FactKind.REGISTRATION_HOLD_EXTENDED]
     assert registration_after(extended).payment.opened.closing_until_ms is not UNSET
     assert addressees(extended.facts[0]) == []
-    partition.later(limits.PAYMENT_CLOSING_S + 1)
+    partition.advance_time(limits.PAYMENT_CLOSING_S + 1)
     assert kinds(try_expire_hold(partition, held)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
     close_payment(partition, held)
-    partition.later(1)
+    partition.advance_time(1)
     assert kinds(try_expire_hold(partition, held)) == [FactKind.REGISTRATION_EXPIRED]
 
 
 def test_hold_expires_after_a_day_if_its_payment_is_never_closed(partition: Partition, event: str):
     held = registration_after(partition.register(event, "std"))
     open_payment(partition, held)
-    partition.later(31 * MINUTE_S)
+    partition.advance_time(31 * MINUTE_S)
     try_expire_hold(partition, held)
-    partition.later(limits.DAY_MS / 1000 - 1)
+    partition.advance_time(limits.DAY_MS / 1000 - 1)
     assert kinds(try_expire_hold(partition, held)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
-    partition.later(limits.PAYMENT_CLOSING_S + 1)
+    partition.advance_time(limits.PAYMENT_CLOSING_S + 1)
     ended = try_expire_hold(partition, held)
     assert kinds(ended) == [FactKind.REGISTRATION_EXPIRED]
     assert registration_after(ended).payment.opened is UNSET
@@ -95,11 +98,11 @@ def test_system_extends_the_hold_of_a_buyer_delayed_by_the_provider(partition: P
     held = registration_after(partition.register(event, "std"))
 
     def open_as_system():
-        return partition.ask(ask.OpenPayment(held.id, FIRST_PAYMENT), event, actor=Actor.SYSTEM)
+        return partition.submit(commands.OpenPayment(held.id, FIRST_PAYMENT), event, actor=Actor.SYSTEM)
 
     open_payment(partition, held)
     assert open_as_system().facts == []
-    partition.later(31 * MINUTE_S)
+    partition.advance_time(31 * MINUTE_S)
     try_expire_hold(partition, held)
     assert open_payment(partition, held).facts == []
     extended = open_as_system()
@@ -108,7 +111,7 @@ def test_system_extends_the_hold_of_a_buyer_delayed_by_the_provider(partition: P
     after = registration_after(extended)
     assert after.hold_deadline_ms == partition.now_ms + limits.PAYMENT_LEAST_S * 1000
     assert after.payment.opened.closing_until_ms is UNSET
-    partition.later(limits.PAYMENT_LEAST_S + 1)
+    partition.advance_time(limits.PAYMENT_LEAST_S + 1)
     assert registration_after(try_expire_hold(partition, held)).payment.opened.closing_until_ms is not UNSET
 
 
@@ -117,7 +120,7 @@ def test_open_payment_completed_after_the_deadline_confirms_the_registration(
 ):
     held = registration_after(partition.register(event, "std"))
     open_payment(partition, held)
-    partition.later(31 * MINUTE_S)
+    partition.advance_time(31 * MINUTE_S)
     try_expire_hold(partition, held)
     assert (
         registration_after(record_provider_payment(partition, held, 30_000)).status
@@ -135,14 +138,14 @@ def test_only_one_payment_can_be_open_and_only_during_the_hold(partition: Partit
     again = registration_after(open_payment(partition, held, SECOND_PAYMENT))
     assert (again.payment.opened.id, again.hold_deadline_ms) == (SECOND_PAYMENT, held.hold_deadline_ms)
     close_payment(partition, held, SECOND_PAYMENT)
-    partition.later(31 * MINUTE_S)
+    partition.advance_time(31 * MINUTE_S)
     assert open_payment(partition, held).decision.refusal is Refusal.NOT_HELD
 
 
 def test_contact_cannot_close_a_payment_or_pay_a_settled_order(partition: Partition, event: str):
     held = registration_after(partition.register(event, "std"))
     open_payment(partition, held)
-    refused = by_contact(partition, held, ask.ClosePayment(held.id, FIRST_PAYMENT))
+    refused = submit_as_buyer(partition, held, commands.ClosePayment(held.id, FIRST_PAYMENT))
     assert refused.decision.refusal is Refusal.ORGANIZER_MUST_CONFIRM
     record_provider_payment(partition, held, 30_000)
     assert open_payment(partition, held, SECOND_PAYMENT).decision.refusal is Refusal.PAYMENT_REFUSED
@@ -157,7 +160,7 @@ def test_promotion_from_the_waitlist_allows_a_day_to_pay(partition: Partition):
     ]
     waiting = everybody[-1]
     assert waiting.status is RegistrationStatus.WAITLISTED
-    by_contact(partition, everybody[0], ask.ReleaseHold(everybody[0].id))
+    submit_as_buyer(partition, everybody[0], commands.ReleaseHold(everybody[0].id))
     after = partition.registration(waiting.id)
     assert after.hold_deadline_ms == partition.now_ms + 24 * 60 * MINUTE_S * 1000
 
@@ -166,15 +169,15 @@ def test_held_addon_expires_only_after_its_open_payment_is_closed(partition: Par
     registration = registration_after(partition.register(event, "std"))
     open_payment(partition, registration)
     record_provider_payment(partition, registration, 30_000)
-    chosen = by_contact(
-        partition, registration, ask.ChooseAddOn(registration.id, registration.seats[0].number, "rust")
+    chosen = submit_as_buyer(
+        partition, registration, commands.ChooseAddOn(registration.id, registration.seats[0].number, "rust")
     )
     assert addons(registration_after(chosen)) == {"rust": AddOnStatus.HELD}
     open_payment(partition, registration, SECOND_PAYMENT)
-    partition.later(31 * MINUTE_S)
+    partition.advance_time(31 * MINUTE_S)
     assert kinds(try_expire_hold(partition, registration)) == [FactKind.REGISTRATION_HOLD_EXTENDED]
     close_payment(partition, registration, SECOND_PAYMENT)
-    partition.later(1)
+    partition.advance_time(1)
     assert kinds(try_expire_hold(partition, registration)) == [FactKind.ADDON_EXPIRED]
 
 
@@ -185,9 +188,9 @@ def test_transferred_ticket_keeps_its_payment_despite_the_buyers_unpaid_addon(
     open_payment(partition, registration)
     record_provider_payment(partition, registration, 60_000)
     own, transferred = (ticket.number for ticket in registration.seats)
-    by_contact(partition, registration, ask.ChooseAddOn(registration.id, own, "rust"))
-    judgement = by_contact(
-        partition, registration, ask.Transfer(registration.id, "friend", registration.box, transferred)
+    submit_as_buyer(partition, registration, commands.ChooseAddOn(registration.id, own, "rust"))
+    judgement = submit_as_buyer(
+        partition, registration, commands.Transfer(registration.id, "friend", registration.box, transferred)
     )
     buyer, friend = (fact.registration for fact in judgement.facts)
     assert (buyer.payment.paid_minor, friend.payment.paid_minor) == (30_000, 30_000)
@@ -196,9 +199,9 @@ def test_transferred_ticket_keeps_its_payment_despite_the_buyers_unpaid_addon(
 
 def test_mistaken_payment_is_reversed_without_being_reported_as_a_refund(partition: Partition, event: str):
     held = registration_after(partition.register(event, "std"))
-    cash = ask.RecordPayment(held.id, held.person, 30_000, source=MoneySource.AT_DOOR)
-    assert registration_after(partition.ask(cash, event)).payment.paid_minor == 30_000
-    undone = partition.ask(replace(cash, amount_minor=-30_000, mistaken=True), event)
+    cash = commands.RecordPayment(held.id, held.person, amount_minor=30_000, source=MoneySource.AT_DOOR)
+    assert registration_after(partition.submit(cash, event)).payment.paid_minor == 30_000
+    undone = partition.submit(replace(cash, amount_minor=-30_000, mistaken=True), event)
     notice_kinds = [addressee.kind for fact in undone.facts for addressee in addressees(fact)]
     assert notice_kinds == [NoticeKind.PAYMENT_TAKEN_BACK]
     after = registration_after(undone)

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.conference import by_contact, registration_after
+from tests.support.domain.conference import registration_after, submit_as_buyer
 from tests.support.domain.partition import under_rules
 from tests.support.domain.refunds import (
     DAY_S,
@@ -23,7 +23,7 @@ from tests.support.domain.refunds import (
     statement,
 )
 from tests.support.wire.examples import BOX
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import FullRefund
 from veltrix.domain.identifiers import received_id
@@ -46,13 +46,13 @@ def test_ticket_transferred_after_rescheduling_keeps_the_full_refund(partition):
     spec = partition.event(event).spec
     partition.now_ms = spec.starts_ms() - 3 * DAY_S * 1000
     moved = replace(spec, full_refund=FullRefund(partition.now_ms + DAY_S * 1000))
-    partition.ask(ask.ChangeEvent(moved, partition.event(event).version), event)
+    partition.submit(commands.ChangeEvent(moved, partition.event(event).version), event)
     for person in "bo", "cy":
-        partition.later(1)
+        partition.advance_time(1)
         ticket = registration.seats[0].number
-        judgement = partition.ask(ask.Transfer(registration.id, person, BOX, ticket), event)
+        judgement = partition.submit(commands.Transfer(registration.id, person, BOX, ticket), event)
         registration = judgement.facts[1].registration
-    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
+    after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert after.payment.paid_minor - after.total_minor() == 30_000
 
 
@@ -61,20 +61,20 @@ def test_extending_a_closed_payment_does_not_reopen_it(partition):
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std"))
     for body in (
-        ask.OpenPayment(held.id, PAY),
-        ask.OpenPayment(held.id, PAY, longer=True),
-        ask.ClosePayment(held.id, PAY),
-        ask.OpenPayment(held.id, PAY, longer=True),
+        commands.OpenPayment(held.id, PAY),
+        commands.OpenPayment(held.id, PAY, longer=True),
+        commands.ClosePayment(held.id, PAY),
+        commands.OpenPayment(held.id, PAY, longer=True),
     ):
-        partition.ask(body, event, actor=Actor.SYSTEM)
+        partition.submit(body, event, actor=Actor.SYSTEM)
     assert partition.registration(held.id).payment.opened is UNSET
 
 
 def test_payment_opened_before_a_transfer_belongs_to_the_previous_holder(partition):
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std"))
-    partition.ask(ask.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
-    transferred = registration_after(partition.ask(ask.Transfer(held.id, "bo", BOX), event))
+    partition.submit(commands.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
+    transferred = registration_after(partition.submit(commands.Transfer(held.id, "bo", BOX), event))
     paid = record_online_payment(partition, transferred, 30_000, question=PAY)
     assert [line.by_previous_holder for line in statement(partition, paid).payments] == [True]
 
@@ -82,8 +82,10 @@ def test_payment_opened_before_a_transfer_belongs_to_the_previous_holder(partiti
 def test_correcting_the_email_address_keeps_the_payer_and_the_order(partition):
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std"))
-    partition.ask(ask.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
-    corrected = registration_after(partition.ask(ask.Transfer(held.id, "right", BOX, corrects=True), event))
+    partition.submit(commands.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
+    corrected = registration_after(
+        partition.submit(commands.Transfer(held.id, "right", BOX, corrects=True), event)
+    )
     paid = record_online_payment(partition, corrected, 30_000, question=PAY)
     assert [line.by_previous_holder for line in statement(partition, paid).payments] == [False]
     assert order_of(paid) == order_of(held)
@@ -96,9 +98,9 @@ def test_online_payment_covers_a_transferred_ticket_only_if_opened_before_the_tr
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std", "std", "std"))
     _, returned, transferred = (ticket.number for ticket in held.seats)
-    steps = [ask.Transfer(held.id, "bo", BOX, transferred), ask.OpenPayment(held.id, PAY)]
-    for body in (*(reversed(steps) if opened_first else steps), ask.Cancel(held.id, returned)):
-        assert partition.ask(body, event).decision.refusal is None
+    steps = [commands.Transfer(held.id, "bo", BOX, transferred), commands.OpenPayment(held.id, PAY)]
+    for body in (*(reversed(steps) if opened_first else steps), commands.Cancel(held.id, returned)):
+        assert partition.submit(body, event).decision.refusal is None
     registrations = partition.state_of(event).registrations
     record_online_payment(partition, held, registrations[held.id].payment.opened.amount_minor, question=PAY)
     assert registrations[held.id].payment.paid_minor == 60_000
@@ -108,27 +110,31 @@ def test_online_payment_covers_a_transferred_ticket_only_if_opened_before_the_tr
 def buy_and_transfer(partition, event, *categories):
     """Buy tickets online, transfer the registration to Bo and return it."""
     registration = buy_online(partition, event, *categories)
-    return registration_after(partition.ask(ask.Transfer(registration.id, "bo", BOX), event))
+    return registration_after(partition.submit(commands.Transfer(registration.id, "bo", BOX), event))
 
 
 def buy_addon(partition, registration, category="dinner", source=MoneySource.PROVIDER):
     """Add an add-on to the first ticket, pay for it and return the registration."""
     registration = registration_after(
-        by_contact(
-            partition, registration, ask.ChooseAddOn(registration.id, registration.seats[0].number, category)
+        submit_as_buyer(
+            partition,
+            registration,
+            commands.ChooseAddOn(registration.id, registration.seats[0].number, category),
         )
     )
     reference = LATER if source is MoneySource.PROVIDER else ""
-    body = ask.RecordPayment(
+    body = commands.RecordPayment(
         registration.id, registration.person, registration.seats[-1].price_minor, reference, source
     )
-    return registration_after(partition.ask(body, registration.event))
+    return registration_after(partition.submit(body, registration.event))
 
 
 def cancel_as_holder(partition, registration, seat=None):
     """Cancel the ticket at this index, or all tickets, and return the registration."""
     number = None if seat is None else registration.seats[seat].number
-    return registration_after(by_contact(partition, registration, ask.Cancel(registration.id, number)))
+    return registration_after(
+        submit_as_buyer(partition, registration, commands.Cancel(registration.id, number))
+    )
 
 
 def test_addon_is_refunded_to_the_new_holder_who_bought_it(partition):
@@ -154,21 +160,23 @@ def test_each_payer_gets_the_promised_part_of_what_they_paid(partition, order):
 def test_addon_bought_before_the_transfer_is_refunded_to_the_previous_holder(partition):
     held = registration_after(partition.register(paid_conference(partition), "std"))
     held = registration_after(
-        by_contact(partition, held, ask.ChooseAddOn(held.id, held.seats[0].number, "rust"))
+        submit_as_buyer(partition, held, commands.ChooseAddOn(held.id, held.seats[0].number, "rust"))
     )
     record_online_payment(partition, held, 35_000)
     registration = buy_addon(
-        partition, registration_after(partition.ask(ask.Transfer(held.id, "bo", BOX), held.event))
+        partition, registration_after(partition.submit(commands.Transfer(held.id, "bo", BOX), held.event))
     )
     assert automatic_refunds(partition, cancel_as_holder(partition, registration, 1)) == [5_000, 0]
 
 
 def test_undone_upgrade_is_refunded_to_whoever_paid_for_it(partition):
     registration = buy_and_transfer(partition, paid_conference(partition), "student")
-    partition.ask(ask.Move(registration.id, registration.seats[0].number, "std"), registration.event)
+    partition.submit(commands.Move(registration.id, registration.seats[0].number, "std"), registration.event)
     record_online_payment(partition, registration, 20_000, LATER)
     registration = registration_after(
-        partition.ask(ask.Move(registration.id, registration.seats[0].number, "student"), registration.event)
+        partition.submit(
+            commands.Move(registration.id, registration.seats[0].number, "student"), registration.event
+        )
     )
     assert automatic_refunds(partition, registration) == [0, 20_000]
 
@@ -176,8 +184,8 @@ def test_undone_upgrade_is_refunded_to_whoever_paid_for_it(partition):
 def test_transferred_ticket_takes_its_own_payment_rather_than_the_newest(partition):
     registration = buy_addon(partition, buy_and_transfer(partition, paid_conference(partition), "std", "std"))
     received = registration_after(
-        partition.ask(
-            ask.Transfer(registration.id, "cy", BOX, registration.seats[1].number), registration.event
+        partition.submit(
+            commands.Transfer(registration.id, "cy", BOX, registration.seats[1].number), registration.event
         )
     )
     assert held_money(partition, received) == [(MoneySource.PROVIDER, 30_000, PAY)]
@@ -186,9 +194,9 @@ def test_transferred_ticket_takes_its_own_payment_rather_than_the_newest(partiti
 def test_payment_for_a_ticket_and_its_addon_stays_one_payment_after_a_transfer(partition):
     held = registration_after(partition.register(paid_conference(partition), "std"))
     ticket = held.seats[0].number
-    by_contact(partition, held, ask.ChooseAddOn(held.id, ticket, "rust"))
+    submit_as_buyer(partition, held, commands.ChooseAddOn(held.id, ticket, "rust"))
     record_online_payment(partition, held, 35_000)
-    received = registration_after(partition.ask(ask.Transfer(held.id, "bo", BOX, ticket), held.event))
+    received = registration_after(partition.submit(commands.Transfer(held.id, "bo", BOX, ticket), held.event))
     assert held_money(partition, received) == [(MoneySource.PROVIDER, 35_000, PAY)]
 
 
@@ -208,7 +216,7 @@ def test_manual_refund_is_deducted_from_the_payment_that_is_owed_back(partition)
         partition, buy_addon(partition, buy_and_transfer(partition, event, "std", "std")), 1
     )
     after = registration_after(
-        partition.ask(ask.RecordPayment(registration.id, registration.person, -30_000), event)
+        partition.submit(commands.RecordPayment(registration.id, registration.person, -30_000), event)
     )
     assert [line.held_minor for line in statement(partition, after).payments] == [30_000, 4_000]
 
@@ -217,22 +225,22 @@ def test_provider_refund_is_refused_for_a_payment_that_moved_with_a_ticket(parti
     event = paid_conference(partition)
     registration = record_online_payment(partition, buy_online(partition, event), 30_000, LATER)
     received = registration_after(
-        partition.ask(ask.Transfer(registration.id, "bo", BOX, registration.seats[0].number), event)
+        partition.submit(commands.Transfer(registration.id, "bo", BOX, registration.seats[0].number), event)
     )
     ((_, _, moved_reference),) = held_money(partition, received)
-    body = ask.RecordPayment(
+    body = commands.RecordPayment(
         registration.id, registration.person, -30_000, moved_reference, MoneySource.PROVIDER
     )
-    assert partition.ask(body, event, actor=Actor.SYSTEM).decision.refusal is Refusal.PAYMENT_REFUSED
+    assert partition.submit(body, event, actor=Actor.SYSTEM).decision.refusal is Refusal.PAYMENT_REFUSED
 
 
 def test_debt_for_an_upgrade_does_not_move_with_another_paid_ticket():
     partition = under_rules()
     registration = buy_online(partition, paid_conference(partition), "student", "student")
     first, second = (seat.number for seat in registration.seats)
-    partition.ask(ask.Move(registration.id, first, "std"), registration.event)
+    partition.submit(commands.Move(registration.id, first, "std"), registration.event)
     received = registration_after(
-        partition.ask(ask.Transfer(registration.id, "bo", BOX, second), registration.event)
+        partition.submit(commands.Transfer(registration.id, "bo", BOX, second), registration.event)
     )
     assert [statement(partition, side).due_minor for side in (registration, received)] == [20_000, 0]
 
@@ -241,9 +249,11 @@ def test_refund_owed_to_the_buyer_does_not_pay_for_the_new_holders_addon():
     partition = under_rules()
     event = paid_conference(partition)
     registration = cancel_as_holder(partition, buy_online(partition, event, "std", "std"), 1)
-    received = registration_after(partition.ask(ask.Transfer(registration.id, "bo", BOX), event))
+    received = registration_after(partition.submit(commands.Transfer(registration.id, "bo", BOX), event))
     received = registration_after(
-        by_contact(partition, received, ask.ChooseAddOn(received.id, received.seats[0].number, "dinner"))
+        submit_as_buyer(
+            partition, received, commands.ChooseAddOn(received.id, received.seats[0].number, "dinner")
+        )
     )
     both = [(partition.event(event), received)]
     holder, buyer = holder_statement(both), order_statement(order_of(registration), both)
@@ -261,7 +271,7 @@ def test_an_unpaid_ticket_stays_on_an_order_only_with_an_invoice(seat, invoiced)
         partition, registration_after(partition.register(event, "std")), 10_000
     )
     received = registration_after(
-        partition.ask(ask.Transfer(registration.id, "bo", BOX, seat, invoiced=invoiced), event)
+        partition.submit(commands.Transfer(registration.id, "bo", BOX, seat, invoiced=invoiced), event)
     )
     assert [charge.order for charge in received.account.charges] == [
         order_of(registration if invoiced else received)

@@ -32,10 +32,23 @@ NUMBERS = st.integers(1, 2**31)
 
 def reference(number: int, event: str = EVENT) -> str:
     """Return the reference of a registration whose first ticket has this number."""
-    box = EncryptedPayload("key", "cmd", 1, b"")
-    tickets = Ticket(number, "std", 4900, "EUR"), Ticket(number + 1, "std", 4900, "EUR")
+    box = EncryptedPayload("key", "cmd", form_version=1, sealed=b"")
+    tickets = (
+        Ticket(number, "std", price_minor=4900, currency="EUR"),
+        Ticket(number + 1, "std", price_minor=4900, currency="EUR"),
+    )
     return payment_reference(
-        Registration("reg_" + "a" * 32, event, 1, RegistrationStatus.HELD, "p", box, tickets, 0, 0)
+        Registration(
+            "reg_" + "a" * 32,
+            event,
+            arrival=1,
+            status=RegistrationStatus.HELD,
+            person="p",
+            box=box,
+            seats=tickets,
+            decided_ms=0,
+            changed_ms=0,
+        )
     )
 
 
@@ -52,9 +65,19 @@ def test_reference_decodes_to_its_ticket_regardless_of_case_and_separators(numbe
 
 @given(st.integers(1, 10**7), st.integers(1, limits.FORMER_HOLDERS_MAX))
 def test_each_holder_has_a_reference_that_names_their_order(number, transfers):
-    box = EncryptedPayload("key", "cmd", 1, b"")
-    tickets = (Ticket(number, "std", 4900, "EUR"),)
-    registration = Registration("reg_" + "a" * 32, EVENT, 1, RegistrationStatus.HELD, "p", box, tickets, 0, 0)
+    box = EncryptedPayload("key", "cmd", form_version=1, sealed=b"")
+    tickets = (Ticket(number, "std", price_minor=4900, currency="EUR"),)
+    registration = Registration(
+        "reg_" + "a" * 32,
+        EVENT,
+        arrival=1,
+        status=RegistrationStatus.HELD,
+        person="p",
+        box=box,
+        seats=tickets,
+        decided_ms=0,
+        changed_ms=0,
+    )
     registration.former_holders = tuple(
         FormerHolder(f"ord_{index}", index + 1, "p", box) for index in range(transfers)
     )
@@ -95,7 +118,7 @@ def test_references_are_found_in_remittance_text_despite_noise_and_breaks():
 
 
 def test_transfer_qr_payload_follows_epc069_and_is_empty_above_the_maximum_amount():
-    account = BankTransfer("Friends  of Autumn", "DE02120300000000202051", 14)
+    account = BankTransfer("Friends  of Autumn", "DE02120300000000202051", days=14)
     expected = "BCD\n002\n1\nSCT\n\nFriends of Autumn\nDE02120300000000202051\nEUR68.05\n\n\n4J7KH-39XJ8"
     assert transfer_code(account, 6805, "4J7KH-39XJ8") == expected
     assert transfer_code(account, 10**11, "4J7KH-39XJ8") == ""

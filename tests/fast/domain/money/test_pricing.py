@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.partition import NOW_MS, category, event_spec, sealed, under_rules
+from tests.support.domain.partition import NOW_MS, category, dummy_payload, event_spec, under_rules
 from veltrix.domain.codes import times_used
 from veltrix.domain.commands import Actor, ChosenAddOn, OpenEvent, Register
 from veltrix.domain.events.event import (
@@ -19,19 +19,27 @@ from veltrix.domain.events.event import (
     Waitlist,
     Window,
 )
-from veltrix.domain.money.pricing import AppliedCode, TicketChoice, first_step, quote, seats_across_steps
+from veltrix.domain.money.pricing import (
+    AppliedCode,
+    TicketChoice,
+    first_step,
+    quote,
+    ticket_types_across_steps,
+)
 from veltrix.domain.outcomes import Refusal
 
 EARLY = category("early", "main", "early", price_minor=1500)
 REGULAR = category("std", price_minor=2000, after="early")
-STEPS = event_spec(pools=(PoolSpec("main", 50), PoolSpec("early", 1)), categories=(EARLY, REGULAR))
+STEPS = event_spec(
+    pools=(PoolSpec("main", capacity=50), PoolSpec("early", capacity=1)), categories=(EARLY, REGULAR)
+)
 
 
 def place_order(partition, event, tickets, shown_minor, code=None):
     """Register from a page that showed the total `shown_minor`, and return the judgement."""
     envelope = partition.envelope(OpenEvent(), event, actor=Actor.REGISTRANT)
     keys = tuple(ticket.category for ticket in tickets)
-    envelope.body = body = Register(f"person-{partition.asked}", sealed(envelope.id), keys, 1, code)
+    envelope.body = body = Register(f"person-{partition.asked}", dummy_payload(envelope.id), keys, 1, code)
     body.addons = tuple(
         ChosenAddOn(seat, key) for seat, ticket in enumerate(tickets) for key in ticket.addons
     )
@@ -45,8 +53,8 @@ def place_order(partition, event, tickets, shown_minor, code=None):
         ({}, {}, {"main": 9, "early": 1}, "early std std"),
         ({}, {}, {"main": 9, "early": 0}, "std std std"),
         ({}, {}, {"main": 0, "early": 2}, "early early std"),
-        ({"window": Window(None, NOW_MS)}, {}, {"main": 9, "early": 5}, "std std std"),
-        ({}, {"window": Window(NOW_MS + 1, None)}, {"main": 9, "early": 1}, "early early early"),
+        ({"window": Window(opens_ms=None, closes_ms=NOW_MS)}, {}, {"main": 9, "early": 5}, "std std std"),
+        ({}, {"window": Window(NOW_MS + 1, closes_ms=None)}, {"main": 9, "early": 1}, "early early early"),
         ({}, {"hidden": True}, {"main": 9, "early": 1}, "early early early"),
         ({"after": "std"}, {}, {"main": 9, "early": 1}, "early std std"),
     ],
@@ -54,7 +62,7 @@ def place_order(partition, event, tickets, shown_minor, code=None):
 def test_party_overflows_into_the_next_price_step_only_if_that_is_on_sale(early, regular, free, expected):
     """A full venue causes no overflow, and cyclic steps must terminate."""
     spec = replace(STEPS, categories=(replace(EARLY, **early), replace(REGULAR, **regular)))
-    assert seats_across_steps(spec, ["early"] * 3, NOW_MS, free) == expected.split()
+    assert ticket_types_across_steps(spec, ["early"] * 3, NOW_MS, free) == expected.split()
 
 
 def test_only_the_first_successor_of_a_ticket_type_is_its_price_step():
@@ -78,7 +86,7 @@ def random_spec(rng):
     return event_spec(
         pools=tuple(PoolSpec(*size) for size in sizes.items()),
         categories=(
-            replace(EARLY, window=Window(None, NOW_MS + rng.randrange(1, 9) * 1000)),
+            replace(EARLY, window=Window(opens_ms=None, closes_ms=NOW_MS + rng.randrange(1, 9) * 1000)),
             category("mid", "main", "mid", price_minor=1799, after="early"),
             replace(REGULAR, after="mid", minimum_minor=rng.choice([None, 1000])),
             category("own", price_minor=rng.choice([0, 2500]), minimum_minor=0),
@@ -97,7 +105,7 @@ def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
     spec = random_spec(rng)
     event, (code,) = partition.create(spec), spec.access_codes
     for _ in range(8):
-        partition.later(1)
+        partition.advance_time(1)
         state = partition.state_of(event)
         left = None if code.uses is None else code.uses - times_used(state.code_uses, code.hash)
         applied = AppliedCode(code, left) if left != 0 and rng.random() < 0.6 else None

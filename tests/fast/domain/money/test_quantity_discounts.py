@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.support.domain.partition import category, event_spec, sealed, under_rules
+from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
 from veltrix.domain.commands import Actor, AddTicket, Cancel, Move, RecordPayment, Transfer
 from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, PaymentTerms, RefundStep
 from veltrix.domain.events.terms import QuantityDiscount
@@ -12,8 +12,8 @@ from veltrix.domain.money.pricing import TicketChoice, marginal_prices, quote
 from veltrix.domain.statement import if_cancelled, statement_of
 
 PRICES = {"kid": 10000, "teen": 15000, "adult": 3333, "baby": 0}
-SIBLINGS = QuantityDiscount(2, 20, categories=("kid", "teen"))
-GROUP = QuantityDiscount(3, 10, all_tickets=True)
+SIBLINGS = QuantityDiscount(min_tickets=2, percent=20, categories=("kid", "teen"))
+GROUP = QuantityDiscount(min_tickets=3, percent=10, all_tickets=True)
 BUYER = {"actor": Actor.REGISTRANT, "holder": 1}
 
 
@@ -24,7 +24,7 @@ class Order:
             categories=tuple(category(key, price_minor=price) for key, price in PRICES.items()),
             payment=PaymentTerms(at_door=True),
             quantity_discounts=discounts,
-            refund_steps=(RefundStep(24, refund),) if refund else (),
+            refund_steps=(RefundStep(hours=24, percent=refund),) if refund else (),
             access_codes=(AccessCode("code", discount=effect, locks=False),) if code else (),
             codes_by_category=True,
         )
@@ -35,7 +35,7 @@ class Order:
             self.send(RecordPayment(self.id, self.state.person, amount))
 
     def send(self, command, **sender):
-        assert self.partition.ask(command, self.event, **sender).decision.refusal is None
+        assert self.partition.submit(command, self.event, **sender).decision.refusal is None
 
     @property
     def state(self):
@@ -78,9 +78,9 @@ def test_refund_is_the_same_whichever_sibling_cancels(seat, refund):
 def test_transfers_and_organizer_cancellations_do_not_reprice_the_order():
     """Those tickets still count towards the discount when the buyer later cancels another."""
     order = Order(["kid"] * 4, GROUP)
-    order.send(Cancel(order.id, 1))
-    order.send(Transfer(registration=order.id, person="bob", box=sealed("bob"), seat=2), **BUYER)
-    order.send(Cancel(order.id, 3), **BUYER)
+    order.send(Cancel(order.id, seat=1))
+    order.send(Transfer(registration=order.id, person="bob", box=dummy_payload("bob"), seat=2), **BUYER)
+    order.send(Cancel(order.id, seat=3), **BUYER)
     assert order.prices == [9000]
 
 
@@ -88,7 +88,7 @@ def test_added_ticket_earns_the_discount_and_a_downgrade_forfeits_it():
     order = Order(["kid"], SIBLINGS)
     order.send(AddTicket(order.id, "kid"))
     assert order.prices == [10000, 8000]
-    order.send(Move(order.id, 1, "baby"), **BUYER)
+    order.send(Move(order.id, seat=1, category="baby"), **BUYER)
     assert order.prices == [0, 10000]
 
 

@@ -6,9 +6,9 @@ import pytest
 from msgspec import UNSET
 
 from tests.support.domain.account_laws import JournalSums
-from tests.support.domain.conference import by_contact, registration_after
-from tests.support.domain.partition import category, event_spec, sealed, under_rules
-from veltrix.domain import commands as ask
+from tests.support.domain.conference import registration_after, submit_as_buyer
+from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
+from veltrix.domain import commands
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES, judge
@@ -45,43 +45,51 @@ class Series:
 
     def submit(self, command, **envelope):
         """Decide a command of the system."""
-        return self.partition.ask(
+        return self.partition.submit(
             command, self.get(command.registration).event, actor=Actor.SYSTEM, **envelope
         )
 
     def pay(self, amount_minor, reference="card"):
         """Record an online payment for the old registration."""
         person = self.get(self.old).person
-        self.submit(ask.RecordPayment(self.old, person, amount_minor, reference, MoneySource.PROVIDER))
+        self.submit(commands.RecordPayment(self.old, person, amount_minor, reference, MoneySource.PROVIDER))
 
     def cancel_seat(self, registration, number):
-        judged = by_contact(self.partition, self.get(registration), ask.Cancel(registration, number))
+        judged = submit_as_buyer(
+            self.partition, self.get(registration), commands.Cancel(registration, number)
+        )
         assert judged.decision.refusal is None
 
     def refund(self, amount_minor, status):
         """Begin a refund of the only payment and advance it to `status`."""
         (line,) = self.statement(self.old).payments
         refund = amount_minor, MoneySource.PROVIDER, "card"
-        assert self.submit(ask.BeginRefund(self.old, "ada", "ref_1", *refund, (line.payment.id,))).facts
-        self.submit(ask.EndRefund(self.old, "ada", "ref_1", status, *refund))
+        assert self.submit(commands.BeginRefund(self.old, "ada", "ref_1", *refund, (line.payment.id,))).facts
+        self.submit(commands.EndRefund(self.old, "ada", "ref_1", status, *refund))
 
     def leave(self, **envelope):
         """Hold the same seats at the second occurrence, and leave the first."""
         old = self.get(self.old)
-        addons = tuple(ask.ChosenAddOn(0, seat.category) for seat in old.active_seats() if seat.addon)
-        command = ask.Register(
-            old.person, sealed("cmd_new"), ("std",) * len(old.tickets()), 1,
+        addons = tuple(
+            commands.ChosenAddOn(seat=0, category=seat.category)
+            for seat in old.active_tickets()
+            if seat.addon
+        )
+        command = commands.Register(
+            old.person, dummy_payload("cmd_new"), ("std",) * len(old.tickets()), 1,
             addons=addons or UNSET, booking="bok_1", order=order_of(old),
         )  # fmt: skip
-        self.new = registration_after(self.partition.ask(command, self.second)).id
+        self.new = registration_after(self.partition.submit(command, self.second)).id
         return self.submit(
-            ask.LeaveOccurrence(old.id, old.person, self.new, self.seats(self.old)), **envelope
+            commands.LeaveOccurrence(old.id, old.person, self.new, self.seats(self.old)), **envelope
         )
 
     def join(self, *, confirm=True):
         """Join the second occurrence, and assert that the journal has no money left in transit."""
         handover, new = self.get(self.old).account.rebooked, self.get(self.new)
-        judged = self.submit(ask.JoinOccurrence(new.id, new.person, self.seats(new.id), handover, confirm))
+        judged = self.submit(
+            commands.JoinOccurrence(new.id, new.person, self.seats(new.id), handover, confirm)
+        )
         replayed, sums = under_rules(self.rules), JournalSums()
         for offset, (envelope, at_ms) in enumerate(self.partition.log):
             for fact in judge(replayed.state, envelope, offset, at_ms).facts:
@@ -92,7 +100,7 @@ class Series:
 
     def seats(self, registration):
         """Return the numbers of the active tickets."""
-        return tuple(seat.number for seat in self.get(registration).active_seats())
+        return tuple(seat.number for seat in self.get(registration).active_tickets())
 
     def statement(self, registration):
         stored = self.get(registration)
@@ -101,13 +109,13 @@ class Series:
 
 @pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 @pytest.mark.parametrize(
-    ("steps", "expected"), [((RefundStep(24, 50),), (2_000, 2_000, 0)), ((), (0, 0, 4_000))]
+    ("steps", "expected"), [((RefundStep(hours=24, percent=50),), (2_000, 2_000, 0)), ((), (0, 0, 4_000))]
 )
 def test_fees_refunds_and_undecided_money_stay_on_the_old_registration(rules, steps, expected):
     series = Series(rules, refund_steps=steps)
     series.pay(8_000)
     series.cancel_seat(series.old, 2)
-    series.partition.ask(ask.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+    series.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     series.leave()
     series.join()
     old, new = series.statement(series.old), series.statement(series.new)
@@ -118,7 +126,7 @@ def test_fees_refunds_and_undecided_money_stay_on_the_old_registration(rules, st
 
 @pytest.mark.parametrize("status", [RefundStatus.SENDING, RefundStatus.FAILED])
 def test_pending_or_failed_refund_is_unchanged_by_rebooking(status):
-    series = Series(refund_steps=(RefundStep(24, 100),))
+    series = Series(refund_steps=(RefundStep(hours=24, percent=100),))
     series.pay(8_000)
     series.cancel_seat(series.old, 2)
     series.refund(4_000, status)
@@ -138,8 +146,8 @@ def test_pending_or_failed_refund_is_unchanged_by_rebooking(status):
 def test_payment_for_a_cancelled_occurrence_is_carried_over_unless_refunded(status, moved_minor):
     series = Series()
     series.pay(8_000)
-    series.partition.ask(ask.CancelEvent(), series.first)
-    series.submit(ask.ReturnMoney(series.old))
+    series.partition.submit(commands.CancelEvent(), series.first)
+    series.submit(commands.ReturnMoney(series.old))
     if status is not None:
         series.refund(8_000, status)
     preview = if_rebooked(series.partition.event(series.first), series.get(series.old))
@@ -157,10 +165,10 @@ def test_payment_for_a_cancelled_occurrence_is_carried_over_unless_refunded(stat
 
 def test_each_ticket_and_addon_keeps_its_payer():
     """The meal that a new holder added is refunded to him, not to the buyer of the tickets."""
-    series = Series(refund_steps=(RefundStep(24, 100),))
+    series = Series(refund_steps=(RefundStep(hours=24, percent=100),))
     series.pay(8_000, "ada's card")
-    series.submit(ask.Transfer(series.old, "bob", sealed("cmd_bob")))
-    series.submit(ask.ChooseAddOn(series.old, 1, "meal"))
+    series.submit(commands.Transfer(series.old, "bob", dummy_payload("cmd_bob")))
+    series.submit(commands.ChooseAddOn(series.old, seat=1, category="meal"))
     series.pay(1_500, "bob's card")
     series.leave()
     series.join()
@@ -175,16 +183,18 @@ def test_nothing_stays_charged_once_all_undecided_money_is_reversed():
     """A rebooking job of release 0.7.0 does that, and so does an organizer after a mistake."""
     series = Series()
     series.pay(8_000)
-    by_contact(series.partition, series.get(series.old), ask.Cancel(series.old))
+    submit_as_buyer(series.partition, series.get(series.old), commands.Cancel(series.old))
     assert series.statement(series.old).undecided_minor == 8_000
-    (fact,) = series.submit(ask.ReversePayment(series.old, "ada", 8_000, MoneySource.PROVIDER)).facts
+    (fact,) = series.submit(
+        commands.ReversePayment(series.old, "ada", amount_minor=8_000, source=MoneySource.PROVIDER)
+    ).facts
     assert (fact.registration.account.charges, sum(row.amount_minor for row in fact.charges)) == ((), -8_000)
 
 
 def test_price_reduction_is_carried_over():
     series = Series()
     series.pay(8_000)
-    series.submit(ask.ReturnMoney(series.old, percent=25))
+    series.submit(commands.ReturnMoney(series.old, percent=25))
     series.leave()
     series.join()
     assert (series.statement(series.old).owed_minor, series.statement(series.new).total_minor) == (
@@ -199,10 +209,10 @@ def test_payment_is_carried_over_to_an_expired_hold_or_cancelled_occurrence(end)
     series.pay(8_000)
     series.leave()
     if end == "expiry":
-        series.partition.later(24 * 3600)
-        assert series.submit(ask.ExpireHold(series.new, 1)).facts
+        series.partition.advance_time(24 * 3600)
+        assert series.submit(commands.ExpireHold(series.new, hold_number=1)).facts
     else:
-        series.partition.ask(ask.CancelEvent(), series.second)
+        series.partition.submit(commands.CancelEvent(), series.second)
     is_confirmed = registration_after(series.join()).status is RegistrationStatus.CONFIRMED
     assert (series.statement(series.new).paid_minor, is_confirmed) == (8_000, end == "expiry")
 
@@ -210,11 +220,11 @@ def test_payment_is_carried_over_to_an_expired_hold_or_cancelled_occurrence(end)
 def test_leaving_requires_the_current_holder_and_succeeds_only_once():
     series = Series()
     series.pay(8_000)
-    series.submit(ask.Transfer(series.old, "bob", sealed("cmd_bob")))
-    series.partition.ask(ask.CancelEvent(), series.first)
+    series.submit(commands.Transfer(series.old, "bob", dummy_payload("cmd_bob")))
+    series.partition.submit(commands.CancelEvent(), series.first)
     assert series.leave(holder=1).decision.refusal is Refusal.LINK_REPLACED
     assert (
-        series.submit(ask.LeaveOccurrence(series.old, "bob", "reg_2", (1,))).decision.refusal
+        series.submit(commands.LeaveOccurrence(series.old, "bob", "reg_2", (1,))).decision.refusal
         is Refusal.VERSION_CONFLICT
     )
     assert series.leave(holder=2).decision.refusal is None

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.conference import TRANSFER, by_contact, conference, registration_after
+from tests.support.domain.conference import TRANSFER, conference, registration_after, submit_as_buyer
 from tests.support.domain.partition import Partition, under_rules
 from tests.support.domain.refunds import (
     DAY_S,
@@ -22,7 +22,7 @@ from tests.support.domain.refunds import (
     record_online_payment,
     statement,
 )
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import FullRefund, PaymentTerms, RefundStep
@@ -47,7 +47,7 @@ def test_refund_depends_on_the_days_left_before_the_event(partition: Partition, 
     event = paid_conference(partition)
     registration = buy_online(partition, event)
     days_before(partition, event, days)
-    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
+    after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert after.payment.paid_minor - after.total_minor() == expected_minor
     assert after.kept_minor() == 30_000 - expected_minor
     assert after.payment_state() is (PaymentState.REFUND_OWED if expected_minor else PaymentState.PAID)
@@ -58,7 +58,9 @@ def test_cancelling_one_of_two_tickets_leaves_the_other_paid(partition: Partitio
     registration = buy_online(partition, event, "std", "std")
     days_before(partition, event, 10)
     after = registration_after(
-        by_contact(partition, registration, ask.Cancel(registration.id, registration.seats[0].number))
+        submit_as_buyer(
+            partition, registration, commands.Cancel(registration.id, registration.seats[0].number)
+        )
     )
     assert (after.total_minor(), after.payment.paid_minor) == (45_000, 60_000)
     refunded = record_online_payment(partition, after, -15_000)
@@ -72,16 +74,18 @@ def test_buyer_gets_the_better_of_the_original_and_the_current_terms(partition: 
     for number, (changes, expected_minor) in enumerate(
         [
             ({"refund_steps": (), "returning": False}, 15_000),
-            ({"refund_steps": (RefundStep(24, 10),)}, 15_000),
-            ({"refund_steps": (RefundStep(24, 80),)}, 24_000),
+            ({"refund_steps": (RefundStep(hours=24, percent=10),)}, 15_000),
+            ({"refund_steps": (RefundStep(hours=24, percent=80),)}, 24_000),
         ]
     ):
         other = partition.create(replace(spec, slug=f"again-{number}"))
         registration = buy_online(partition, other)
-        partition.ask(ask.ChangeEvent(replace(partition.event(other).spec, **changes), 2), other)
+        partition.submit(
+            commands.ChangeEvent(replace(partition.event(other).spec, **changes), if_version=2), other
+        )
         now_ms = partition.now_ms
         days_before(partition, other, 10)
-        after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
+        after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
         assert after.payment.paid_minor - after.total_minor() == expected_minor
         partition.now_ms = now_ms
 
@@ -89,48 +93,52 @@ def test_buyer_gets_the_better_of_the_original_and_the_current_terms(partition: 
 def test_organizer_decides_the_refund_if_there_are_no_terms(partition: Partition):
     event = paid_conference(partition, refund_steps=())
     registration = buy_online(partition, event)
-    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
+    after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert after.seats[0].kept_minor is UNSET
     registration = buy_online(partition, event)
-    after = registration_after(partition.ask(ask.Cancel(registration.id), event))
+    after = registration_after(partition.submit(commands.Cancel(registration.id), event))
     assert after.seats[0].kept_minor is UNSET
     assert (
-        partition.ask(ask.ReturnMoney(registration.id), event).facts[0].registration.seats[0].kept_minor == 0
+        partition.submit(commands.ReturnMoney(registration.id), event)
+        .facts[0]
+        .registration.seats[0]
+        .kept_minor
+        == 0
     )
-    assert partition.ask(ask.ReturnMoney(registration.id), event).facts == []
+    assert partition.submit(commands.ReturnMoney(registration.id), event).facts == []
 
 
 def test_organizer_can_keep_undecided_money_but_not_a_promised_refund(partition: Partition):
     event = paid_conference(partition, refund_steps=())
     registration = buy_online(partition, event)
-    keep = ask.ReturnMoney(registration.id, keep=True)
-    assert partition.ask(keep, event).facts == [], "the ticket is still active"
-    partition.ask(ask.Cancel(registration.id), event)
+    keep = commands.ReturnMoney(registration.id, keep=True)
+    assert partition.submit(keep, event).facts == [], "the ticket is still active"
+    partition.submit(commands.Cancel(registration.id), event)
     after = record_online_payment(partition, registration, -20_000)
     assert (after.payment_state(), statement(partition, after).undecided_minor) == (
         PaymentState.REFUND_OWED,
         10_000,
     )
-    kept = partition.ask(keep, event)
+    kept = partition.submit(keep, event)
     after = registration_after(kept)
     assert (after.payment_state(), after.kept_minor()) == (PaymentState.PAID, 10_000)
     assert [addressee.kind for addressee in addressees(kept.facts[0])] == [NoticeKind.MONEY_KEPT]
-    assert partition.ask(keep, event).facts == []
+    assert partition.submit(keep, event).facts == []
     promised = paid_conference(partition, slug="promised")
     registration = buy_online(partition, promised)
-    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
+    after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert (after.payment_state(), statement(partition, after).undecided_minor) == (
         PaymentState.REFUND_OWED,
         0,
     )
-    assert partition.ask(ask.ReturnMoney(registration.id, keep=True), promised).facts == []
+    assert partition.submit(commands.ReturnMoney(registration.id, keep=True), promised).facts == []
 
 
 def test_cancelling_an_unpaid_ticket_costs_no_fee(partition: Partition):
     event = paid_conference(partition, payment=PaymentTerms(at_door=True))
     registration = registration_after(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
     days_before(partition, event, 2)
-    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
+    after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert after.total_minor() == 0
 
 
@@ -138,26 +146,26 @@ def test_rescheduling_grants_a_full_refund_only_to_earlier_buyers(partition: Par
     event = paid_conference(partition, refund_steps=(), returning=False)
     registration = buy_online(partition, event)
     assert (
-        by_contact(partition, registration, ask.Cancel(registration.id)).decision.refusal
+        submit_as_buyer(partition, registration, commands.Cancel(registration.id)).decision.refusal
         is Refusal.ORGANIZER_MUST_CHANGE
     )
-    partition.later(60)
+    partition.advance_time(60)
     until_ms = partition.now_ms + 14 * DAY_S * 1000
     spec = replace(partition.event(event).spec, full_refund=FullRefund(until_ms))
-    partition.ask(ask.ChangeEvent(spec, partition.event(event).version), event)
-    partition.later(1)
+    partition.submit(commands.ChangeEvent(spec, partition.event(event).version), event)
+    partition.advance_time(1)
     newcomer = buy_online(partition, event)
-    refused = by_contact(partition, newcomer, ask.Cancel(newcomer.id))
+    refused = submit_as_buyer(partition, newcomer, commands.Cancel(newcomer.id))
     assert refused.decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
-    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
+    after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert after.payment.paid_minor - after.total_minor() == 30_000
 
 
 def test_cancelled_event_can_be_refunded_in_full(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event)
-    partition.ask(ask.CancelEvent(), event)
-    after = registration_after(partition.ask(ask.ReturnMoney(registration.id), event))
+    partition.submit(commands.CancelEvent(), event)
+    after = registration_after(partition.submit(commands.ReturnMoney(registration.id), event))
     assert after.payment_state() is PaymentState.REFUND_OWED
     assert record_online_payment(partition, after, -30_000).payment_state() is None
 
@@ -166,21 +174,21 @@ def test_refund_beyond_the_terms_leaves_nothing_due(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event)
     days_before(partition, event, 2)
-    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
+    after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
     assert record_online_payment(partition, after, -10_000).payment_state() is PaymentState.PAID
 
 
 def test_failed_refund_restores_the_paid_amount_and_notifies_the_buyer(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event)
-    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
-    body = ask.RecordPayment(registration.id, registration.person, -30_000, PAY, MoneySource.PROVIDER)
-    refunded = partition.ask(body, event, actor=Actor.SYSTEM)
+    after = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
+    body = commands.RecordPayment(registration.id, registration.person, -30_000, PAY, MoneySource.PROVIDER)
+    refunded = partition.submit(body, event, actor=Actor.SYSTEM)
     assert refunded.facts[0].reason == REFUND
     assert [addressee.kind for addressee in addressees(refunded.facts[0])] == [NoticeKind.REFUNDED]
     assert statement(partition, registration).refunded_minor == 30_000
     body = replace(body, amount_minor=30_000, refund_failed=True)
-    failed = partition.ask(body, event, actor=Actor.SYSTEM)
+    failed = partition.submit(body, event, actor=Actor.SYSTEM)
     assert failed.facts[0].reason == REFUND_FAILED
     assert [addressee.kind for addressee in addressees(failed.facts[0])] == [NoticeKind.REFUND_FAILED]
     assert [
@@ -204,8 +212,8 @@ def test_part_of_the_refunded_amount_can_fail(partition: Partition):
 def test_transferred_ticket_keeps_its_payer_and_refund_terms(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
-    body = ask.Transfer(registration.id, "another", registration.box, registration.seats[0].number)
-    received = partition.ask(body, event).facts[1].registration
+    body = commands.Transfer(registration.id, "another", registration.box, registration.seats[0].number)
+    received = partition.submit(body, event).facts[1].registration
     assert [line.by_previous_holder for line in statement(partition, received).payments] == [True]
     assert received.payment.promised == registration.payment.promised
 
@@ -221,10 +229,10 @@ def test_partial_refund_is_rounded_up_to_a_payable_amount(currency, price_minor,
 @pytest.mark.parametrize(
     "steps",
     [
-        (RefundStep(24, 50), RefundStep(48, 20)),
-        (RefundStep(48, 50), RefundStep(24, 50)),
-        (RefundStep(24, 0),),
-        (RefundStep(-1, 10),),
+        (RefundStep(hours=24, percent=50), RefundStep(hours=48, percent=20)),
+        (RefundStep(hours=48, percent=50), RefundStep(hours=24, percent=50)),
+        (RefundStep(hours=24, percent=0),),
+        (RefundStep(-1, percent=10),),
         tuple(RefundStep(100 - index, 90 - index) for index in range(6)),
     ],
 )
@@ -235,9 +243,9 @@ def test_invalid_refund_steps_are_rejected(steps):
 def test_payment_for_a_cancelled_event_sends_a_payment_notice_but_no_confirmation(partition: Partition):
     event = paid_conference(partition)
     held = registration_after(partition.register(event, "std"))
-    partition.ask(ask.CancelEvent(), event)
-    body = ask.RecordPayment(held.id, held.person, held.total_minor(), PAY, MoneySource.PROVIDER)
-    judgement = partition.ask(body, event, actor=Actor.SYSTEM)
+    partition.submit(commands.CancelEvent(), event)
+    body = commands.RecordPayment(held.id, held.person, held.total_minor(), PAY, MoneySource.PROVIDER)
+    judgement = partition.submit(body, event, actor=Actor.SYSTEM)
     assert [addressee.kind for addressee in addressees(judgement.facts[0])] == [NoticeKind.PAYMENT_RECORDED]
 
 
@@ -245,12 +253,14 @@ def test_cancelling_the_event_waives_an_unpaid_fee(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event)
     days_before(partition, event, 10)
-    by_contact(partition, registration, ask.Cancel(registration.id))
-    mistake = ask.ReversePayment(registration.id, registration.person, 30_000, MoneySource.BY_HAND)
-    partition.ask(mistake, event)
+    submit_as_buyer(partition, registration, commands.Cancel(registration.id))
+    mistake = commands.ReversePayment(
+        registration.id, registration.person, amount_minor=30_000, source=MoneySource.BY_HAND
+    )
+    partition.submit(mistake, event)
     assert statement(partition, registration).due_minor == 15_000
-    partition.ask(ask.CancelEvent(), event)
-    facts = partition.ask(ask.SettleAccount(registration.id), event).facts
+    partition.submit(commands.CancelEvent(), event)
+    facts = partition.submit(commands.SettleAccount(registration.id), event).facts
     assert [charge.amount_minor for fact in facts for charge in fact.charges] == [-15_000]
     record_online_payment(partition, registration, 1_000, LATER)
     assert statement(partition, registration).owed_minor == 1_000
@@ -261,15 +271,15 @@ def test_full_refund_after_rescheduling_cannot_be_kept():
     partition = under_rules()
     event = paid_conference(partition, refund_steps=())
     registration, cancelled_earlier = buy_online(partition, event), buy_online(partition, event)
-    partition.ask(ask.Cancel(cancelled_earlier.id), event)
-    partition.later(60)
+    partition.submit(commands.Cancel(cancelled_earlier.id), event)
+    partition.advance_time(60)
     spec = replace(partition.event(event).spec, full_refund=FullRefund(partition.now_ms + 14 * DAY_S * 1000))
-    partition.ask(ask.ChangeEvent(spec, partition.event(event).version), event)
-    partition.later(1)
-    partition.ask(ask.Cancel(registration.id), event)
-    partition.later(20 * DAY_S)
+    partition.submit(commands.ChangeEvent(spec, partition.event(event).version), event)
+    partition.advance_time(1)
+    partition.submit(commands.Cancel(registration.id), event)
+    partition.advance_time(20 * DAY_S)
     for order, owed_minor in ((registration, 30_000), (cancelled_earlier, 0)):
-        partition.ask(ask.ReturnMoney(order.id, keep=True), event)
+        partition.submit(commands.ReturnMoney(order.id, keep=True), event)
         after = partition.registration(order.id)
         assert after.payment.paid_minor - after.total_minor() == owed_minor
         assert statement(partition, after).undecided_minor == 0
@@ -289,7 +299,7 @@ def test_rules_11_owe_the_promised_remainder_after_a_partial_refund(days, owed_m
     event = paid_conference(partition)
     registration = buy_online(partition, event)
     days_before(partition, event, days)
-    partition.ask(ask.CancelEvent(), event)
+    partition.submit(commands.CancelEvent(), event)
     after = record_online_payment(partition, registration, -10_000)
     assert after.payment.paid_minor - after.total_minor() == owed_minor
 
@@ -299,7 +309,7 @@ def buy_then_cancel_event(partition, days):
     event = paid_conference(partition)
     registration = buy_online(partition, event)
     days_before(partition, event, days)
-    partition.ask(ask.CancelEvent(), event)
+    partition.submit(commands.CancelEvent(), event)
     return registration
 
 
@@ -310,7 +320,7 @@ def test_partial_refund_for_a_cancelled_event_leaves_nothing_else_owed(days, fee
     after = record_online_payment(partition, buy_then_cancel_event(partition, days), -10_000)
     balance = statement(partition, after)
     assert (balance.owed_minor, balance.due_minor, after.kept_minor()) == (0, 0, fee_minor)
-    partition.ask(ask.ReturnMoney(after.id), after.event)
+    partition.submit(commands.ReturnMoney(after.id), after.event)
     assert statement(partition, after).owed_minor == 20_000 - fee_minor
 
 
@@ -324,11 +334,13 @@ def test_a_percentage_for_a_cancelled_event_is_refunded_as_previewed(days, fees_
     event = partition.event(registration.event)
     for part_minor, fee_minor in zip((12_000, 12_000, 6_000), fees_minor, strict=True):
         assert granted_refund_minor(event, registration, 40) == part_minor
-        registration = registration_after(partition.ask(ask.ReturnMoney(registration.id, 40), event.id))
+        registration = registration_after(
+            partition.submit(commands.ReturnMoney(registration.id, percent=40), event.id)
+        )
         owed_minor += part_minor
         assert statement(partition, registration).owed_minor == owed_minor
         assert registration.kept_minor() == fee_minor
-    assert partition.ask(ask.ReturnMoney(registration.id, 40), event.id).facts == []
+    assert partition.submit(commands.ReturnMoney(registration.id, percent=40), event.id).facts == []
 
 
 @pytest.mark.parametrize(
@@ -349,10 +361,10 @@ def test_fee_for_a_cancelled_event_is_decided_per_order_since_rules_12(
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "student")
     days_before(partition, event, days)
-    partition.ask(ask.CancelEvent(), event)
+    partition.submit(commands.CancelEvent(), event)
     after = record_online_payment(partition, registration, -refunded_minor)
     assert (after.kept_minor(), statement(partition, after).owed_minor) == (fee_minor, 0)
-    partition.ask(ask.ReturnMoney(after.id), event)
+    partition.submit(commands.ReturnMoney(after.id), event)
     assert statement(partition, after).owed_minor == 40_000 - refunded_minor - fee_minor
 
 
@@ -360,7 +372,7 @@ def test_rules_11_ignore_the_percentage_for_a_cancelled_event():
     """Logs written under rules 11 must replay unchanged."""
     partition = under_rules(11)
     registration = buy_then_cancel_event(partition, 2)
-    partition.ask(ask.ReturnMoney(registration.id, 25), registration.event)
+    partition.submit(commands.ReturnMoney(registration.id, percent=25), registration.event)
     assert statement(partition, registration).owed_minor == 30_000
 
 
@@ -369,7 +381,7 @@ def test_partial_refund_for_a_cancelled_event_keeps_the_ticket_price():
     event = paid_conference(partition)
     registration = buy_online(partition, event)
     days_before(partition, event, 2)
-    partition.ask(ask.CancelEvent(), event)
+    partition.submit(commands.CancelEvent(), event)
     after = record_online_payment(partition, registration, -10_000, accept_less=True)
     assert (after.seats[0].price_minor, after.total_minor()) == (30_000, 20_000)
 
@@ -378,12 +390,14 @@ def test_reversing_and_re_recording_a_payment_preserves_the_fee():
     partition = under_rules()
     event = paid_conference(partition)
     registration = registration_after(partition.register(event, "std"))
-    body = ask.RecordPayment(registration.id, registration.person, 30_000, source=MoneySource.BY_HAND)
-    partition.ask(body, event)
+    body = commands.RecordPayment(
+        registration.id, registration.person, amount_minor=30_000, source=MoneySource.BY_HAND
+    )
+    partition.submit(body, event)
     days_before(partition, event, 8)
-    before = registration_after(by_contact(partition, registration, ask.Cancel(registration.id)))
-    partition.ask(replace(body, amount_minor=-30_000, mistaken=True), event)
-    after = registration_after(partition.ask(body, event))
+    before = registration_after(submit_as_buyer(partition, registration, commands.Cancel(registration.id)))
+    partition.submit(replace(body, amount_minor=-30_000, mistaken=True), event)
+    after = registration_after(partition.submit(body, event))
     assert (after.kept_minor(), after.total_minor()) == (before.kept_minor(), 15_000)
 
 
@@ -398,7 +412,7 @@ def test_organizer_cancellation_refunds_the_promised_part_and_leaves_the_rest_un
     registration = buy_online(partition, event, "std", "std")
     days_before(partition, event, days)
     after = registration_after(
-        partition.ask(ask.Cancel(registration.id, registration.seats[0].number), event)
+        partition.submit(commands.Cancel(registration.id, registration.seats[0].number), event)
     )
     assert automatic_refunds(partition, after) == [expected_minor, 0]
     after = record_online_payment(partition, after, -expected_minor)
@@ -415,9 +429,11 @@ def test_promised_refund_is_fixed_on_the_day_of_cancellation():
     registration = buy_online(partition, event, "std", "std")
     for days, seat in zip((8, 2), registration.seats, strict=True):
         days_before(partition, event, days)
-        partition.ask(ask.Cancel(registration.id, seat.number), event)
+        partition.submit(commands.Cancel(registration.id, seat.number), event)
     assert (
-        registration_after(partition.ask(ask.ReturnMoney(registration.id, keep=True), event)).kept_minor()
+        registration_after(
+            partition.submit(commands.ReturnMoney(registration.id, keep=True), event)
+        ).kept_minor()
         == 45_000
     )
 
@@ -429,18 +445,22 @@ def test_buyer_is_notified_of_an_owed_refund_unless_it_is_automatic(source, perc
     partition = under_rules()
     event = paid_conference(partition, payment=PaymentTerms(transfer=TRANSFER))
     registration = registration_after(partition.register(event, "std"))
-    partition.ask(ask.RecordPayment(registration.id, registration.person, 30_000, source=source), event)
+    partition.submit(
+        commands.RecordPayment(registration.id, registration.person, amount_minor=30_000, source=source),
+        event,
+    )
     if percent is UNSET:
-        partition.ask(ask.CancelEvent(), event)
-    (fact,) = partition.ask(ask.ReturnMoney(registration.id, percent), event).facts
+        partition.submit(commands.CancelEvent(), event)
+    (fact,) = partition.submit(commands.ReturnMoney(registration.id, percent), event).facts
     (line,) = statement(partition, registration).payments
     assert line.owed_minor == (6_000 if percent else 30_000)
     if source is MoneySource.PROVIDER:
         assert (addressees(fact), line.automatic_minor) == ([], line.owed_minor)
         return
     assert ([addressee.kind for addressee in addressees(fact)], line.automatic_minor) == (["refund_owed"], 0)
-    partition.ask(
-        ask.RecordRefund(registration.id, registration.person, line.owed_minor, MoneySource.TRANSFER), event
+    partition.submit(
+        commands.RecordRefund(registration.id, registration.person, line.owed_minor, MoneySource.TRANSFER),
+        event,
     )
     assert [refund.source for refund in statement(partition, registration).refunds] == [MoneySource.TRANSFER]
 
@@ -454,7 +474,7 @@ def test_two_payments_share_a_refund(partition: Partition, order):
     )
     registration = record_online_payment(partition, registration, 10_000, LATER)
     days_before(partition, event, 8)
-    by_contact(partition, registration, ask.Cancel(registration.id))
+    submit_as_buyer(partition, registration, commands.Cancel(registration.id))
     owed = [10_000, 5_000]
     for index in order:
         assert automatic_refunds(partition, registration) == owed
@@ -472,7 +492,9 @@ def test_cancellation_preview_matches_the_result(partition: Partition, days):
     days_before(partition, event, days)
     number = registration.seats[1].number
     preview = if_cancelled(partition.event(event), registration, {number}, partition.now_ms)
-    after = registration_after(by_contact(partition, registration, ask.Cancel(registration.id, number)))
+    after = registration_after(
+        submit_as_buyer(partition, registration, commands.Cancel(registration.id, number))
+    )
     assert preview.account == after.account != registration.account
 
 
@@ -491,10 +513,12 @@ def test_a_cheaper_ticket_follows_the_refund_terms(partition: Partition, terms, 
     event = paid_conference(partition, **terms)
     registration = buy_online(partition, event)
     days_before(partition, event, days)
-    by_contact(partition, registration, ask.Move(registration.id, registration.seats[0].number, "student"))
+    submit_as_buyer(
+        partition, registration, commands.Move(registration.id, registration.seats[0].number, "student")
+    )
     sums = statement(partition, registration)
     assert (sums.owed_minor, sums.undecided_minor, sums.fee_minor) == owed_undecided_fee
-    partition.ask(ask.ReturnMoney(registration.id, keep=True), event)
+    partition.submit(commands.ReturnMoney(registration.id, keep=True), event)
     assert statement(partition, registration).fee_minor == sum(owed_undecided_fee[1:])
 
 
@@ -503,22 +527,29 @@ def test_a_cheaper_ticket_does_not_lower_the_cancellation_fee(partition: Partiti
     event = paid_conference(partition)
     registration = buy_online(partition, event)
     days_before(partition, event, 8)
-    by_contact(partition, registration, ask.Move(registration.id, registration.seats[0].number, "student"))
-    by_contact(partition, registration, ask.Cancel(registration.id))
+    submit_as_buyer(
+        partition, registration, commands.Move(registration.id, registration.seats[0].number, "student")
+    )
+    submit_as_buyer(partition, registration, commands.Cancel(registration.id))
     assert statement(partition, registration).fee_minor == 15_000
 
 
 def test_refund_in_progress_blocks_another_until_it_is_cancelled(partition: Partition):
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
-    by_contact(partition, registration, ask.Cancel(registration.id, registration.seats[0].number))
+    submit_as_buyer(partition, registration, commands.Cancel(registration.id, registration.seats[0].number))
     ids, money = (registration.id, registration.person), (30_000, MoneySource.TRANSFER, "")
-    assert partition.ask(ask.BeginRefund(*ids, "first", *money, (PAY,)), event).decision.refusal is None
-    second = partition.ask(ask.BeginRefund(*ids, "second", *money, (PAY,)), event)
+    assert (
+        partition.submit(commands.BeginRefund(*ids, "first", *money, (PAY,)), event).decision.refusal is None
+    )
+    second = partition.submit(commands.BeginRefund(*ids, "second", *money, (PAY,)), event)
     assert second.decision.refusal is Refusal.PAYMENT_REFUSED
-    assert partition.ask(ask.RecordRefund(*ids, *money), event).decision.refusal is Refusal.REFUND_IN_PROGRESS
-    partition.ask(ask.EndRefund(*ids, "first", RefundStatus.CANCELLED, *money), event)
-    assert partition.ask(ask.RecordRefund(*ids, *money), event).decision.refusal is None
+    assert (
+        partition.submit(commands.RecordRefund(*ids, *money), event).decision.refusal
+        is Refusal.REFUND_IN_PROGRESS
+    )
+    partition.submit(commands.EndRefund(*ids, "first", RefundStatus.CANCELLED, *money), event)
+    assert partition.submit(commands.RecordRefund(*ids, *money), event).decision.refusal is None
     assert statement(partition, registration).balance_minor == 0
 
 
@@ -526,11 +557,11 @@ def test_failed_refund_is_reduced_by_a_new_addon_and_not_retried(partition: Part
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
     first, second = (seat.number for seat in registration.seats)
-    by_contact(partition, registration, ask.Cancel(registration.id, second))
+    submit_as_buyer(partition, registration, commands.Cancel(registration.id, second))
     ids, money = (registration.id, registration.person, "r1"), (30_000, MoneySource.PROVIDER, PAY)
-    partition.ask(ask.BeginRefund(*ids, *money, (PAY,)), event)
+    partition.submit(commands.BeginRefund(*ids, *money, (PAY,)), event)
     for status in (RefundStatus.SENT, RefundStatus.FAILED):
-        partition.ask(ask.EndRefund(*ids, status, *money), event)
-    by_contact(partition, registration, ask.ChooseAddOn(registration.id, first, "dinner"))
+        partition.submit(commands.EndRefund(*ids, status, *money), event)
+    submit_as_buyer(partition, registration, commands.ChooseAddOn(registration.id, first, "dinner"))
     (line,) = statement(partition, registration).payments
     assert (line.failed_minor, line.automatic_minor) == (26_000, 0)

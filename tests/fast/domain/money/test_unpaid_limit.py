@@ -12,9 +12,8 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.partition import category, event_spec, sealed, under_rules
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
+from veltrix.domain import commands, limits
 from veltrix.domain.events.event import (
     BankTransfer,
     OnlinePayment,
@@ -33,8 +32,10 @@ SPEC = event_spec(
     categories=(category("std", price_minor=PRICE), category("free")),
     seats_per_registration=4,
     waitlist=Waitlist(20),
-    payment=PaymentTerms(True, BankTransfer("Club", "DE89370400440532013000", 14), OnlinePayment()),
-    unpaid_limit=UnpaidLimit(30, 6),
+    payment=PaymentTerms(
+        at_door=True, transfer=BankTransfer("Club", "DE89370400440532013000", days=14), online=OnlinePayment()
+    ),
+    unpaid_limit=UnpaidLimit(network_percent=30, mailbox_seats=6),
 )
 MAILBOX_LIMIT, NETWORK_LIMIT, NETWORK_PROVISIONAL_LIMIT = 6, 12, 20
 
@@ -58,19 +59,24 @@ def apply_random_change(rng, partition, event, origin):
         return
     order = rng.choice(orders)
     seat = rng.choice(order.tickets()).number
-    registrant = {"actor": ask.Actor.REGISTRANT, "holder": order.holder}
-    partition.later(600)
+    registrant = {"actor": commands.Actor.REGISTRANT, "holder": order.holder}
+    partition.advance_time(600)
     command, sender = rng.choice(
         [
-            (ask.RecordPayment(order.id, order.person, rng.randint(1, 2) * PRICE), {}),
-            (ask.ConfirmHold(order.id, mailbox=origin.mailbox), registrant),
-            (ask.Cancel(order.id, rng.choice([None, seat])), {}),
-            (ask.Move(order.id, seat, "std", origin), registrant),
-            (ask.Transfer(order.id, f"friend-{partition.asked}", sealed(f"cmd_{partition.asked}"), seat), {}),
-            (ask.ExpireHold(order.id, order.hold_number), {"actor": ask.Actor.SYSTEM}),
+            (commands.RecordPayment(order.id, order.person, rng.randint(1, 2) * PRICE), {}),
+            (commands.ConfirmHold(order.id, mailbox=origin.mailbox), registrant),
+            (commands.Cancel(order.id, rng.choice([None, seat])), {}),
+            (commands.Move(order.id, seat, "std", origin), registrant),
+            (
+                commands.Transfer(
+                    order.id, f"friend-{partition.asked}", dummy_payload(f"cmd_{partition.asked}"), seat
+                ),
+                {},
+            ),
+            (commands.ExpireHold(order.id, order.hold_number), {"actor": commands.Actor.SYSTEM}),
         ]
     )
-    partition.ask(command, event, **sender)
+    partition.submit(command, event, **sender)
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -149,7 +155,7 @@ def test_a_network_gets_one_full_order_or_its_share_of_a_small_event(capacity, o
 def test_provisional_order_promoted_from_the_waitlist_is_held_for_a_day():
     """The buyer is no longer at the checkout. Choosing to pay at the door does not confirm the order."""
     partition = under_rules()
-    event = partition.create(replace(SPEC, pools=(PoolSpec("main", 4),)))
+    event = partition.create(replace(SPEC, pools=(PoolSpec("main", capacity=4),)))
     first, _, second = (
         partition.registered(
             event,
@@ -160,7 +166,7 @@ def test_provisional_order_promoted_from_the_waitlist_is_held_for_a_day():
         )
         for network, name, seats in (("home", "ada", 4), ("school", "bo", 2), ("school", "cy", 2))
     )
-    partition.ask(ask.Cancel(first), event)
+    partition.submit(commands.Cancel(first), event)
     assert partition.registration(second).hold_deadline_ms == partition.now_ms + limits.DAY_MS
 
 

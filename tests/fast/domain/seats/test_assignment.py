@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from tests.support.domain.partition import category, event_spec, sealed, under_rules
+from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
 from tests.support.draws import PartitionDraw
 from veltrix.domain import commands as ask
 from veltrix.domain.events.event import BankTransfer, PaymentTerms, Waitlist
@@ -36,7 +36,7 @@ class Sale:
         self.event = self.partition.create(spec)
 
     def ask(self, command, **options):
-        return self.partition.ask(command, self.event, **options)
+        return self.partition.submit(command, self.event, **options)
 
     def buy(self, *wishes, **options):
         order = self.partition.registered(self.event, *["std"] * len(wishes), spots=wishes, **options)
@@ -70,7 +70,7 @@ class Sale:
             ask.AddTicket(order.id, keys[0]),
             ask.Approve(order.id),
             ask.ChangeSeats(order.id, (seat,), seats[:1]),
-            ask.Transfer(order.id, f"friend-{drawn}", sealed("cmd_t"), random.choice([seat, None])),
+            ask.Transfer(order.id, f"friend-{drawn}", dummy_payload("cmd_t"), random.choice([seat, None])),
             ask.RecordPayment(order.id, order.person, random.choice([500, 4000])),
         ]
         return self.ask(random.choice(commands))
@@ -104,7 +104,7 @@ def test_late_payment_regains_its_old_seat_or_the_nearest_one(meanwhile, spot, w
         sale.buy("/B/8")
     elif meanwhile == "no plan":
         sale.change_hall(None)
-    (fact,) = sale.ask(ask.RecordPayment(order.id, order.person, 1000)).facts
+    (fact,) = sale.ask(ask.RecordPayment(order.id, order.person, amount_minor=1000)).facts
     (ticket,) = fact.registration.seats
     assert (fact.reason, ticket.spot or None, ticket.wished_spot or None) == (LATE_PAYMENT, spot, wished)
 
@@ -112,7 +112,7 @@ def test_late_payment_regains_its_old_seat_or_the_nearest_one(meanwhile, spot, w
 def test_ticket_type_change_that_confirms_a_hold_assigns_one_seat():
     """Both facts are built before the seat is assigned."""
     sale = Sale()
-    moved, confirmed = sale.ask(ask.Move(sale.buy("/A/1").id, 1, "back")).facts
+    moved, confirmed = sale.ask(ask.Move(sale.buy("/A/1").id, seat=1, category="back")).facts
     assert moved.registration.spots() == confirmed.registration.spots() == {1: "/C/4"}
 
 
@@ -174,4 +174,4 @@ def test_a_pool_with_tickets_cannot_become_numbered():
 )
 def test_pools_must_agree_with_the_plan(changes, code):
     """Otherwise a ticket could be sold without a seat."""
-    assert code in under_rules().ask(ask.CreateEvent(replace(SPEC, **changes), "key")).decision.detail
+    assert code in under_rules().submit(ask.CreateEvent(replace(SPEC, **changes), "key")).decision.detail

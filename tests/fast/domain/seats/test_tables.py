@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from veltrix.domain.seats.hall import parse_hall
 from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.seats.writing import write_hall
-from veltrix.formatting.seat_labels import spots_label
+from veltrix.formatting.seat_labels import reserved_seats_label
 
 GALA = parse_hall("#1-3: 1-8")
 
@@ -19,7 +19,7 @@ def test_plan_with_tables_and_rows_round_trips_through_text():
 
 
 def test_a_table_is_named_in_the_language_of_the_reader():
-    assert spots_label(["/#3/4", "/A/1"], "de") == "Tisch 3, Platz 4; Reihe A, Platz 1"
+    assert reserved_seats_label(["/#3/4", "/A/1"], "de") == "Tisch 3, Platz 4; Reihe A, Platz 1"
 
 
 def test_small_parties_leave_whole_tables_for_groups():

@@ -15,7 +15,7 @@ import pytest
 from rich.console import Console
 
 from tests.support.load.browsers import served_shop
-from tests.support.platform import quick, until
+from tests.support.platform import fast_settings, until
 from tests.support.serving import served_app
 from veltrix.lab.browsers import crowd, visit
 from veltrix.lab.browsers.browser import Browser, Step
@@ -144,21 +144,21 @@ async def test_browsers_go_through_the_proxy_and_the_organizer_does_not():
 
 @pytest.mark.parametrize("reloads", [0.0, 1.0])
 async def test_queued_visitors_poll_availability_and_resume_after_a_reload(monkeypatch, reloads):
-    monkeypatch.setattr(visit, "_SEATS_OFTEN_S", 0.01)
+    monkeypatch.setattr(visit, "_FAST_POLL_S", 0.01)
     monkeypatch.setattr(visit.Visitor, "_pause_s", lambda _, seconds, errors: seconds)
-    async with served_shop(quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
+    async with served_shop(fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
         event = await shop.platform.open_event(**FREE)
-        await shop.platform.pause()
+        await shop.platform.stop_processing()
         browsing = asyncio.create_task(shop.browse(4, event, reloads=reloads))
         await until(lambda: any(request.path == f"/seats/{event}" for request in shop.requests))
         await until(lambda: sum(request.path.endswith("/stream") for request in shop.requests) == 4 * reloads)
-        await shop.platform.decide()
+        await shop.platform.start_processing()
         report = await browsing
     assert (breaches(report), report.results) == ({}, {Result.TICKET: 3, Result.TOO_LATE: 1})
 
 
 async def test_queued_visitor_who_reloads_a_sold_out_page_still_gets_the_decision():
-    async with served_shop(quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
+    async with served_shop(fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
         event, full = [
             await shop.platform.open_event(**FREE, pools=[{"key": "main", "capacity": seats}])
             for seats in (1, 0)
@@ -172,10 +172,10 @@ async def test_queued_visitor_who_reloads_a_sold_out_page_still_gets_the_decisio
             return (200, page) if request.path.startswith("/e/") and pages[person] > 2 else None
 
         shop.intercept = sold_out_after_order
-        await shop.platform.pause()
+        await shop.platform.stop_processing()
         browsing = asyncio.create_task(shop.browse(2, event, reloads=1.0))
         await until(lambda: sum(request.path.startswith("/d/") for request in shop.requests) >= 2)
-        await shop.platform.decide()
+        await shop.platform.start_processing()
         report = await browsing
     assert (breaches(report), report.results) == ({}, {Result.TICKET: 1, Result.TOO_LATE: 1})
 

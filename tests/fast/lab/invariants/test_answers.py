@@ -11,13 +11,13 @@ from dataclasses import replace
 from veltrix.domain import limits
 from veltrix.lab.invariants.answers import (
     Arrival,
-    against_the_clock,
     check,
-    lost,
+    duplicate_registrations,
+    lost_registrations,
     out_of_order,
     oversold_in_answers,
     overtaken,
-    people_doubled,
+    real_time_order_violations,
 )
 from veltrix.lab.invariants.history import (
     Answer,
@@ -135,7 +135,7 @@ def test_refused_cancellation_promotes_nobody():
     builder.add_request("first", "student", "confirmed")
     builder.add_request("second", "student", "waitlisted")
     builder.add_request("third", "standard", "waitlisted")
-    refused = Answer(0, 4, refusal="seat_checked_in")
+    refused = Answer(partition=0, offset=4, refusal="seat_checked_in")
     builder.add_request("first", "student", "", Kind.CANCEL, answer=refused, outcome=Outcome.REFUSED)
     assert collect(differences_from_model(builder.history({}))) == []
 
@@ -144,9 +144,9 @@ def test_arrival_order_is_checked_only_for_requests_that_do_not_overlap():
     builder = HistoryBuilder()
     builder.add_request("anna", "standard", "confirmed", sent_ns=10, received_ns=50)
     builder.add_request("bert", "standard", "confirmed", sent_ns=5, received_ns=40)
-    assert collect(against_the_clock(builder.history({}))) == []
+    assert collect(real_time_order_violations(builder.history({}))) == []
     builder.add_request("cleo", "standard", "confirmed", sent_ns=1, received_ns=4)
-    (breach, *_) = against_the_clock(builder.history({}))
+    (breach, *_) = real_time_order_violations(builder.history({}))
     assert "cleo" in breach
 
 
@@ -156,7 +156,7 @@ def test_a_repeated_request_counts_from_its_first_sending():
     first = builder.add_request("anna", "standard", "confirmed")
     builder.add_request("bert", "standard", "confirmed")
     builder.add_request("anna", "standard", "", Kind.RETRY, key=first.key, answer=first.answer)
-    assert collect(against_the_clock(builder.history({}))) == []
+    assert collect(real_time_order_violations(builder.history({}))) == []
 
 
 def test_overtaking_is_not_reported_after_an_intervening_cancellation():
@@ -167,7 +167,7 @@ def test_overtaking_is_not_reported_after_an_intervening_cancellation():
     assert len(collect(overtaken(builder.history(statuses)))) == 1
     builder.attempts.insert(1, builder.add_request("dora", "student", "cancelled", Kind.CANCEL))
     builder.attempts.pop()
-    builder.attempts[1].answer = Answer(0, 1, "reg_dora", "cancelled")
+    builder.attempts[1].answer = Answer(partition=0, offset=1, registration="reg_dora", status="cancelled")
     assert collect(overtaken(builder.history(statuses))) == []
 
 
@@ -191,7 +191,7 @@ def test_unanswered_registration_may_be_in_the_ledger_once_but_not_twice():
         tuple(builder.attempts),
         (*(once.ledger or ()), Row("reg_other", "", "confirmed", (), "anna@example.org")),
     )
-    (breach,) = people_doubled(twice)
+    (breach,) = duplicate_registrations(twice)
     assert "2 registrations in the export, 1 asked for" in breach
 
 
@@ -209,24 +209,29 @@ def test_cancellation_decision_counts_even_if_fetched_after_the_run():
     builder = HistoryBuilder()
     builder.add_request("ada", "standard", "confirmed")
     cancel = builder.add_request("ada", "standard", "cancelled", Kind.CANCEL, outcome=Outcome.UNDECIDED)
-    assert not list(lost(builder.history({"ada": "cancelled"})))
-    assert list(lost(builder.history({"ada": "confirmed"})))
-    cancel.answer = Answer(0, 2, refusal="not_active")
-    assert list(lost(builder.history({"ada": "cancelled"})))
+    assert not list(lost_registrations(builder.history({"ada": "cancelled"})))
+    assert list(lost_registrations(builder.history({"ada": "confirmed"})))
+    cancel.answer = Answer(partition=0, offset=2, refusal="not_active")
+    assert list(lost_registrations(builder.history({"ada": "cancelled"})))
 
 
 def test_timed_out_cancellation_may_have_succeeded_despite_a_later_refusal():
     builder = HistoryBuilder()
     builder.add_request("ada", "standard", "confirmed")
     builder.add_request("ada", "standard", "", Kind.CANCEL, outcome=Outcome.TIMED_OUT, answer=None)
-    builder.add_request("ada", "standard", "", Kind.CANCEL, answer=Answer(0, 3, refusal="not_active"))
-    assert not list(lost(builder.history({"ada": "cancelled"})))
+    builder.add_request(
+        "ada", "standard", "", Kind.CANCEL, answer=Answer(partition=0, offset=3, refusal="not_active")
+    )
+    assert not list(lost_registrations(builder.history({"ada": "cancelled"})))
 
 
 def test_request_sent_after_a_response_must_have_a_later_offset():
-    early, overlapping = Arrival(4, "ada", 0, 10), Arrival(3, "bob", 9, 30)
+    early, overlapping = (
+        Arrival(offset=4, who="ada", sent_ns=0, known_ns=10),
+        Arrival(offset=3, who="bob", sent_ns=9, known_ns=30),
+    )
     assert list(out_of_order([early, overlapping])) == []
-    late = Arrival(2, "cyd", 11, 20)
+    late = Arrival(offset=2, who="cyd", sent_ns=11, known_ns=20)
     [breach] = out_of_order([early, overlapping, late])
     assert breach.startswith("ada had the answer")
     assert breach.endswith("before cyd asked, but arrival 4 is behind 2")
@@ -237,7 +242,7 @@ def test_a_rebooking_explains_only_its_own_cancellation():
     builder.add_request("rita", "standard", "held")
     builder.add_request("bob", "standard", "held")
     history = builder.history({"rita": "cancelled", "bob": "cancelled"})
-    (breach,) = lost(replace(history, rebooked=frozenset({"reg_rita"})))
+    (breach,) = lost_registrations(replace(history, rebooked=frozenset({"reg_rita"})))
     assert breach == "reg_bob: answered held; exported as cancelled"
 
 
@@ -247,5 +252,5 @@ def test_registration_created_by_rebooking_is_not_a_duplicate():
     history = builder.history({"rita": "cancelled"})
     (first,) = history.ledger
     history = replace(history, ledger=(first, replace(first, id="reg_back", status="held")))
-    assert len(collect(people_doubled(history))) == 1
-    assert collect(people_doubled(replace(history, replacements=frozenset({"reg_back"})))) == []
+    assert len(collect(duplicate_registrations(history))) == 1
+    assert collect(duplicate_registrations(replace(history, replacements=frozenset({"reg_back"})))) == []

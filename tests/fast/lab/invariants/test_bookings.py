@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from tests.support.domain.partition import event_spec, under_rules
 from tests.support.rules_versions import BOOKINGS
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.facts import NumberedFact
 from veltrix.lab.invariants.bookings import check_bookings
@@ -18,9 +18,14 @@ def test_partly_confirmed_booking_is_reported():
 
     def violations():
         facts = [fact for judgement in judgements for fact in judgement.facts]
-        return list(check_bookings(NumberedFact(0, 1, 0, "", 0, "", fact) for fact in facts))
+        return list(
+            check_bookings(
+                NumberedFact(partition=0, seq=1, offset=0, command="", log_time_ms=0, trace="", fact=fact)
+                for fact in facts
+            )
+        )
 
     assert violations() == []
-    judgements.append(partition.ask(ask.ConfirmHold(first.id), first.event, actor=Actor.SYSTEM))
-    judgements.append(partition.ask(ask.ReleaseHold(second.id), second.event, actor=Actor.SYSTEM))
+    judgements.append(partition.submit(commands.ConfirmHold(first.id), first.event, actor=Actor.SYSTEM))
+    judgements.append(partition.submit(commands.ReleaseHold(second.id), second.event, actor=Actor.SYSTEM))
     assert violations() == ["bok_1: 1 of 2 dates are missing, and the others are confirmed"]

@@ -38,9 +38,11 @@ class EventHistory:
             ends_local="2031-10-04T22:00",
             pools=(PoolSpec("main", capacity),),
             categories=(TicketType("std", Text("en", {"en": "Standard"}), ("main",)),),
-            waitlist=Waitlist(100, mode),
+            waitlist=Waitlist(size=100, mode=mode),
         )
-        self.event = Event("evt_1", "acme", spec, "key_1", 0, 0, EventStatus.OPEN)
+        self.event = Event(
+            "evt_1", "acme", spec, "key_1", created_ms=0, changed_ms=0, status=EventStatus.OPEN
+        )
         self.facts: list[NumberedFact] = []
         self.people: dict[str, Registration] = {}
         self.seats = 0
@@ -56,10 +58,10 @@ class EventHistory:
             len(self.facts),
             status,
             f"hash of {name}",
-            EncryptedPayload("key_1", "cmd_1", 1, b""),
-            tuple(Ticket(number, "std", 0, "EUR") for number in numbers),
-            0,
-            0,
+            EncryptedPayload("key_1", "cmd_1", form_version=1, sealed=b""),
+            tuple(Ticket(number, "std", price_minor=0, currency="EUR") for number in numbers),
+            decided_ms=0,
+            changed_ms=0,
         )
         kinds = {
             STATUS.CONFIRMED: KIND.REGISTRATION_CONFIRMED,
@@ -109,7 +111,7 @@ def test_oversold_pool_is_reported():
 def test_taken_seats_may_exceed_a_lowered_capacity_but_not_grow():
     history = EventHistory(2)
     history.register("ann", STATUS.CONFIRMED, seats=2)
-    spec = replace(history.event.spec, pools=(PoolSpec("main", 1),))
+    spec = replace(history.event.spec, pools=(PoolSpec("main", capacity=1),))
     history._add(Fact(KIND.EVENT_CHANGED, "evt_1", "acme", event_after=replace(history.event, spec=spec)))
     assert history.violations() == ""
     history.register("ben", STATUS.CONFIRMED)

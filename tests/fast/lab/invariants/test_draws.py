@@ -23,7 +23,9 @@ def facts_of_a_draw():
     draw.finish()
     state = PartitionState(0, rules_version=draw.partition.state.rules_version)
     facts = [
-        NumberedFact(0, 0, offset, envelope.id, now_ms, "", fact)
+        NumberedFact(
+            partition=0, seq=0, offset=offset, command=envelope.id, log_time_ms=now_ms, trace="", fact=fact
+        )
         for offset, (envelope, now_ms) in enumerate(draw.partition.log)
         for fact in judge(state, envelope, offset, now_ms).facts
     ]
@@ -51,7 +53,10 @@ def with_progress(numbered, **changes):
         (lambda facts: [*facts[:-8], with_progress(facts[-8], round=7)], "changed after closing"),
         (lambda facts: [*facts[:-1], with_progress(facts[-1], results_hash="00")], "the published files"),
         (
-            lambda facts: [*facts[:-1], with_progress(facts[-1], pools=(DrawnPool("main", 2, 0),))],
+            lambda facts: [
+                *facts[:-1],
+                with_progress(facts[-1], pools=(DrawnPool("main", seats=2, outside=0),)),
+            ],
             "the winners",
         ),
     ],

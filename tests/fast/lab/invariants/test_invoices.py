@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.partition import sealed
+from tests.support.domain.partition import dummy_payload
 from tests.support.invariants.books import Books
 from tests.support.rules_versions import VERSION_7
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import OTHER_DATES, Invoice, InvoiceWish, Registration
@@ -25,10 +25,10 @@ from veltrix.lab.invariants.invoices import (
 def books() -> Books:
     """Return the facts of an invoiced order for two tickets, one of which is then cancelled."""
     books = Books()
-    books.decide(ask.AdoptRules(VERSION_7))
+    books.decide(commands.AdoptRules(VERSION_7))
     registration = books.register("std", "std")
-    books.decide(ask.IssueInvoice(registration.id, "A", "en", sealed("cmd_" + "7" * 32)))
-    books.decide(ask.Cancel(registration.id, registration.seats[0].number))
+    books.decide(commands.IssueInvoice(registration.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
+    books.decide(commands.Cancel(registration.id, registration.seats[0].number))
     return books
 
 
@@ -67,7 +67,7 @@ def test_invoice_line_for_an_unbooked_date_is_reported(books: Books):
 def test_new_invoice_for_a_cancelled_ticket_is_reported(books: Books):
     first, cancellation, second = books.facts[-1].fact.registration.invoices
     before, number = books.facts[-1].fact.registration, cancellation.lines[0].seats[0]
-    books.decide(ask.ChangeAnswers(before.id, before.person, before.box, 1))
+    books.decide(commands.ChangeAnswers(before.id, before.person, before.box, form_version=1))
     second_cancellation = replace(second, number=4, cancels=True, about=second.name)
     lines = (replace(second.lines[0], seats=(number,)),)
     assert "on a new invoice" in violations(
@@ -82,18 +82,18 @@ def test_invoice_that_differs_from_the_orders_charges_is_reported():
     """
     books = Books(NEWEST_RULES)
     ada = books.register("std", "std", "std")
-    books.decide(ask.IssueInvoice(ada.id, "A", "en", sealed("cmd_" + "7" * 32)))
-    first, *_ = books.decide(ask.Cancel(ada.id, 1)).registration.invoices
+    books.decide(commands.IssueInvoice(ada.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
+    first, *_ = books.decide(commands.Cancel(ada.id, seat=1)).registration.invoices
     assert "add up to 300, and it is charged 200" in violations(books, first)
-    bob = books.decide(ask.Transfer(ada.id, "bob", sealed("cmd_1"), 2)).registration
+    bob = books.decide(commands.Transfer(ada.id, "bob", dummy_payload("cmd_1"), seat=2)).registration
     assert not list(check_order_invoices(books.facts))
-    books.decide(ask.Cancel(bob.id))
+    books.decide(commands.Cancel(bob.id))
     assert not list(check_invoices(books.facts))
     assert "add up to 200, and it is charged 100" in "\n".join(check_order_invoices(books.facts))
 
 
 def test_requested_invoice_is_reported_missing_only_once_paid():
-    books, wish = Books(NEWEST_RULES), InvoiceWish("A-", "en", sealed("cmd_wish"))
+    books, wish = Books(NEWEST_RULES), InvoiceWish("A-", "en", dummy_payload("cmd_wish"))
     held = books.register("std")
     books.pay(held, 100)
     paid = books.facts[-1].fact.registration

@@ -40,7 +40,11 @@ def fact(seq: int) -> NumberedFact:
 def violations(decisions: list[Decision], fact_count: int) -> str:
     """Return the violations in a partition with these decisions and this many facts."""
     return "\n".join(
-        check_partition(PartitionRecords(0, decisions, [fact(seq) for seq in range(1, fact_count + 1)]))
+        check_partition(
+            PartitionRecords(
+                partition=0, decisions=decisions, facts=[fact(seq) for seq in range(1, fact_count + 1)]
+            )
+        )
     )
 
 
@@ -84,7 +88,7 @@ def test_rules_version_change_without_adoption_is_reported():
 def test_missing_or_misnumbered_facts_are_reported():
     assert "1 facts, decisions led to 2" in violations([decision(0), decision(1)], 1)
     assert "its facts begin at 3" in violations([decision(0), decision(1, first_seq=3)], 2)
-    gap = PartitionRecords(0, [decision(0)], [fact(2)])
+    gap = PartitionRecords(partition=0, decisions=[decision(0)], facts=[fact(2)])
     assert "found instead of 1" in "\n".join(check_partition(gap))
 
 
@@ -93,7 +97,18 @@ def test_quarantined_command_is_reported():
     assert "KeyError" in violations([quarantined], 0)
 
 
-HEAD = Head(0, Term(1, 3), "me", 10, 1_000, 1, 5, 2, "hash", "topic")
+HEAD = Head(
+    partition=0,
+    term=Term(epoch=1, revision=3),
+    owner="me",
+    next_offset=10,
+    log_time_ms=1_000,
+    rules_version=1,
+    next_seq=5,
+    relayed_seq=2,
+    last_hash="hash",
+    topic_id="topic",
+)
 
 
 def healthy_monitor() -> LedgerMonitor:
@@ -106,7 +121,7 @@ def healthy_monitor() -> LedgerMonitor:
 @pytest.mark.parametrize(
     ("changes", "message"),
     [
-        ({"term": Term(1, 2)}, "the term went back from 1.3 to 1.2"),
+        ({"term": Term(epoch=1, revision=2)}, "the term went back from 1.3 to 1.2"),
         ({"owner": "you"}, "me and you are owners under one term"),
         ({"relayed_seq": 1}, "relayed_seq went back from 2 to 1"),
         ({"log_time_ms": 999}, "log_time_ms went back"),
@@ -126,18 +141,24 @@ def test_log_time_may_decrease_from_rules_version_3():
 
 def test_commit_under_a_stale_term_is_reported():
     monitor = healthy_monitor()
-    assert list(monitor.committed(0, Term(1, 3))) == []
-    assert "written under 1.2, while 1.3 owns it" in "\n".join(monitor.committed(0, Term(1, 2)))
+    assert list(monitor.committed(0, Term(epoch=1, revision=3))) == []
+    assert "written under 1.2, while 1.3 owns it" in "\n".join(
+        monitor.committed(0, Term(epoch=1, revision=2))
+    )
 
 
 def test_pool_above_its_ceiling_is_reported():
     """The ceiling is the capacity, or the seats already taken when the capacity was lowered."""
     monitor = healthy_monitor()
-    assert list(monitor.pools([Pool("evt_1", "main", 5, 5, 5)])) == []
-    assert list(monitor.pools([Pool("evt_1", "main", 3, 5, 5)])) == []
-    assert list(monitor.pools([Pool("evt_1", "main", 3, 4, 4)])) == []
-    assert "5 taken, 4 allowed" in "\n".join(monitor.pools([Pool("evt_1", "main", 3, 5, 5)]))
-    assert "its ceiling is 9, not 7" in "\n".join(monitor.pools([Pool("evt_2", "main", 7, 1, 9)]))
+    assert list(monitor.pools([Pool("evt_1", "main", capacity=5, taken=5, ceiling=5)])) == []
+    assert list(monitor.pools([Pool("evt_1", "main", capacity=3, taken=5, ceiling=5)])) == []
+    assert list(monitor.pools([Pool("evt_1", "main", capacity=3, taken=4, ceiling=4)])) == []
+    assert "5 taken, 4 allowed" in "\n".join(
+        monitor.pools([Pool("evt_1", "main", capacity=3, taken=5, ceiling=5)])
+    )
+    assert "its ceiling is 9, not 7" in "\n".join(
+        monitor.pools([Pool("evt_2", "main", capacity=7, taken=1, ceiling=9)])
+    )
 
 
 def test_premature_publication_reply_or_relay_mark_is_reported():
@@ -154,7 +175,7 @@ def test_failover_that_loses_a_published_fact_or_sent_reply_is_reported():
     monitor = healthy_monitor()
     assert list(monitor.replied(0, 7)) + list(monitor.published(0, 3)) == []
     behind = replace(HEAD, next_offset=8, next_seq=4, relayed_seq=1)
-    pool = Pool("evt_1", "main", 3, 5, 5)
+    pool = Pool("evt_1", "main", capacity=3, taken=5, ceiling=5)
     assert list(monitor.failed_over([behind], [pool])) == []
     assert list(monitor.head(behind, 8, 3)) + list(monitor.pools([pool])) == []
     message = "\n".join(monitor.failed_over([replace(behind, next_offset=7, next_seq=3)], []))

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.domain.partition import sealed
+from tests.support.domain.partition import dummy_payload
 from tests.support.invariants.books import Books
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.facts import FactKind
 from veltrix.domain.limits import NEWEST_RULES
@@ -23,7 +23,7 @@ def books() -> Books:
 
 def test_valid_transfer_payment_and_refund_have_no_violations(books: Books):
     anna = books.register("std", "std")
-    books.decide(ask.Transfer(anna.id, "cleo", sealed("cmd_1"), anna.seats[1].number))
+    books.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_1"), anna.seats[1].number))
     books.pay(anna, 200)
     books.pay(anna, -50)
     assert books.violations() == ""
@@ -38,8 +38,8 @@ def test_balance_above_the_recorded_payments_is_reported(books: Books):
 def test_expiry_of_an_almost_paid_ticket_is_reported(books: Books):
     anna = books.register("std")
     books.pay(anna, 95)
-    books.partition.later(14 * 24 * 3600)
-    books.decide(ask.ExpireHold(anna.id, 1), actor=Actor.SYSTEM)
+    books.partition.advance_time(14 * 24 * 3600)
+    books.decide(commands.ExpireHold(anna.id, hold_number=1), actor=Actor.SYSTEM)
     assert books.violations() == ""
     violations = books.violations(lambda fact: replace(fact, kind=FactKind.REGISTRATION_EXPIRED))
     assert "the seat is lost, although 95 of 100 is paid" in violations
@@ -47,7 +47,7 @@ def test_expiry_of_an_almost_paid_ticket_is_reported(books: Books):
 
 def test_transferred_ticket_that_is_lost_or_kept_by_the_sender_is_reported(books: Books):
     anna = books.register("std", "std")
-    books.decide(ask.Transfer(anna.id, "cleo", sealed("cmd_1"), anna.seats[1].number))
+    books.decide(commands.Transfer(anna.id, "cleo", dummy_payload("cmd_1"), anna.seats[1].number))
     del books.facts[-1]
     assert "was passed on, and nobody has it" in books.violations()
     violations = books.violations(lambda fact: replace(fact, registration=anna))
@@ -57,9 +57,9 @@ def test_transferred_ticket_that_is_lost_or_kept_by_the_sender_is_reported(books
 def test_charge_for_a_cancelled_event_is_reported_until_settled():
     books = Books(NEWEST_RULES)
     anna = books.register("std")
-    books.decide(ask.CancelEvent())
+    books.decide(commands.CancelEvent())
     assert list(check_cancelled_events(books.facts)) == [
         f"{anna.id} is still charged 100 for a cancelled event"
     ]
-    books.decide(ask.SettleAccount(anna.id), actor=Actor.SYSTEM)
+    books.decide(commands.SettleAccount(anna.id), actor=Actor.SYSTEM)
     assert not list(check_cancelled_events(books.facts))

@@ -6,9 +6,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from tests.support.domain.partition import sealed
+from tests.support.domain.partition import dummy_payload
 from tests.support.invariants.books import Books
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus, Ticket
@@ -26,22 +26,22 @@ from veltrix.ports.notification.notices import Claimed, Notice, NoticeStatus, Re
 REGISTRATION = Registration(
     "reg_1",
     "evt_1",
-    1,
-    RegistrationStatus.CONFIRMED,
-    "hash",
-    EncryptedPayload("key_1", "cmd_1", 1, b""),
-    (Ticket(1, "std", 0, "EUR"),),
-    0,
-    0,
+    arrival=1,
+    status=RegistrationStatus.CONFIRMED,
+    person="hash",
+    box=EncryptedPayload("key_1", "cmd_1", form_version=1, sealed=b""),
+    seats=(Ticket(number=1, category="std", price_minor=0, currency="EUR"),),
+    decided_ms=0,
+    changed_ms=0,
 )
 FACT = NumberedFact(
-    0,
-    1,
-    0,
-    "cmd_1",
-    0,
-    "",
-    Fact(FactKind.REGISTRATION_CONFIRMED, "evt_1", "acme", registration=REGISTRATION),
+    partition=0,
+    seq=1,
+    offset=0,
+    command="cmd_1",
+    log_time_ms=0,
+    trace="",
+    fact=Fact(FactKind.REGISTRATION_CONFIRMED, "evt_1", "acme", registration=REGISTRATION),
 )
 
 
@@ -53,7 +53,19 @@ def notice_state(
     recipient: str = "hash",
 ) -> NoticeState:
     """Return the delivery state of a notice, by default one about `FACT`."""
-    notice = Notice(name, "acme", "evt_1", 0, seq, "confirmed", "reg_1", recipient, "email", "key_1", 0)
+    notice = Notice(
+        name,
+        "acme",
+        "evt_1",
+        partition=0,
+        seq=seq,
+        kind="confirmed",
+        registration="reg_1",
+        recipient=recipient,
+        channel="email",
+        key_id="key_1",
+        created_ms=0,
+    )
     return NoticeState(notice, status, attempts, "because")
 
 
@@ -73,9 +85,9 @@ def test_missing_notice_to_the_previous_holder_is_reported():
     """The new holder cancels a ticket that the previous one has an invoice for."""
     books = Books(NEWEST_RULES)
     ada = books.register("std")
-    books.decide(ask.IssueInvoice(ada.id, "A", "en", sealed("cmd_" + "7" * 32)))
-    books.decide(ask.Transfer(ada.id, "bob", sealed("cmd_1")))
-    books.decide(ask.Cancel(ada.id))
+    books.decide(commands.IssueInvoice(ada.id, "A", "en", dummy_payload("cmd_" + "7" * 32)))
+    books.decide(commands.Transfer(ada.id, "bob", dummy_payload("cmd_1")))
+    books.decide(commands.Cancel(ada.id))
     *_, last = wrong_notice_counts(books.facts, [notice_state(seq=books.facts[-1].seq, recipient="bob")])
     assert "(registration.cancelled): 1 notices for 2 recipients" in last
 
@@ -104,7 +116,7 @@ def test_deliveries_that_contradict_the_notice_state_are_reported():
 
 
 def test_recorded_result_of_a_stale_claim_is_reported():
-    late = Result("ntc_1", 1, NoticeStatus.ACCEPTED, "", 0)
+    late = Result("ntc_1", fence=1, status=NoticeStatus.ACCEPTED, detail="", at_ms=0)
     assert list(stale_results([late], {"ntc_1": 1}, {"ntc_1": 2})) == []
     assert list(stale_results([late], {"ntc_1": 2}, {"ntc_1": 2})) == []
     violations = "\n".join(stale_results([late], {"ntc_1": 2}, {"ntc_1": 3}))
@@ -112,7 +124,7 @@ def test_recorded_result_of_a_stale_claim_is_reported():
 
 
 def test_claim_before_the_previous_lease_expires_is_reported():
-    reclaimed = Claimed(notice_state().notice, 2, 4)
+    reclaimed = Claimed(notice_state().notice, attempt=2, fence=4)
     assert list(early_claims([reclaimed], {}, 10.0)) == []
     assert list(early_claims([reclaimed], {"ntc_1": (3, 70.0)}, 70.0)) == []
     assert list(early_claims([reclaimed], {"ntc_1": (2, 70.0)}, 10.0)) == []

@@ -5,16 +5,16 @@ from dataclasses import replace
 import pytest
 from msgspec import UNSET, structs
 
-from tests.support.domain.conference import by_contact, conference, registration_after
+from tests.support.domain.conference import conference, registration_after, submit_as_buyer
 from tests.support.domain.online_payments import FIRST_PAYMENT, open_payment, record_provider_payment
 from tests.support.domain.partition import under_rules
 from tests.support.rules_versions import VERSION_7
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.accounts.account import Pot
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.orders.registration import Money, MoneySource, RegistrationStatus
-from veltrix.lab.invariants.online import AtProvider, check_online, late_payments
+from veltrix.lab.invariants.online import PaymentAtProvider, check_online, late_payments
 
 PRICE_MINOR = 30_000
 PAYMENT = f"ref {FIRST_PAYMENT}"
@@ -39,7 +39,7 @@ def violations(registration, *payments):
 
 
 def test_ticket_matching_the_provider_payment_passes(paid_registration):
-    assert violations(paid_registration, AtProvider(PAYMENT, PRICE_MINOR, 0)) == ""
+    assert violations(paid_registration, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0)) == ""
 
 
 def test_unpaid_ticket_is_reported_unless_the_organizer_confirmed_it(partition):
@@ -52,59 +52,71 @@ def test_unpaid_ticket_is_reported_unless_the_organizer_confirmed_it(partition):
 
 
 def test_double_payment_or_payment_for_an_expired_order_is_reported(paid_registration):
-    second_payment = AtProvider("another", PRICE_MINOR, 0)
+    second_payment = PaymentAtProvider("another", PRICE_MINOR, refunded_minor=0)
     assert "neither for a ticket nor returned" in violations(
-        paid_registration, AtProvider(PAYMENT, PRICE_MINOR, 0), second_payment
+        paid_registration, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0), second_payment
     )
     ended = replace(paid_registration, status=RegistrationStatus.EXPIRED)
-    assert "which is expired" in violations(ended, AtProvider(PAYMENT, PRICE_MINOR, 0))
+    assert "which is expired" in violations(ended, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0))
 
 
 def test_unrefunded_payment_after_cancellation_is_reported(partition):
     """The organizer may keep money that was paid before the cancellation, but not money paid after it."""
     event = partition.create(conference(payment=PaymentTerms(online=OnlinePayment())))
     held = registration_after(partition.register(event, "std"))
-    facts = [*open_payment(partition, held).facts, *by_contact(partition, held, ask.Cancel(held.id)).facts]
+    facts = [
+        *open_payment(partition, held).facts,
+        *submit_as_buyer(partition, held, commands.Cancel(held.id)).facts,
+    ]
     facts += record_provider_payment(partition, held, PRICE_MINOR).facts
     late = late_payments(
-        [NumberedFact(0, number, number, "", 0, "", fact) for number, fact in enumerate(facts)]
+        [
+            NumberedFact(
+                partition=0, seq=number, offset=number, command="", log_time_ms=0, trace="", fact=fact
+            )
+            for number, fact in enumerate(facts)
+        ]
     )
     assert late == {(held.id, PAYMENT)}
     registration = partition.registration(held.id)
-    payment = AtProvider(PAYMENT, PRICE_MINOR, 0)
+    payment = PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0)
     assert list(check_online([payment], [registration])) == []
     assert "had no tickets" in "\n".join(check_online([payment], [registration], late))
 
 
 def test_missing_refund_for_a_cancelled_event_is_reported(paid_registration):
     (violation,) = check_online(
-        [AtProvider(PAYMENT, PRICE_MINOR, 0)], [paid_registration], returned={paid_registration.id}
+        [PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0)],
+        [paid_registration],
+        returned={paid_registration.id},
     )
     assert "was to go back" in violation
 
 
 def test_payment_for_an_expired_order_is_allowed_if_its_refund_failed(paid_registration):
     ended = replace(paid_registration, status=RegistrationStatus.EXPIRED)
-    assert violations(ended, AtProvider(PAYMENT, PRICE_MINOR, 0, failed=True)) == ""
+    assert violations(ended, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0, failed=True)) == ""
 
 
 def test_ticket_without_a_matching_payment_is_reported(paid_registration):
     assert "was not paid" in violations(paid_registration)
-    assert "was not paid" in violations(paid_registration, AtProvider(PAYMENT, PRICE_MINOR, PRICE_MINOR))
+    assert "was not paid" in violations(
+        paid_registration, PaymentAtProvider(PAYMENT, PRICE_MINOR, PRICE_MINOR)
+    )
     free = replace(paid_registration, payment=replace(paid_registration.payment, paid_minor=0, money=UNSET))
     assert f"tickets for {PRICE_MINOR}, and paid 0" in violations(free)
 
 
 def test_ticket_transferred_after_a_refund_passes(partition, paid_registration):
-    refund = ask.RecordPayment(
+    refund = commands.RecordPayment(
         paid_registration.id, paid_registration.person, -PRICE_MINOR, PAYMENT, MoneySource.PROVIDER
     )
-    partition.ask(refund, paid_registration.event)
-    gift = ask.Transfer(
+    partition.submit(refund, paid_registration.event)
+    gift = commands.Transfer(
         paid_registration.id, "friend", paid_registration.box, paid_registration.seats[0].number
     )
-    giver, friend = (fact.registration for fact in partition.ask(gift, paid_registration.event).facts)
-    payment = AtProvider(PAYMENT, PRICE_MINOR, PRICE_MINOR)
+    giver, friend = (fact.registration for fact in partition.submit(gift, paid_registration.event).facts)
+    payment = PaymentAtProvider(PAYMENT, PRICE_MINOR, PRICE_MINOR)
     assert list(check_online([payment], [giver, friend])) == []
     assert "and paid 0" in violations(friend, payment)
 
@@ -115,7 +127,9 @@ def test_missing_refund_is_reported_despite_a_transferred_ticket(paid_registrati
     returned = replace(seat, active=False, kept_minor=0)
     passed_on = replace(seat, number=seat.number + 1, active=False, passed_on=True)
     ended = replace(paid_registration, status=RegistrationStatus.CANCELLED, seats=(returned, passed_on))
-    assert "for tickets given back, and is kept" in violations(ended, AtProvider(PAYMENT, PRICE_MINOR, 0))
+    assert "for tickets given back, and is kept" in violations(
+        ended, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0)
+    )
 
 
 def test_online_refund_is_not_required_for_a_new_holders_manual_payment(paid_registration):
@@ -126,10 +140,11 @@ def test_online_refund_is_not_required_for_a_new_holders_manual_payment(paid_reg
     (seat,), (online,) = paid_registration.seats, paid_registration.payment.money
     seats = (seat, replace(seat, number=seat.number + 1, price_minor=500, active=False, kept_minor=0))
     for of_giver in True, UNSET:
-        money = (replace(online, of_giver=of_giver), Money(MoneySource.BY_HAND, 500))
+        money = (replace(online, of_giver=of_giver), Money(MoneySource.BY_HAND, amount_minor=500))
         payment = replace(paid_registration.payment, paid_minor=PRICE_MINOR + 500, money=money)
         report = violations(
-            replace(paid_registration, seats=seats, payment=payment), AtProvider(PAYMENT, PRICE_MINOR, 0)
+            replace(paid_registration, seats=seats, payment=payment),
+            PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0),
         )
         assert ("is kept" in report) == (of_giver is UNSET)
 
@@ -142,13 +157,17 @@ def test_a_manual_payment_that_is_booked_for_a_refund_is_not_kept(pot, is_kept):
     held = registration_after(partition.register(event, "std"))
     open_payment(partition, held)
     record_provider_payment(partition, held, PRICE_MINOR)
-    partition.ask(ask.Cancel(held.id), event)
+    partition.submit(commands.Cancel(held.id), event)
     ended = registration_after(
-        partition.ask(ask.RecordPayment(held.id, held.person, 500, source=MoneySource.BY_HAND), event)
+        partition.submit(
+            commands.RecordPayment(held.id, held.person, amount_minor=500, source=MoneySource.BY_HAND), event
+        )
     )
     funds = tuple(
         structs.replace(row, pot=pot) if row.amount_minor == 500 else row for row in ended.account.funds
     )
     tickets = (replace(ended.seats[0], kept_minor=PRICE_MINOR),)
     ended = replace(ended, seats=tickets, account=structs.replace(ended.account, funds=funds))
-    assert ("500 was promised" in violations(ended, AtProvider(PAYMENT, PRICE_MINOR, 0))) is is_kept
+    assert (
+        "500 was promised" in violations(ended, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0))
+    ) is is_kept

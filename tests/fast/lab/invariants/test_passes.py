@@ -5,21 +5,23 @@ from dataclasses import replace
 import pytest
 
 from tests.support.domain.conference import registration_after
-from tests.support.domain.partition import category, event_spec, sealed, under_rules
-from tests.support.rules_versions import CARDS
-from veltrix.domain import commands as ask
+from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
+from tests.support.rules_versions import PASSES
+from veltrix.domain import commands
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import PassTerms
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.orders.registration import PassVisit
-from veltrix.lab.invariants.passes import check_cards
+from veltrix.lab.invariants.passes import check_passes
 
 
-@pytest.mark.parametrize("rules", [CARDS, NEWEST_RULES])
+@pytest.mark.parametrize("rules", [PASSES, NEWEST_RULES])
 def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
     partition = under_rules(rules)
-    spec = event_spec(slug="card", categories=(category("card", card=PassTerms(1, 60, "std")),))
+    spec = event_spec(
+        slug="card", categories=(category("card", card=PassTerms(visits=1, months=60, ticket="std")),)
+    )
     sale, date = partition.create(spec), partition.create(replace(event_spec(), slug="date"))
     judgements = [partition.register(sale, "card")]
     card = registration_after(judgements[0])
@@ -30,16 +32,23 @@ def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
         event_facts = [
             replace(facts[0], registration=None, event=event.id, event_after=event) for event in events
         ]
-        return list(check_cards(NumberedFact(0, 1, 0, "", 0, "", fact) for fact in [*event_facts, *facts]))
+        return list(
+            check_passes(
+                NumberedFact(partition=0, seq=1, offset=0, command="", log_time_ms=0, trace="", fact=fact)
+                for fact in [*event_facts, *facts]
+            )
+        )
 
     assert violations() == []
-    judgements.append(partition.ask(ask.UseCard(card.id, "vis_1", date, 0), sale, actor=Actor.SYSTEM))
+    judgements.append(partition.submit(commands.UsePass(card.id, "vis_1", date, 0), sale, actor=Actor.SYSTEM))
     assert violations() == [f"{card.id}: the visit vis_1 is gone, and nobody has a seat for it"]
     judgements.append(partition.register(date, visit=PassVisit("vis_1", card.id)))
     assert violations() == []
     if rules == NEWEST_RULES:  # the used visit goes along with the pass
         judgements.append(
-            partition.ask(ask.Transfer(card.id, "bob", sealed("cmd_1"), card.seats[0].number), sale)
+            partition.submit(
+                commands.Transfer(card.id, "bob", dummy_payload("cmd_1"), card.seats[0].number), sale
+            )
         )
         assert (len(judgements[-1].facts), violations()) == (2, [])
     judgements.append(partition.register(date, visit=PassVisit("vis_2", card.id)))

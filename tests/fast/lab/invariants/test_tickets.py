@@ -12,9 +12,9 @@ from typing import Any
 import pytest
 from msgspec import UNSET
 
-from tests.support.domain.partition import Partition, category, event_spec, sealed, under_rules
-from tests.support.rules_versions import TICKETING
-from veltrix.domain import commands as ask
+from tests.support.domain.partition import Partition, category, dummy_payload, event_spec, under_rules
+from tests.support.rules_versions import VERSION_4
+from veltrix.domain import commands
 from veltrix.domain.decider import Judgement
 from veltrix.domain.events.event import AccessCode, BankTransfer, EventSpec, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
@@ -28,10 +28,10 @@ class EventHistory:
     """A recorder of the facts that rules version 4 produces for one event."""
 
     def __init__(self, spec: EventSpec) -> None:
-        self.partition: Partition = under_rules(TICKETING)
-        self.facts = [self._numbered(Fact(FactKind.RULES_ADOPTED, "", "", rules_version=TICKETING))]
-        self.event = self.add(self.partition.ask(ask.CreateEvent(spec, "key")))[0].event
-        self.add(self.partition.ask(ask.OpenEvent(), self.event))
+        self.partition: Partition = under_rules(VERSION_4)
+        self.facts = [self._numbered(Fact(FactKind.RULES_ADOPTED, "", "", rules_version=VERSION_4))]
+        self.event = self.add(self.partition.submit(commands.CreateEvent(spec, "key")))[0].event
+        self.add(self.partition.submit(commands.OpenEvent(), self.event))
 
     def add(self, judgement: Judgement) -> list[Fact]:
         """Record and return the facts of a decision."""
@@ -44,8 +44,8 @@ class EventHistory:
         assert registration is not None
         return registration
 
-    def submit(self, body: ask.Command) -> None:
-        self.add(self.partition.ask(body, self.event))
+    def submit(self, body: commands.Command) -> None:
+        self.add(self.partition.submit(body, self.event))
 
     def violations(self, change: Change = lambda fact: fact) -> str:
         """Return the violations reported after applying `change` to the last fact."""
@@ -63,7 +63,7 @@ def history() -> EventHistory:
     """Return a conference with three seats, two single-seat workshops and a ticket type for speakers."""
     return EventHistory(
         event_spec(
-            pools=(PoolSpec("main", 3), PoolSpec("rust", 1), PoolSpec("cook", 1)),
+            pools=(PoolSpec("main", capacity=3), PoolSpec("rust", capacity=1), PoolSpec("cook", capacity=1)),
             categories=(
                 category("std", price_minor=100),
                 category("speaker"),
@@ -72,7 +72,7 @@ def history() -> EventHistory:
             ),
             access_codes=(AccessCode("code", uses=1, categories=("speaker",)),),
             codes_by_category=True,
-            payment=PaymentTerms(transfer=BankTransfer("Conference", "DE02", 14)),
+            payment=PaymentTerms(transfer=BankTransfer("Conference", "DE02", days=14)),
             waitlist=Waitlist(9),
         )
     )
@@ -86,15 +86,15 @@ def change_registration(**changes: Any) -> Change:
 def test_valid_history_has_no_violations(history: EventHistory):
     first = history.register("std", addons=((0, "rust"),))
     second = history.register("speaker", access_code="code", addons=((0, "rust"),))
-    history.submit(ask.RecordPayment(first.id, first.person, 100))
-    history.submit(ask.Transfer(second.id, "cleo", sealed("cmd_1"), second.seats[0].number))
-    history.submit(ask.Cancel(first.id))
+    history.submit(commands.RecordPayment(first.id, first.person, amount_minor=100))
+    history.submit(commands.Transfer(second.id, "cleo", dummy_payload("cmd_1"), second.seats[0].number))
+    history.submit(commands.Cancel(first.id))
     assert history.violations() == ""
 
 
 def test_addon_of_a_cancelled_ticket_is_reported(history: EventHistory):
     party = history.register("std", "std", addons=((0, "rust"),))
-    history.submit(ask.Cancel(party.id, party.seats[0].number))
+    history.submit(commands.Cancel(party.id, party.seats[0].number))
     kept = replace(party.seats[0], active=False), *party.seats[1:]
     assert "add-on 3 has no ticket" in history.violations(change_registration(seats=kept))
 
@@ -124,7 +124,7 @@ def test_ticket_confirmed_before_its_bank_transfer_is_reported(history: EventHis
 
 def test_transfer_that_gains_a_seat_is_reported(history: EventHistory):
     giver = history.register("speaker", access_code="code")
-    history.submit(ask.Transfer(giver.id, "cleo", sealed("cmd_1"), giver.seats[0].number))
+    history.submit(commands.Transfer(giver.id, "cleo", dummy_payload("cmd_1"), giver.seats[0].number))
     [ticket] = history.facts[-1].fact.registration.seats
     two_tickets = ticket, replace(ticket, number=9, code=UNSET)
     assert "receives {'main': 2}, and the giver gave {'main': 1}" in history.violations(
@@ -142,10 +142,10 @@ def test_waitlisting_despite_free_seats_is_reported(history: EventHistory):
 def test_without_payment_terms_a_half_paid_ticket_is_confirmed():
     tickets = (category("std", price_minor=100),)
     event_history = EventHistory(
-        event_spec(pools=(PoolSpec("main", 1),), categories=tickets, waitlist=Waitlist(9))
+        event_spec(pools=(PoolSpec("main", capacity=1),), categories=tickets, waitlist=Waitlist(9))
     )
     first, second = event_history.register("std"), event_history.register("std")
-    event_history.submit(ask.RecordPayment(second.id, second.person, 50))
-    event_history.submit(ask.Cancel(first.id))
+    event_history.submit(commands.RecordPayment(second.id, second.person, amount_minor=50))
+    event_history.submit(commands.Cancel(first.id))
     assert event_history.facts[-1].fact.registration.status is RegistrationStatus.CONFIRMED
     assert event_history.violations() == ""

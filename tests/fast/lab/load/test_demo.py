@@ -56,7 +56,9 @@ def test_only_the_last_three_runs_and_unrelated_files_are_kept(tmp_path):
 async def test_mail_notice_or_audit_problems_fail_the_demo(changes, message):
     async with serving() as (_, url):
         report = await execute(LoadOptions(url=url, api_key=KEY, registrants=10))
-    result = demo.DemoResult(report, {"accepted": 10}, 10, 1.0, [], {"verdict": "PASS"})
+    result = demo.DemoResult(
+        report, {"accepted": 10}, mails=10, last_mail_s=1.0, mail_problems=[], audit={"verdict": "PASS"}
+    )
     verdict = replace(result, **changes).verdict
     assert message in str(verdict)
     assert verdict.exit_code == (1 if changes else 0)
@@ -65,7 +67,9 @@ async def test_mail_notice_or_audit_problems_fail_the_demo(changes, message):
 async def test_failed_load_test_fails_the_demo():
     async with serving(Faults(lose=2)) as (_, url):
         report = await execute(LoadOptions(url=url, api_key=KEY, registrants=10))
-    result = demo.DemoResult(report, {"accepted": 10}, 10, 1.0, [], {"verdict": "PASS"})
+    result = demo.DemoResult(
+        report, {"accepted": 10}, mails=10, last_mail_s=1.0, mail_problems=[], audit={"verdict": "PASS"}
+    )
     assert str(result.verdict).startswith("VERDICT FAIL: lost (")
 
 

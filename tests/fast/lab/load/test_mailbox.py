@@ -10,7 +10,7 @@ from veltrix.lab.invariants.history import Answer, Attempt, EventRules, History,
 from veltrix.lab.load.client import Response
 from veltrix.lab.load.mailbox import (
     ExpectedMails,
-    Spooled,
+    SpooledMail,
     address_of,
     expected_mails,
     mails_of,
@@ -64,10 +64,10 @@ def test_one_mail_is_expected_per_status_change_and_none_per_refusal():
         emil="cancelled",
     )
     assert expected_mails(history) == {
-        "anna@example.org": ExpectedMails(2, 2),
-        "bert@example.org": ExpectedMails(2, 2),
-        "cleo@example.org": ExpectedMails(1, 1),
-        "emil@example.org": ExpectedMails(2, 3),  # he may have been promoted before he cancelled
+        "anna@example.org": ExpectedMails(least=2, most=2),
+        "bert@example.org": ExpectedMails(least=2, most=2),
+        "cleo@example.org": ExpectedMails(least=1, most=1),
+        "emil@example.org": ExpectedMails(least=2, most=3),  # he may have been promoted before he cancelled
     }
 
 
@@ -82,7 +82,9 @@ def test_one_mail_is_expected_per_status_change_and_none_per_refusal():
 )
 def test_missing_extra_and_unexpected_mails_are_reported(mails, message):
     history = make_history(attempt("anna@example.org", 1, "confirmed"), anna="confirmed")
-    assert list(wrong_mail_counts(history, Spooled(Counter(mails), 0.0))) == ([message] if message else [])
+    assert list(wrong_mail_counts(history, SpooledMail(Counter(mails), last_unix_s=0.0))) == (
+        [message] if message else []
+    )
 
 
 @pytest.mark.parametrize(
@@ -98,7 +100,7 @@ def test_missing_extra_and_unexpected_mails_are_reported(mails, message):
 def test_recipient_is_parsed_despite_display_names_and_header_folding(tmp_path, to):
     (tmp_path / "ntc_1.eml").write_bytes(f"From: x@y.invalid\r\nTo: {to}\r\nDate: now\r\n\r\nTo: no".encode())
     assert address_of(tmp_path / "ntc_1.eml") == "anna@example.org"
-    assert Spooled.read(tmp_path).by_address == {"anna@example.org": 1}
+    assert SpooledMail.read(tmp_path).by_address == {"anna@example.org": 1}
     assert mails_of(tmp_path, "Anna@example.org") == [tmp_path / "ntc_1.eml"]
 
 
@@ -118,17 +120,17 @@ class FakeMetricsClient:
             f'veltrix_notices{{status="pending"}} {pending:.1f}',
             'veltrix_notices_planned_total{kind="confirmed"} 99.0',
         ]
-        return Response(200, {}, "\n".join([*lines, ""]).encode())
+        return Response(status=200, headers={}, body="\n".join([*lines, ""]).encode())
 
 
 def test_unanswered_request_allows_zero_to_two_mails():
     lost = attempt("anna@example.org", 1, "confirmed")
     lost.answer, lost.outcome = None, Outcome.TIMED_OUT
     history = make_history(lost)
-    assert expected_mails(history) == {"anna@example.org": ExpectedMails(0, 2)}
+    assert expected_mails(history) == {"anna@example.org": ExpectedMails(least=0, most=2)}
     for mails in ({}, {"anna@example.org": 1}, {"anna@example.org": 2}):
-        assert list(wrong_mail_counts(history, Spooled(Counter(mails), 0.0))) == []
-    assert list(wrong_mail_counts(history, Spooled(Counter({"anna@example.org": 3}), 0.0)))
+        assert list(wrong_mail_counts(history, SpooledMail(Counter(mails), last_unix_s=0.0))) == []
+    assert list(wrong_mail_counts(history, SpooledMail(Counter({"anna@example.org": 3}), last_unix_s=0.0)))
 
 
 async def test_wait_ends_when_enough_notices_are_sent_and_none_is_pending(monkeypatch):

@@ -4,6 +4,10 @@ from veltrix.lab.load.report import Latency
 
 
 def test_percentiles_use_the_nearest_rank_method():
-    assert Latency.of_ns(range(10**9, 0, -(10**6))) == Latency(1000, 1, 500.5, 500, 900, 990, 999, 1000)
-    assert Latency.of_ns([3 * 10**6, 10**6]) == Latency(2, 1, 2, 1, 3, 3, 3, 3)
+    assert Latency.of_ns(range(10**9, 0, -(10**6))) == Latency(
+        count=1000, min_ms=1, mean_ms=500.5, p50_ms=500, p90_ms=900, p99_ms=990, p999_ms=999, max_ms=1000
+    )
+    assert Latency.of_ns([3 * 10**6, 10**6]) == Latency(
+        count=2, min_ms=1, mean_ms=2, p50_ms=1, p90_ms=3, p99_ms=3, p999_ms=3, max_ms=3
+    )
     assert Latency.of_ns([]) is None

@@ -138,11 +138,11 @@ async def test_setup_client_tries_the_next_url_and_raises_if_none_responds():
         async with serving() as (server, url):
             server.spec = {"id": "evt_1"}
             http = HttpClient(Target.of(closed), KEY, 1.0, (Target.of(url),), patience_s=5.0)
-            assert (await http.ask("GET", "/v1/events/evt_1")).status == 200
+            assert (await http.request("GET", "/v1/events/evt_1")).status == 200
             await http.close()
         without_fallback = HttpClient(Target.of(closed), KEY, 1.0, patience_s=0.5)
         with pytest.raises(ClientError, match="no server"):
-            await without_fallback.ask("GET", "/v1/events/evt_1")
+            await without_fallback.request("GET", "/v1/events/evt_1")
 
 
 async def test_impatient_share_of_clients_sends_prefer_wait_0():

@@ -22,7 +22,9 @@ from veltrix.lab.load.plan import DOMAINS, Planner, draw_schedule
 from veltrix.lab.load.report import EXIT_UNUSABLE
 
 VENUE = LoadEvent(
-    EventRules("evt_1", {"house": 10}, {"standard": ("house",)}, one_per_email=True), "Party", 3
+    EventRules("evt_1", {"house": 10}, {"standard": ("house",)}, one_per_email=True),
+    "Party",
+    seats_per_registration=3,
 )
 
 

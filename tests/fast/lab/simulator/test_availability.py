@@ -13,8 +13,8 @@ from veltrix.lab.simulator.availability.model import MONTH_S, Outcome, simulate
 from veltrix.lab.simulator.availability.profile import (
     Behaviour,
     Failure,
-    Malformed,
     Profile,
+    ProfileError,
     Stops,
     load,
     shipped,
@@ -24,7 +24,7 @@ BEHAVIOUR = Behaviour(held_s=10, patience_s=60, dedupe=True, decided_late=0.0, d
 
 
 def profile(*failures: Failure, behaviour: Behaviour = BEHAVIOUR) -> Profile:
-    return Profile("a test", 0.2, behaviour, list(failures))
+    return Profile("a test", commands_per_s=0.2, behaviour=behaviour, failure=list(failures))
 
 
 def failure(stops: Stops, every_days: float, length_s: float, **overrides: object) -> Failure:
@@ -158,7 +158,7 @@ def test_a_malformed_profile_is_refused_with_the_field(tmp_path: Path, text: str
     lines = [] if not text else list((valid_lines | {name: text}).values())
     path = tmp_path / "profile.toml"
     path.write_text("\n".join(lines))
-    with pytest.raises(Malformed, match=message):
+    with pytest.raises(ProfileError, match=message):
         load(str(path))
 
 

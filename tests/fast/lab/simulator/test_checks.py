@@ -22,9 +22,18 @@ KEY = "key-0000000000000000000001"
 
 def registration_attempt(at_s: float, status: int | None = 503) -> Exchange:
     """Return a registration exchange with a fixed idempotency key, by default rejected as overloaded."""
-    exchange = Exchange(0, "ada", "registration-0.1", "POST", "/v1/events/evt_1/registrations", KEY, {}, at_s)
+    exchange = Exchange(
+        number=0,
+        client="ada",
+        host="registration-0.1",
+        method="POST",
+        path="/v1/events/evt_1/registrations",
+        key=KEY,
+        body={},
+        sent_s=at_s,
+    )
     if status is not None:
-        exchange.heard_s, exchange.status = at_s + 0.1, status
+        exchange.received_s, exchange.status = at_s + 0.1, status
         exchange.answer = {"type": "urn:veltrix:problem:overloaded"} if status == 503 else {}
     return exchange
 
@@ -33,7 +42,20 @@ def violations(*exchanges: Exchange) -> list[str]:
     """Return the violations for a run in which the command was appended after two seconds."""
     command = command_id(("", REGISTER, "evt_1", PUBLIC, KEY))
     records = PartitionRecords(
-        0, [Decision(0, 0, Outcome.REFUSED, 0, 1, command, "register", Refusal.FULL)], []
+        partition=0,
+        decisions=[
+            Decision(
+                partition=0,
+                offset=0,
+                outcome=Outcome.REFUSED,
+                log_time_ms=0,
+                rules_version=1,
+                command=command,
+                kind="register",
+                refusal=Refusal.FULL,
+            )
+        ],
+        facts=[],
     )
     observer = SimpleNamespace(appended_s={(0, 0): 2.0})
     observations: Any = SimpleNamespace(
@@ -67,9 +89,9 @@ def make_exchange(
         method,
         path,
         key or f"no key, request {number}",
-        None,
-        at_s,
-        heard_s=at_s + 0.5,
+        body=None,
+        sent_s=at_s,
+        received_s=at_s + 0.5,
         status=status,
         answer=answer,
     )
@@ -149,8 +171,17 @@ def test_regressing_or_inconsistent_seat_counts_are_reported():
 def test_unknown_receipt_or_receipt_with_the_wrong_decision_is_reported():
     answer = {"location": "/v1/decisions/d1x", "decision": {"partition": 0, "offset": 0}}
     submission = make_exchange(0, "/v1/events/evt_1/registrations", 202, answer, "POST", "key-1")
-    refused = Decision(0, 0, Outcome.REFUSED, 0, 1, "cmd_1", "register", Refusal.FULL)
-    partitions = {0: PartitionRecords(0, [refused], [])}
+    refused = Decision(
+        partition=0,
+        offset=0,
+        outcome=Outcome.REFUSED,
+        log_time_ms=0,
+        rules_version=1,
+        command="cmd_1",
+        kind="register",
+        refusal=Refusal.FULL,
+    )
+    partitions = {0: PartitionRecords(partition=0, decisions=[refused], facts=[])}
 
     def report(status: int) -> str:
         return "\n".join(

@@ -17,7 +17,7 @@ from random import Random
 
 import pytest
 
-from veltrix.lab.simulator.environment import Buggify, guarded
+from veltrix.lab.simulator.environment import Buggify, forbid_nondeterminism
 from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.ports import simulated
 from veltrix.ports.simulated import MARKS, SITES, buggify, sometimes
@@ -27,7 +27,7 @@ from veltrix.ports.simulated import MARKS, SITES, buggify, sometimes
     "guarded_call", [time.time, lambda: os.urandom(1), random.random, uuid.uuid4, Random]
 )
 def test_guards_are_removed_even_after_an_error(guarded_call: Callable[[], object]):
-    with pytest.raises(ZeroDivisionError), guarded():
+    with pytest.raises(ZeroDivisionError), forbid_nondeterminism():
         _ = 1 / 0
     guarded_call()
 
@@ -43,7 +43,7 @@ def test_guards_allow_seeded_randomness_and_other_threads():
 
     thread = threading.Thread(target=read_clock)
     thread.start()
-    with guarded():
+    with forbid_nondeterminism():
         assert Random("seed").random() == Random("seed").random()
         began.set()
         ended.wait()

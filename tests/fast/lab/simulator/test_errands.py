@@ -10,7 +10,7 @@ from veltrix.lab.simulator import errands
 from veltrix.lab.simulator.chance import Dice
 from veltrix.lab.simulator.explore import (
     FIRST_ERRANDS_SEED,
-    FIRST_SPOTS_SEED,
+    FIRST_RESERVED_SEATS_SEED,
     features_of,
     run,
     run_plan,
@@ -35,7 +35,7 @@ def play_without_faults(monkeypatch, names):
 
     monkeypatch.setattr(errands, "REPEATED_SHARE", 1.0)
     monkeypatch.setattr(PlannedWorkload, "run", play_all)
-    complaints = run_plan(Plan(PLAIN_SEED, 1.0, (), (), conference=True)).complaints
+    complaints = run_plan(Plan(PLAIN_SEED, seconds=1.0, strikes=(), visits=(), conference=True)).complaints
     return {name: ended_at[name].call for name in names if ended_at[name]}, complaints
 
 
@@ -74,7 +74,7 @@ def test_operations_without_an_errand_are_covered_by_other_clients(feature, monk
 
     meters.answered = record_response
     monkeypatch.setattr("veltrix.lab.simulator.cluster.NoMeters", lambda: meters)
-    for seed in islice(seeds_with([feature], FIRST_SPOTS_SEED), 30):
+    for seed in islice(seeds_with([feature], FIRST_RESERVED_SEATS_SEED), 30):
         if missing:
             assert run(seed, 10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"
     assert missing == set()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from veltrix.lab.invariants.history import Attempt, Outcome
-from veltrix.lab.simulator.exchanges import Exchange, arrivals_of, attempts_of, row_by_row
+from veltrix.lab.simulator.exchanges import Exchange, arrivals_of, attempts_of, expand_imports
 
 
 def import_rows(*names: str) -> list[dict[str, Any]]:
@@ -18,14 +18,24 @@ def import_rows(*names: str) -> list[dict[str, Any]]:
 def import_exchange(status: int | None, *rows: dict[str, Any]) -> Exchange:
     """Return an import of three people with these result rows. A status of None means no response."""
     body, path = import_rows("ada", "grace", "joan"), "/v1/events/evt_1/imports"
-    exchange = Exchange(7, "client 1", "registration-0.1", "POST", path, "key", body, 1.0, public=False)
+    exchange = Exchange(
+        number=7,
+        client="client 1",
+        host="registration-0.1",
+        method="POST",
+        path=path,
+        key="key",
+        body=body,
+        sent_s=1.0,
+        public=False,
+    )
     if status is not None:
-        exchange.heard_s, exchange.status, exchange.answer = 2.0, status, [*rows, {"summary": {}}]
+        exchange.received_s, exchange.status, exchange.answer = 2.0, status, [*rows, {"summary": {}}]
     return exchange
 
 
 def row_attempts(exchange: Exchange) -> list[Attempt]:
-    return list(attempts_of(list(row_by_row([exchange])), []))
+    return list(attempts_of(list(expand_imports([exchange])), []))
 
 
 def test_import_yields_one_attempt_per_row_with_its_decision():
@@ -43,7 +53,7 @@ def test_import_yields_one_attempt_per_row_with_its_decision():
     assert grace.answer is not None
     assert (grace.email, grace.answer.refusal) == ("grace@example.org", "full")
     assert (joan.email, joan.outcome) == ("joan@example.org", Outcome.UNDECIDED)
-    assert [arrival.offset for arrival in arrivals_of(row_by_row([exchange]))[0]] == [4, 5]
+    assert [arrival.offset for arrival in arrivals_of(expand_imports([exchange]))[0]] == [4, 5]
 
 
 def test_unanswered_import_marks_every_row_as_timed_out():

@@ -29,7 +29,7 @@ def test_seeds_can_be_selected_by_feature():
 
 
 def test_failed_run_serializes_its_verdict_and_fault_counts():
-    failed = Run(7, ["a seat was sold twice"], reached=Counter(crash=2))
+    failed = Run(seed=7, complaints=["a seat was sold twice"], reached=Counter(crash=2))
     document = json.loads(json.dumps(failed.to_json()))
     assert (document["verdict"], document["reached"]) == ("FAIL", {"crash": 2})
 

@@ -34,7 +34,7 @@ NEEDS_WORK = {"late_writes", "stuck_write"}
 async def start_hosts(cluster: Cluster, per_kind: int = 2) -> None:
     for kind in KINDS:
         for number in range(per_kind):
-            cluster.ensure(cluster.add(f"{kind}-{number}", kind))
+            cluster.ensure_running(cluster.add(f"{kind}-{number}", kind))
     await asyncio.sleep(5)
     assert all(host.service is not None for host in cluster.hosts.values())
 
@@ -89,7 +89,7 @@ def test_each_fault_cleans_up_when_cancelled(name: str):
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
         for host in cluster.hosts.values():
-            cluster.ensure(host)
+            cluster.ensure_running(host)
         await asyncio.sleep(0)
         assert is_healthy(cluster)
 
@@ -105,7 +105,7 @@ def scheduled_strikes(only: set[int] | None) -> list[str]:
     async def main() -> list[str]:
         await start_hosts(cluster)
         nemesis = Nemesis(cluster, Chance(5).stream("nemesis"), cluster.channel, only)
-        nemesis_task = asyncio.create_task(nemesis.rage())
+        nemesis_task = asyncio.create_task(nemesis.inject_faults())
         await asyncio.sleep(20)
         await nemesis.calm()
         await nemesis_task
@@ -129,7 +129,7 @@ def test_calm_heals_one_host_of_each_kind_and_may_leave_others_broken():
         async def main(cluster: Cluster = cluster, seed: int = seed) -> dict[str, str]:
             await start_hosts(cluster, 3)
             nemesis = Nemesis(cluster, Chance(seed).stream("nemesis"), cluster.channel)
-            nemesis_task = asyncio.create_task(nemesis.rage())
+            nemesis_task = asyncio.create_task(nemesis.inject_faults())
             await asyncio.sleep(5)
             await nemesis.calm()
             await nemesis_task

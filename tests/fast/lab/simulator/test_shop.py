@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.support.domain.partition import NOW_MS, sealed, under_rules
+from tests.support.domain.partition import NOW_MS, dummy_payload, under_rules
 from tests.support.domain.refunds import paid_conference, record_online_payment
 from veltrix.adapters.memory import MemoryDocuments
 from veltrix.domain.money.orders import order_of
@@ -28,7 +28,9 @@ async def test_invoice_check_awaiting_payment_does_not_count_as_pending_work(
     """That check repeats for as long as the order is held. Every other check must still run."""
     partition = under_rules()
     invoice_request = (
-        {"invoice": InvoiceWish("A-", "en", sealed("cmd_wish"), together=True)} if invoice_requested else {}
+        {"invoice": InvoiceWish("A-", "en", dummy_payload("cmd_wish"), together=True)}
+        if invoice_requested
+        else {}
     )
     order = partition.registration(partition.registered(paid_conference(partition), **invoice_request))
     if is_paid:

@@ -53,7 +53,7 @@ def test_shrinking_stops_at_the_run_limit_with_a_failing_plan():
         runs += 1
         return len(candidate.visits) > 90
 
-    shrunk = Shrinker(fails, most=10).shrink(large_plan())
+    shrunk = Shrinker(fails, max_runs=10).shrink(large_plan())
     assert runs == 10
     assert len(shrunk.visits) > 90
 

@@ -11,7 +11,7 @@ import pytest
 
 from veltrix.lab.simulator import workload
 from veltrix.lab.simulator.chance import Dice
-from veltrix.lab.simulator.cluster import Answered
+from veltrix.lab.simulator.cluster import SimResponse
 from veltrix.lab.simulator.loop import SimulatedLoop
 from veltrix.lab.simulator.plans import draw_visits
 from veltrix.lab.simulator.workload import ClientRequest, Workload
@@ -23,14 +23,14 @@ class FakeCluster:
     `dead` adds a host that never responds.
     """
 
-    def __init__(self, *answers: Answered, dead: bool = False) -> None:
+    def __init__(self, *answers: SimResponse, dead: bool = False) -> None:
         self.loop = SimulatedLoop(Random(1))
         names = ["alive", "dead"] if dead else ["alive"]
         self.hosts = {name: SimpleNamespace(name=name, kind="registration") for name in names}
         self.request_times_s: list[float] = []
         self._answers = list(answers)
 
-    async def request(self, _: str, host: Any, *arguments: Any) -> Answered | None:
+    async def request(self, _: str, host: Any, *arguments: Any) -> SimResponse | None:
         self.request_times_s.append(self.loop.time())
         if host.name == "dead":
             await asyncio.sleep(arguments[-1])
@@ -47,7 +47,7 @@ def undecided_workload(cluster: FakeCluster, count: int) -> Workload:
 
 def test_undecided_requests_are_retried_concurrently():
     """With one of two hosts dead, retrying 400 requests in sequence would take about half an hour."""
-    cluster = FakeCluster(Answered(201, {}, 0.0), dead=True)
+    cluster = FakeCluster(SimResponse(status=201, value={}, retry_after_s=0.0), dead=True)
     clients = undecided_workload(cluster, 400)
     cluster.loop.run(clients.ask_again())
     assert all(request.settled for request in clients.history)
@@ -56,7 +56,10 @@ def test_undecided_requests_are_retried_concurrently():
 
 def test_client_waits_for_retry_after_with_jitter(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(workload, "POLITE_SHARE", 1.0)
-    cluster = FakeCluster(Answered(503, {}, 3.0), Answered(201, {}, 0.0))
+    cluster = FakeCluster(
+        SimResponse(status=503, value={}, retry_after_s=3.0),
+        SimResponse(status=201, value={}, retry_after_s=0.0),
+    )
     cluster.loop.run(undecided_workload(cluster, 1).ask_again())
     first_s, second_s = cluster.request_times_s
     assert 1.5 <= second_s - first_s <= 4.5
@@ -64,7 +67,7 @@ def test_client_waits_for_retry_after_with_jitter(monkeypatch: pytest.MonkeyPatc
 
 def test_client_stops_retrying_when_the_workload_ends():
     """The remaining requests are left to `ask_again`."""
-    cluster = FakeCluster(Answered(503, {}, 0.0))
+    cluster = FakeCluster(SimResponse(status=503, value={}, retry_after_s=0.0))
     clients = undecided_workload(cluster, 1)
     clients.until_s = 0.1
     cluster.loop.run(clients._ask_until_decided(clients.history[0], most=6))

@@ -6,15 +6,15 @@ import socket
 import time
 
 from tests.support.engines import free_port
-from tests.support.preflight.fitting import codes, configured
 from tests.support.preflight.loopback import LOOPBACK
+from tests.support.preflight.valid_config import codes, load_valid_config
 from veltrix.ops.preflight import Level, examine
 
 
 def config_for_endpoint(endpoint):
     """A configuration whose engines are all at one address."""
     addresses = {"kafka_bootstrap_servers": endpoint, "postgres_hosts": endpoint, "etcd_endpoints": endpoint}
-    return configured(**(LOOPBACK | addresses))
+    return load_valid_config(**(LOOPBACK | addresses))
 
 
 async def test_unreachable_engines_are_reported():

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.preflight.fitting import codes, configured, describe_findings
+from tests.support.preflight.valid_config import codes, describe_findings, load_valid_config
 from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer
 from veltrix.config import load
 from veltrix.ops.preflight.check import examine
@@ -15,7 +15,7 @@ REMOTE_ADDRESS = "192.0.2.7"
 
 
 def test_baseline_configuration_has_no_findings():
-    assert list(judge_configuration(configured().config)) == []
+    assert list(judge_configuration(load_valid_config().config)) == []
 
 
 @pytest.mark.parametrize(
@@ -65,7 +65,7 @@ def test_baseline_configuration_has_no_findings():
     ],
 )
 def test_each_flaw_is_reported_with_value_reason_and_remedy(variables, code, shown):
-    findings = list(judge_configuration(configured(**variables).config))
+    findings = list(judge_configuration(load_valid_config(**variables).config))
     assert code in codes(findings)
     assert any(shown in description for description in describe_findings(findings, code)), describe_findings(
         findings, code
@@ -76,7 +76,7 @@ def test_each_flaw_is_reported_with_value_reason_and_remedy(variables, code, sho
 
 def test_single_machine_deployment_gets_only_advice():
     engines = {"kafka_bootstrap_servers": None, "postgres_hosts": None, "etcd_endpoints": None}
-    findings = list(judge_configuration(configured(**engines).config))
+    findings = list(judge_configuration(load_valid_config(**engines).config))
     assert codes(findings) == {"single_machine", "no_replica", "no_alerts"}
     assert {finding.level for finding in findings} == {"advice"}
 
@@ -94,7 +94,7 @@ def test_missing_backup_warns_of_total_loss_only_without_a_replica(tmp_path, has
 
 def test_loopback_connections_need_no_tls_or_login():
     findings = judge_configuration(
-        configured(
+        load_valid_config(
             kafka_bootstrap_servers="127.0.0.1:9092,localhost:9093",
             kafka_security="plaintext",
             kafka_username=None,
@@ -113,7 +113,7 @@ def test_loopback_connections_need_no_tls_or_login():
 
 def test_low_open_file_limit_is_reported():
     """The limit must cover a process's held requests and streams, plus a margin. -1 means unlimited."""
-    config = configured().config
+    config = load_valid_config().config
     assert codes(judge_open_files(config, 1_024)) == {"open_files"}
     assert codes(judge_open_files(config, 65_536)) == set()
     assert codes(judge_open_files(config, -1)) == set()

@@ -14,11 +14,11 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from tests.support.preflight.fitting import configured
+from tests.support.preflight.valid_config import load_valid_config
 from veltrix.app.telemetry import certificate_files, not_after_s
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.ops import canary
-from veltrix.ops.canary import Api, Refused, told
+from veltrix.ops.canary import Api, Refused, check_notice
 from veltrix.ops.doctor import EXPIRES_SOON_S, judge_expiry, judge_owners, judge_service
 from veltrix.ops.findings import State
 
@@ -67,8 +67,8 @@ def test_certificate_bundle_expires_with_its_earliest_certificate(tmp_path: Path
 def test_every_certificate_setting_is_checked_for_expiry():
     certificate_settings = {
         f"{section.name}.{setting.name}"
-        for section in fields(configured().config)
-        if is_dataclass(part := getattr(configured().config, section.name))
+        for section in fields(load_valid_config().config)
+        if is_dataclass(part := getattr(load_valid_config().config, section.name))
         for setting in fields(part)
         if setting.name in ("ca_file", "certificate_file")
     }
@@ -81,7 +81,9 @@ def test_every_certificate_setting_is_checked_for_expiry():
     overrides = {key.replace(".", "_"): "/etc/some.pem" for key in certificate_settings} | dict.fromkeys(
         keys, "/etc/some.key"
     )
-    assert {key for key, _ in certificate_files(configured(None, **overrides).config)} == certificate_settings
+    assert {
+        key for key, _ in certificate_files(load_valid_config(None, **overrides).config)
+    } == certificate_settings
 
 
 def test_unowned_partitions_and_roles_fail():
@@ -125,7 +127,7 @@ async def test_canary_passes_only_if_every_channel_accepts_its_notice(statuses, 
         assert registration == "reg_1"
         return list(statuses)
 
-    result = await told("reg_1", read, within_s=0.01)
+    result = await check_notice("reg_1", read, within_s=0.01)
     assert result.state is state
     for channel, status, reason in statuses if state is State.FAILED else ():
         assert channel in result.said and status in result.said and reason in result.said
@@ -138,9 +140,9 @@ async def test_canary_polls_until_its_notice_is_accepted(monkeypatch: pytest.Mon
     async def read(registration: str) -> list[tuple[str, str, str]]:
         return next(statuses)
 
-    assert (await told("reg_1", read, within_s=10)).state is State.OK
+    assert (await check_notice("reg_1", read, within_s=10)).state is State.OK
 
 
 async def test_closed_port_raises_refused():
     with pytest.raises(Refused, match="does not answer"):
-        await asyncio.to_thread(Api("http://127.0.0.1:1", "key").ask, "GET", "/readyz")
+        await asyncio.to_thread(Api("http://127.0.0.1:1", "key").request, "GET", "/readyz")

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.preflight.fitting import codes, configured, describe_findings
 from tests.support.preflight.patroni import patroni_of
+from tests.support.preflight.valid_config import codes, describe_findings, load_valid_config
 from veltrix.adapters.etcd.inspection import Inspection, Member, Server
 from veltrix.ops.preflight.etcd import judge_etcd, judge_patroni
 
@@ -21,7 +21,7 @@ def member(number, scheme="https", **overrides):
 def cluster_of(*members, **overrides):
     """Return an inspection of these members, with `overrides` applied to its endpoint."""
     endpoint = replace(Server("etcd-1:2379", version="3.5.16", clock_ahead_s=0.0), **overrides)
-    return Inspection((endpoint,), "", members, 1, {})
+    return Inspection((endpoint,), "", members, least_lease_s=1, patroni={})
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ def cluster_of(*members, **overrides):
     ],
 )
 def test_each_etcd_flaw_is_reported(cluster, code, shown):
-    config = configured().config
+    config = load_valid_config().config
     assert list(judge_etcd(config, cluster_of(*map(member, range(3))))) == []
     findings = list(judge_etcd(config, cluster))
     assert codes(findings) == {code}
@@ -60,11 +60,11 @@ def test_each_etcd_flaw_is_reported(cluster, code, shown):
     ],
 )
 def test_each_weak_patroni_setting_is_reported(changed, code):
-    config = configured().config
+    config = load_valid_config().config
     assert list(judge_patroni(config, patroni_of())) == []
     assert codes(judge_patroni(config, patroni_of(**changed))) == {code}
 
 
 def test_statement_timeout_longer_than_failover_is_reported():
-    config = configured(postgres_statement_timeout="20 s", notification_lease="2 min").config
+    config = load_valid_config(postgres_statement_timeout="20 s", notification_lease="2 min").config
     assert "statement_timeout" in codes(judge_patroni(config, patroni_of()))

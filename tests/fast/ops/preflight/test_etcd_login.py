@@ -9,7 +9,7 @@ from contextlib import contextmanager
 import grpc
 import pytest
 
-from tests.support.preflight.fitting import codes, configured
+from tests.support.preflight.valid_config import codes, load_valid_config
 from veltrix.adapters.etcd import EtcdSettings, rpc_pb2
 from veltrix.adapters.etcd.inspection import inspect_etcd
 from veltrix.ops.preflight.etcd import judge_etcd
@@ -72,7 +72,7 @@ async def test_a_member_that_hides_its_status_is_not_called_unusable():
     assert server.error == ""
     assert server.refuses_status
     inspection = type(inspection)(inspection.servers)
-    assert codes(judge_etcd(configured().config, inspection)) == {"etcd_status", "etcd_members"}
+    assert codes(judge_etcd(load_valid_config().config, inspection)) == {"etcd_status", "etcd_members"}
 
 
 async def test_missing_login_is_reported_as_the_members_error():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.preflight.fitting import FLAWLESS, configured, describe_findings
+from tests.support.preflight.valid_config import FLAWLESS, describe_findings, load_valid_config
 from veltrix.config import load
 from veltrix.ops.preflight.configuration import judge_files
 
@@ -27,7 +27,7 @@ def test_a_configuration_without_secrets_may_be_read(tmp_path):
     file = tmp_path / "veltrix.toml"
     file.write_text('[etcd]\nprefix = "/other"\n', encoding="utf-8")
     file.chmod(0o644)
-    assert list(judge_files(configured(file))) == []
+    assert list(judge_files(load_valid_config(file))) == []
 
 
 @pytest.mark.parametrize(
@@ -50,7 +50,7 @@ def test_key_and_password_files_must_be_private(tmp_path, variable, key):
     if variable == "smtp_password_file":
         overrides["smtp_username"] = "me"
     file.chmod(0o644)
-    loaded = configured(None, **overrides)
+    loaded = load_valid_config(None, **overrides)
     assert describe_findings(judge_files(loaded), "readable_secret") == [f"{file} ({key}): mode 0644"]
     file.chmod(0o600)
     assert list(judge_files(loaded)) == []
@@ -60,5 +60,5 @@ def test_single_machine_data_directory_must_be_private(tmp_path):
     """On a single machine, the data directory contains keys."""
     engines = {"kafka_bootstrap_servers": None, "postgres_hosts": None, "etcd_endpoints": None}
     tmp_path.chmod(0o755)
-    findings = judge_files(configured(data_directory=str(tmp_path), **engines))
+    findings = judge_files(load_valid_config(data_directory=str(tmp_path), **engines))
     assert describe_findings(findings, "readable_secret") == [f"{tmp_path} (data.directory): mode 0755"]

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.preflight.fitting import codes, configured, describe_findings
 from tests.support.preflight.kafka import cluster_of, kafka_findings
+from tests.support.preflight.valid_config import codes, describe_findings, load_valid_config
 from veltrix.adapters.kafka.inspection import Node
 
 
@@ -21,13 +21,13 @@ from veltrix.adapters.kafka.inspection import Node
     ],
 )
 def test_insecure_or_outdated_broker_is_reported(setting, value, code):
-    config = configured().config
+    config = load_valid_config().config
     assert kafka_findings(cluster_of(config)) == []
     assert codes(kafka_findings(cluster_of(config, **{setting: value}))) == {code}
 
 
 def test_under_replicated_topic_is_reported():
-    cluster = cluster_of(configured().config)
+    cluster = cluster_of(load_valid_config().config)
     assert cluster.topics is not None
     lagging = replace(cluster.topics.commands, in_sync=2)
     findings = kafka_findings(replace(cluster, topics=replace(cluster.topics, commands=lagging)))
@@ -35,8 +35,8 @@ def test_under_replicated_topic_is_reported():
 
 
 def test_unreachable_broker_is_reported_with_the_reason():
-    cluster = cluster_of(configured().config)
-    nodes = (Node(1, "internal:9092", "Connection refused"), *cluster.nodes[1:])
+    cluster = cluster_of(load_valid_config().config)
+    nodes = (Node(id=1, address="internal:9092", error="Connection refused"), *cluster.nodes[1:])
     findings = kafka_findings(replace(cluster, nodes=nodes))
     assert describe_findings(findings, "kafka_unreachable") == [
         "broker 1 (internal:9092): Connection refused"

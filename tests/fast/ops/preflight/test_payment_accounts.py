@@ -57,7 +57,7 @@ async def examine_account(double, monkeypatch, afterwards=None, **account):
 
 async def sell(platform, double):
     """Sell a ticket, and deliver its webhook."""
-    await platform.adopted()
+    await platform.wait_for_rules_adoption()
     _, link = await create_held_order(platform, await platform.open_event(**TERMS))
     assert double.pay((await start_online_payment(platform, link))["url"].rpartition("/")[2])
     _, headers, body = double.notices.pop()

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.preflight.fitting import codes
 from tests.support.preflight.postgres import FLAWLESS, STANDBY, postgres_findings
+from tests.support.preflight.valid_config import codes
 from veltrix.ops.preflight.postgres import judge_postgres
 
 

@@ -27,7 +27,7 @@ async def test_only_the_event_with_a_lost_payment_is_paused(provider):
         assert (await status(shop, shop.event), await status(shop, other)) == ("closed", "open")
         browser = await signed_in(shop.platform, shop._members)
         assert "Paused sales" in await browser.open("/console/restore")
-        form = {"csrf": browser.hidden()["csrf"], "resume_sales": shop.event}
+        form = {"csrf": browser.hidden_fields()["csrf"], "resume_sales": shop.event}
         await browser.client.post("/console/restore", data=form)
         assert "Mark as done" in await browser.open("/console/restore")
         assert await status(shop, shop.event) == "open"

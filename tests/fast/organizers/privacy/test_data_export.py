@@ -49,22 +49,24 @@ async def create_history(platform: Platform) -> tuple[str, dict[str, Any]]:
             f"ntc_{number:032d}",
             "acme",
             event,
-            0,
-            number,
-            "confirmed",
-            registration,
-            recipient,
-            channel,
-            "k",
-            5,
+            partition=0,
+            seq=number,
+            kind="confirmed",
+            registration=registration,
+            recipient=recipient,
+            channel=channel,
+            key_id="k",
+            created_ms=5,
         )
         await platform.notices.record(0, number - 1, number, Planned([notice]))
     for claimed in await platform.notices.claim(10**15, 9, 1000):
-        result = Result(claimed.notice.id, claimed.fence, NoticeStatus.ACCEPTED, "", 10, outcome="accepted")
+        result = Result(
+            claimed.notice.id, claimed.fence, NoticeStatus.ACCEPTED, "", at_ms=10, outcome="accepted"
+        )
         await platform.notices.finish([result])
     address = AddressHashes.from_secret(platform.signer.secret).of("acme", "ada@example.org")
     await platform.notification_settings.suppress(
-        [Suppression("acme", address, "reminder", Reason.UNSUBSCRIBE, 7)]
+        [Suppression("acme", address, "reminder", Reason.UNSUBSCRIBE, created_ms=7)]
     )
     return event, created
 
@@ -140,7 +142,7 @@ async def test_a_link_shows_its_registration_only(platform: Platform):
 
 
 async def test_ticket_link_exports_only_that_attendees_data(platform: Platform):
-    await platform.adopted()
+    await platform.wait_for_rules_adoption()
     diet = {"key": "diet", "label": "Diet", "scope": "seat"}
     event = await platform.open_event(form={"questions": [diet, {"key": "firm", "label": "Firm"}]})
     guests = [
@@ -154,7 +156,7 @@ async def test_ticket_link_exports_only_that_attendees_data(platform: Platform):
     body = person("Ada", answers={"firm": "Ada Ltd"}, metadata={"from": "Ada's campaign"})
     created = (await platform.register(event, body | {"seats": [{"category": "std"}, *guests]})).json()
     registration = created["registration"]["id"]
-    link = platform.signer.seat_link(registration, 2, 1)
+    link = platform.signer.ticket_link(registration, 2, 1)
     changed = await platform.public.patch(
         f"/v1/registrations/{link}", json={"answers": {"diet": "gus: rice"}}
     )
@@ -220,7 +222,7 @@ async def test_export_after_erasure_has_no_personal_data(platform: Platform):
 
 async def test_a_link_exports_all_dates_of_its_order(platform: Platform) -> None:
     """For a transferred date, neither holder gets the other's data. Other orders are excluded."""
-    await platform.adopted()
+    await platform.wait_for_rules_adoption()
     *events, other = await open_dates(platform, [5] * 4, passing_on=True)
     links = [date["link"] for date in (await book(platform, booking(events))).json()["dates"]]
     assert (await platform.register(other)).is_success

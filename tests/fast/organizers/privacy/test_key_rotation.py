@@ -20,13 +20,13 @@ BO = {"name": "Bo", "email": "bo@example.org"}
 
 
 async def paid_order(platform, **fields):
-    office = RefundFileClient(
+    refund_client = RefundFileClient(
         platform, await platform.open_event(**TERMS, form=FORM, answers_kept_days=1, passing_on=True)
     )
     body = person("Ada", payment="transfer", answers={"diet": "vegan"}) | fields
-    ada = (await platform.register(office.event, body)).json()["registration"]
-    await office.import_transfer(ada, IBAN, 25)
-    return office, ada
+    ada = (await platform.register(refund_client.event, body)).json()["registration"]
+    await refund_client.import_transfer(ada, IBAN, 25)
+    return refund_client, ada
 
 
 async def send(platform, method, path, body=None):
@@ -51,14 +51,14 @@ async def bank_details(platform):
 async def test_a_pending_refund_keeps_its_account_until_the_payer_is_erased(method, action, contact, payer):
     """The account was stored under a key that is no longer the contact's."""
     async with running_platform() as platform:
-        office, ada = await paid_order(platform)
+        refund_client, ada = await paid_order(platform)
         await send(platform, method, f"/v1/registrations/{ada['id']}{action}", {"contact": contact})
-        await office.refund(ada)
-        await delete_answers(platform, office.event)
-        await erase(platform, office.event, BO["email"])
-        assert "vegan" not in await decryptable_data(platform, office.event)
-        assert [iban for _, _, iban, _ in await office.owed()] == [IBAN]
-        await erase(platform, office.event, payer)
+        await refund_client.refund(ada)
+        await delete_answers(platform, refund_client.event)
+        await erase(platform, refund_client.event, BO["email"])
+        assert "vegan" not in await decryptable_data(platform, refund_client.event)
+        assert [iban for _, _, iban, _ in await refund_client.owed()] == [IBAN]
+        await erase(platform, refund_client.event, payer)
         assert (await vault_audit(platform).run()).decrypted == 0
 
 
@@ -67,31 +67,31 @@ async def test_every_kind_of_bank_record_survives_answer_deletion():
     payments.
     """
     async with running_platform() as platform:
-        office, ada = await paid_order(platform)
+        refund_client, ada = await paid_order(platform)
         treasurer, accounts = StatementImporter(platform), platform.service.base.stores.refund_accounts
         await treasurer.results(
             *(f"2031-01-03,{euros}.00,Ada,{IBAN},{ada['payment']['reference']}" for euros in (70, 80))
         )
         assert (await treasurer.answer((await treasurer.questions())[0], "dismiss")).is_success
-        await office.refund(ada)
-        returned = f"{office.path}/refund-files/{(await office.make())['id']}"
+        await refund_client.refund(ada)
+        returned = f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
         await send(platform, "POST", f"{returned}/sent")
         await send(platform, "POST", f"{returned}/returned", {"transfer": 1})
         entered = {"account_holder": "Ada", "iban": OTHER}
         await send(platform, "PUT", f"/v1/registrations/{ada['id']}/refund-account", entered)
-        file, stored = await office.make(), await platform.ledger.registration(ada["id"])
+        file, stored = await refund_client.make(), await platform.ledger.registration(ada["id"])
         for iban in (IBAN, OTHER):
             account = BankAccount("Ada", iban)
             await accounts.save_for_registration("acme", stored, account, 1, entered=iban == OTHER)
         before, audited = await bank_details(platform), await vault_audit(platform).run()
         assert [len(records) for records in before] == [5, 2]
 
-        await delete_answers(platform, office.event)
+        await delete_answers(platform, refund_client.event)
 
         assert await bank_details(platform) == before
-        assert await office.transfers(file) == [(OTHER, "25.00")]
+        assert await refund_client.transfers(file) == [(OTHER, "25.00")]
         assert await vault_audit(platform).run() == audited == VaultReport(decrypted=10)
-        await erase(platform, office.event, "ada@example.org")
+        await erase(platform, refund_client.event, "ada@example.org")
         assert await vault_audit(platform).run() == VaultReport(erased=10)
 
 
@@ -99,29 +99,29 @@ async def test_erasing_an_attendee_in_the_payers_data_keeps_the_account(monkeypa
     """Early releases gave attendees no key of their own."""
     monkeypatch.setattr(RegisterHandler, "_split_off_guests", AsyncMock(return_value=None))
     async with running_platform() as platform:
-        office, ada = await paid_order(platform, seats=[{"category": "std", "attendee": BO}])
-        await office.refund(ada)
-        await erase(platform, office.event, BO["email"])
-        assert BO["email"] not in await decryptable_data(platform, office.event)
-        assert await office.owed() == [("Ada", 2500, IBAN, None)]
+        refund_client, ada = await paid_order(platform, seats=[{"category": "std", "attendee": BO}])
+        await refund_client.refund(ada)
+        await erase(platform, refund_client.event, BO["email"])
+        assert BO["email"] not in await decryptable_data(platform, refund_client.event)
+        assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
 
 
 @pytest.mark.parametrize("payer", ["ada@example.org", "lovelace@example.org"])
 async def test_account_of_a_rules_10_previous_holder_is_kept_until_erasure(payer):
     """After a transfer under rules 10, the registration holds no data of the payer."""
     async with running_platform(rules_version=10) as platform:
-        office, ada = await paid_order(platform)
+        refund_client, ada = await paid_order(platform)
         await send(platform, "PATCH", f"/v1/registrations/{ada['id']}", {"contact": {"email": payer}})
         await send(platform, "POST", f"/v1/registrations/{ada['id']}/transfer", {"contact": BO})
         await platform.adopt_newest_rules()
-        await office.refund(ada)
-        assert [iban for _, _, iban, _ in await office.owed()] == [IBAN]
-        await delete_answers(platform, office.event)
-        assert "vegan" not in await decryptable_data(platform, office.event)
-        assert [iban for _, _, iban, _ in await office.owed()] == [IBAN]
-        await erase(platform, office.event, BO["email"])
+        await refund_client.refund(ada)
+        assert [iban for _, _, iban, _ in await refund_client.owed()] == [IBAN]
+        await delete_answers(platform, refund_client.event)
+        assert "vegan" not in await decryptable_data(platform, refund_client.event)
+        assert [iban for _, _, iban, _ in await refund_client.owed()] == [IBAN]
+        await erase(platform, refund_client.event, BO["email"])
         assert (await vault_audit(platform).run()).decrypted > 0
-        await erase(platform, office.event, payer)
+        await erase(platform, refund_client.event, payer)
         assert (await vault_audit(platform).run()).decrypted == 0
 
 
@@ -130,7 +130,7 @@ async def test_record_written_just_before_key_destruction_is_kept(monkeypatch, c
     """A bank import has read the registration before its key was replaced."""
     monkeypatch.setattr(RegisterHandler, "_split_off_guests", AsyncMock(return_value=None))
     async with running_platform() as platform:
-        office, ada = await paid_order(platform, seats=[{"category": "std", "attendee": BO}])
+        refund_client, ada = await paid_order(platform, seats=[{"category": "std", "attendee": BO}])
         old_key = (await platform.ledger.registration(ada["id"])).box.key_id
         accounts, destroy = platform.service.base.stores.refund_accounts, platform.vault.destroy
 
@@ -141,10 +141,10 @@ async def test_record_written_just_before_key_destruction_is_kept(monkeypatch, c
 
         monkeypatch.setattr(platform.vault, "destroy", write_and_destroy)
         if cause == "answers":
-            await delete_answers(platform, office.event)
+            await delete_answers(platform, refund_client.event)
         else:
-            await erase(platform, office.event, BO["email"])
+            await erase(platform, refund_client.event, BO["email"])
         assert not await platform.vault.existing([old_key])
         assert await accounts.paying("acme", ["late"]) == {"late": BankAccount("Ada", OTHER)}
-        await erase(platform, office.event, "ada@example.org")
+        await erase(platform, refund_client.event, "ada@example.org")
         assert await accounts.paying("acme", ["late"]) == {}

@@ -2,14 +2,14 @@
 
 import pytest
 
-from tests.support.platform import QuickLog, person, running_platform
+from tests.support.platform import FastPollingLog, person, running_platform
 from tests.support.registrations.erasure import decryptable_data, erase
 from tests.support.registrations.retention import delete_answers
 
 FORM = {"questions": [{"key": "diet", "label": "Diet", "scope": "seat"}]}
 
 
-class TruncatedLog(QuickLog):
+class TruncatedLog(FastPollingLog):
     """A log whose start offset moves to its end on `lose`. Tests can still read the lost records."""
 
     start = 0

@@ -16,7 +16,7 @@ import pytest
 
 import veltrix
 from tests.support.invoices.business import ADDRESS, SELLER, request_invoice
-from tests.support.messaging.office import MessageHarness as MailOffice
+from tests.support.messaging.harness import MessageHarness as MailOffice
 from tests.support.payments.questions import StatementImporter, statement
 from tests.support.payments.refund_files import RefundFileClient as BankOffice
 from tests.support.payments.shop import (
@@ -26,7 +26,7 @@ from tests.support.payments.shop import (
     wait_for_status,
 )
 from tests.support.payments.transfers import TERMS
-from tests.support.platform import Platform, running_platform, strong_key
+from tests.support.platform import Platform, new_idempotency_key, running_platform
 from tests.support.series.bookings import book as book_dates
 from tests.support.series.bookings import booking
 from tests.support.series.courses import create_course_series
@@ -199,7 +199,7 @@ async def register(platform, event, name, payment="transfer"):
 
 async def add_phone(platform, registration, device):
     wallets, seat = platform.service.features.wallet_updates, registration["seats"][0]["number"]
-    content = await wallets.content(WalletPassSerial(registration["id"], seat, 1), "en")
+    content = await wallets.content(WalletPassSerial(registration["id"], seat, holder=1), "en")
     await wallets.add_phone(content, device, f"token of {device}")
 
 
@@ -291,7 +291,7 @@ async def erase(platform, event, email=EMAIL):
 async def test_all_data_of_a_person_is_exported_and_erased():
     provider = SimulatedProvider()
     async with running_platform(payment_providers={"stripe": provider}) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await successful_json(platform.organizer.put("/v1/invoice-details", json=SELLER))
         await successful_json(
             platform.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
@@ -300,15 +300,15 @@ async def test_all_data_of_a_person_is_exported_and_erased():
         event = await platform.open_event(
             payment=terms, pools=[{"key": "main", "capacity": 9}], passing_on=True
         )
-        office = MailOffice(platform, event)
-        await office.notification.start()
+        refund_client = MailOffice(platform, event)
+        await refund_client.notification.start()
         try:
             links = await buy_everything(platform, provider, event)
             course, pass_events = await book_course_and_visit(platform)
             events = [event, *course, *pass_events]
             await check_exports(platform, events, links)
             await wait_until_all_sent(platform)
-            assert places_with(await readable_data(platform, office.mailbox, events), *TRACES) >= {
+            assert places_with(await readable_data(platform, refund_client.mailbox, events), *TRACES) >= {
                 *events, "spool", "direct mails", "note", "paying-account", "entered-account", "refund-file",
                 "payment-question", "payment-dismissed", "wallet-pass", "wallet-phone",
             }  # fmt: skip
@@ -319,9 +319,9 @@ async def test_all_data_of_a_person_is_exported_and_erased():
             assert {*(await erase(platform, course[1]))["other_events"]} == {*course} - {course[1]}
             assert (await erase(platform, pass_events[1]))["other_events"] == pass_events[:1]
             await wait_until_all_sent(platform)
-            stored = await readable_data(platform, office.mailbox, events)
+            stored = await readable_data(platform, refund_client.mailbox, events)
         finally:
-            await office.notification.stop()
+            await refund_client.notification.stop()
         assert places_with(stored, *TRACES) == set()
         assert places_with(stored, BOB_IBAN) >= {"paying-account", "refund-file", "payment-question"}
         assert places_with(stored, "phone-of-dora") == {"wallet-pass", "wallet-phone"}
@@ -379,7 +379,7 @@ async def check_exports(platform, events, links):
 async def test_the_account_that_paid_is_in_both_exports(rules_version):
     """Under rules 10, the account is stored in the format of release 0.7.0."""
     async with running_platform(rules_version=rules_version) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**TERMS)
         registration, link = await register(platform, event, "Zenobia")
         await BankOffice(platform, event).import_transfer(registration, PAYING_IBAN, 25, "Zenobia Q")
@@ -415,7 +415,7 @@ async def names_on(platform, events):
 
 async def test_a_guest_is_erased_on_all_dates_of_the_booking():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         _, course = await create_course_series(platform)
         body = booking(course, payment="at_door")
         for date in body["dates"]:
@@ -437,7 +437,7 @@ async def test_erasure_spares_a_separate_order_in_the_series_and_is_idempotent()
         events = [date["event"] for date in (await dates(platform, series))[:3]]
         await successful_json(book_dates(platform, booking(events[:2], "Zenobia", payment="at_door")))
         await register(platform, events[2], "Zenobia", "at_door")
-        path, headers = f"/v1/events/{events[0]}/erasures", {"idempotency-key": strong_key()}
+        path, headers = f"/v1/events/{events[0]}/erasures", {"idempotency-key": new_idempotency_key()}
         first, again = [
             await successful_json(platform.organizer.post(path, json={"email": EMAIL}, headers=headers))
             for _ in "12"

@@ -12,7 +12,7 @@ from tests.support.payments.restores import restorable_shop
 from tests.support.payments.transfers import TERMS, order_by_transfer
 from tests.support.platform import EVENT, notices_of, person
 from tests.support.tasks.causes import starting_in
-from tests.support.tasks.stage import advance_to_task_review, member, tasks_of_kind
+from tests.support.tasks.organization import advance_to_task_review, member, tasks_of_kind
 
 DAY_MINUTES = 24 * 60
 CALENDAR = TERMS | {"transfers_in_time": True, "transfer_grace_days": 7}

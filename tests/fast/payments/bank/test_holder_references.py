@@ -14,18 +14,18 @@ BUYER = {"name": "Ada", "street": "1 Road", "postal_code": "10115", "city": "Ber
 
 async def transfer_to_bo(platform, *, invoiced, paid_minor=0):
     """Transfer Ada's registration to Bo. Return the office, the original registration and both page paths."""
-    office = RefundFileClient(platform, await platform.open_event(**TERMS))
-    ada = await order_by_transfer(platform, office.event, "Ada")
+    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+    ada = await order_by_transfer(platform, refund_client.event, "Ada")
     path = f"/v1/registrations/{ada['id']}"
     if paid_minor:
-        await office.pay(ada, paid_minor)
+        await refund_client.pay(ada, paid_minor)
     if invoiced:
         assert (await platform.organizer.post(f"{path}/invoices", json={"buyer": BUYER})).is_success
     assert (
         await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
     ).is_success
     return (
-        office,
+        refund_client,
         ada,
         f"/r/{platform.signer.order_link(ada['id'], 1)}",
         f"/r/{platform.signer.link(ada['id'], 2)}",
@@ -44,7 +44,7 @@ async def page(platform, path):
 async def test_payment_reference_identifies_the_payer(invoiced, payer, euros):
     """The bank account has the other holder's name. An amount of 30 euros needs the organizer's review."""
     async with invoicing_platform() as platform:
-        office, ada, adas_page, bos_page = await transfer_to_bo(platform, invoiced=invoiced)
+        refund_client, ada, adas_page, bos_page = await transfer_to_bo(platform, invoiced=invoiced)
         references = {"Ada": ada["payment"]["reference"], "Bo": reference_on(await page(platform, bos_page))}
         assert references["Ada"] != references["Bo"]
         if invoiced:
@@ -53,8 +53,8 @@ async def test_payment_reference_identifies_the_payer(invoiced, payer, euros):
         await treasurer.results(f"2031-01-02,{euros}.00,{other},{IBAN},{references[payer]}")
         for question in await treasurer.questions():
             assert (await treasurer.answer(question)).is_success
-        await office.refund(ada)
-        assert await office.owed() == [(payer, euros * 100, IBAN, None)]
+        await refund_client.refund(ada)
+        assert await refund_client.owed() == [(payer, euros * 100, IBAN, None)]
         shown = [f"… {IBAN[-4:]}" in await page(platform, path) for path in (adas_page, bos_page)]
         assert shown == [payer == "Ada", payer == "Bo"]
 
@@ -62,35 +62,37 @@ async def test_payment_reference_identifies_the_payer(invoiced, payer, euros):
 async def test_a_reference_that_the_organizer_types_names_the_payer():
     """The reference takes precedence although the new holder owes the money."""
     async with invoicing_platform() as platform:
-        office, ada, _, _ = await transfer_to_bo(platform, invoiced=False)
+        refund_client, ada, _, _ = await transfer_to_bo(platform, invoiced=False)
         body = {"amount_minor": 2500, "source": "transfer", "reference": ada["payment"]["reference"].lower()}
         assert (
             await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
         ).is_success
-        await office.refund(ada)
-        assert [name for name, *_ in await office.owed()] == ["Ada"]
+        await refund_client.refund(ada)
+        assert [name for name, *_ in await refund_client.owed()] == ["Ada"]
 
 
 async def test_reference_shared_under_rules_10_does_not_identify_the_payer():
     async with invoicing_platform(rules_version=10) as platform:
-        office, ada, _, bos_page = await transfer_to_bo(platform, invoiced=False)
-        await platform.pause()
+        refund_client, ada, _, bos_page = await transfer_to_bo(platform, invoiced=False)
+        await platform.stop_processing()
         platform._rules_version = 11
-        await platform.decide()
-        await platform.adopted()
+        await platform.start_processing()
+        await platform.wait_for_rules_adoption()
         assert reference_on(await page(platform, bos_page)) == ada["payment"]["reference"]
-        await office.import_transfer(ada, OTHER, 25, "Bo")
-        await office.refund(ada)
-        assert await office.owed() == [("Bo", 2500, OTHER, None)]
+        await refund_client.import_transfer(ada, OTHER, 25, "Bo")
+        await refund_client.refund(ada)
+        assert await refund_client.owed() == [("Bo", 2500, OTHER, None)]
 
 
 @pytest.mark.parametrize("invoiced", [False, True])
 async def test_each_holder_sees_own_and_others_payments_separately(invoiced):
     """Payments by others are shown only if they reduce the reader's debt."""
     async with invoicing_platform() as platform:
-        office, _, adas_page, bos_page = await transfer_to_bo(platform, invoiced=invoiced, paid_minor=1000)
+        refund_client, _, adas_page, bos_page = await transfer_to_bo(
+            platform, invoiced=invoiced, paid_minor=1000
+        )
         bo = {"payment": {"reference": reference_on(await page(platform, bos_page))}}
-        await office.import_transfer(bo, OTHER, 5, "Bo")
+        await refund_client.import_transfer(bo, OTHER, 5, "Bo")
         ada_sums, bo_sums = sums(await page(platform, adas_page)), sums(await page(platform, bos_page))
         assert (bo_sums["Paid"], bo_sums["Paid by others"], bo_sums["To pay"]) == (
             "€5.00",

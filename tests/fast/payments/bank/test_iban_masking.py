@@ -34,19 +34,19 @@ async def create_bank_data(platform):
 
     Return values for path parameters.
     """
-    office = RefundFileClient(platform, await platform.open_event(**TERMS))
-    ada, bo = await office.paid("Ada", PAYING), await office.paid("Bo", PAYING)
-    await office.refund(ada)
+    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+    ada, bo = await refund_client.paid("Ada", PAYING), await refund_client.paid("Bo", PAYING)
+    await refund_client.refund(ada)
     account = {"account_holder": "Somebody", "iban": OTHER}
     await platform.organizer.put(f"/v1/registrations/{ada['id']}/refund-account", json=account)
-    file = await office.make()
-    await office.refund(bo)
+    file = await refund_client.make()
+    await refund_client.refund(bo)
     statement = STATEMENT.format(iban=UNMATCHED, reference=f"Gift from {format_iban(IN_TEXT)}")
     await platform.organizer.post(
-        f"{office.path}/payments", content=statement, headers={"content-type": "text/csv"}
+        f"{refund_client.path}/payments", content=statement, headers={"content-type": "text/csv"}
     )
     people = [ada["id"], bo["id"]]
-    return {"event": [office.event], "ref": people, "registration": people, "file": [file["id"]]}
+    return {"event": [refund_client.event], "ref": people, "registration": people, "file": [file["id"]]}
 
 
 async def paths_with(client, router, values, needles):
@@ -67,9 +67,9 @@ async def paths_with(client, router, values, needles):
 
 
 async def test_no_operation_or_page_shows_a_whole_iban_to_readers():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         values, router = await create_bank_data(platform), platform.service.app.paths
-        reader, viewer = platform.client(await platform.new_key("read")), await browser(Role.VIEWER)
+        reader, viewer = platform.client(await platform.new_key("read")), await sign_in(Role.VIEWER)
         masked = [f"{iban[:4]}…{iban[-4:]}" for iban in IBANS]
         for client, examples in (
             (reader, {"/v1/payment-questions", "/v1/registrations/{ref}/history"}),

@@ -74,14 +74,14 @@ async def test_no_refund_goes_to_an_account_of_the_organizer(own, is_stored):
     async with running_platform() as platform:
         transfer = TERMS["payment"]["transfer"] | {"iban": SECOND}
         await platform.open_event(slug="second", payment={"transfer": transfer})
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await office.paid("Ada", "" if is_stored else own)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada = await refund_client.paid("Ada", "" if is_stored else own)
         if is_stored:
             await store(platform, ada, BankAccount("Ada", own), entered=False)
-        await office.refund(ada)
-        (refund,) = await office.refunds()
+        await refund_client.refund(ada)
+        (refund,) = await refund_client.refunds()
         assert (refund["account"], refund["obstacle"]) == (None, "no_account")
-        assert (await office.make())["type"].endswith("no_refund_by_file")
+        assert (await refund_client.make())["type"].endswith("no_refund_by_file")
 
 
 async def store(platform, registration_view, account, *, entered):
@@ -96,28 +96,28 @@ async def store(platform, registration_view, account, *, entered):
 async def test_the_account_that_pays_a_refund_cannot_receive_it():
     """Buyers sometimes copy the organizer's IBAN from the payment instructions."""
     async with running_platform() as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await office.paid("Ada")
-        await office.refund(ada)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada = await refund_client.paid("Ada")
+        await refund_client.refund(ada)
         response = await platform.organizer.put(
             f"/v1/registrations/{ada['id']}/refund-account", json={"account_holder": "Ada", "iban": OWN_IBAN}
         )
         assert response.status_code == 422
         assert "organizer" in response.text
         await store(platform, ada, BankAccount("Ada", OWN_IBAN), entered=True)
-        assert [refund["obstacle"] for refund in await office.refunds()] == ["own_account"]
-        assert (await office.make())["type"].endswith("no_refund_by_file")
+        assert [refund["obstacle"] for refund in await refund_client.refunds()] == ["own_account"]
+        assert (await refund_client.make())["type"].endswith("no_refund_by_file")
 
 
 async def test_a_file_is_outdated_once_it_would_pay_an_account_from_itself():
     """The event's account can change while a file is open."""
     async with running_platform() as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        await office.refund(await office.paid("Ada", IBAN))
-        file = await office.make()
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        await refund_client.refund(await refund_client.paid("Ada", IBAN))
+        file = await refund_client.make()
         patch = {"payment": {"transfer": TERMS["payment"]["transfer"] | {"iban": IBAN}}}
-        assert (await platform.organizer.patch(office.path, json=patch)).is_success
-        response = await platform.organizer.get(f"{office.path}/refund-files/{file['id']}")
+        assert (await platform.organizer.patch(refund_client.path, json=patch)).is_success
+        response = await platform.organizer.get(f"{refund_client.path}/refund-files/{file['id']}")
         assert response.json()["type"].endswith("refund_file_outdated")
 
 

@@ -19,15 +19,15 @@ async def destinations(platform, registration):
 
 async def test_file_with_an_entered_account_is_outdated_after_an_email_correction():
     """The person's page still shows the file's account, although a later overpayment goes to another."""
-    async with running_console() as (platform, _, browser):
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, member = await office.paid("Ada", IBAN), await browser()
-        path, files = f"/v1/registrations/{ada['id']}", f"{office.path}/refund-files"
-        await office.refund(ada)
+    async with running_console() as (platform, _, sign_in):
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada, member = await refund_client.paid("Ada", IBAN), await sign_in()
+        path, files = f"/v1/registrations/{ada['id']}", f"{refund_client.path}/refund-files"
+        await refund_client.refund(ada)
         link = platform.signer.link(ada["id"], 1)
         await platform.public.put(f"/v1/registrations/{link}/refund-account", json=STRANGER_ACCOUNT)
-        file = await office.make()
-        await office.import_transfer(ada, IBAN, 5)
+        file = await refund_client.make()
+        await refund_client.import_transfer(ada, IBAN, 5)
         assert file["outdated"] == []
         await platform.organizer.patch(path, json={"contact": {"email": "ada@example.com"}})
         assert (await platform.organizer.get(files)).json()["items"][0]["outdated"] == [ada["id"]]
@@ -36,7 +36,7 @@ async def test_file_with_an_entered_account_is_outdated_after_an_email_correctio
         assert (await platform.organizer.get(f"{path}/refund-account")).json()["account"] == STRANGER_ACCOUNT
         assert await destinations(platform, ada) == [(OTHER, 2500, True), (IBAN, 500, False)]
         for page in (f"people/{ada['id']}", "payments/refunds"):
-            text = await member.open(f"/console/events/{office.event}/{page}")
+            text = await member.open(f"/console/events/{refund_client.event}/{page}")
             assert (OTHER in text, "outdated" in text.lower()) == (True, True)
         assert "Download the file" not in text
         await member.send({"action": "sent", "file": file["id"]})
@@ -45,99 +45,121 @@ async def test_file_with_an_entered_account_is_outdated_after_an_email_correctio
 
 async def test_a_refund_to_two_accounts_names_both():
     """The second iteration checks the same after the refund was put into a file."""
-    async with running_console() as (platform, _, browser):
-        office, member = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
-        ada = await order_by_transfer(platform, office.event, "Ada")
-        await office.import_transfer(ada, IBAN, 10)
-        await office.import_transfer(ada, OTHER, 15, "Her Mother")
-        await office.refund(ada)
+    async with running_console() as (platform, _, sign_in):
+        refund_client, member = (
+            RefundFileClient(platform, await platform.open_event(**TERMS)),
+            await sign_in(),
+        )
+        ada = await order_by_transfer(platform, refund_client.event, "Ada")
+        await refund_client.import_transfer(ada, IBAN, 10)
+        await refund_client.import_transfer(ada, OTHER, 15, "Her Mother")
+        await refund_client.refund(ada)
         for _ in range(2):
             assert await destinations(platform, ada) == [(IBAN, 1000, False), (OTHER, 1500, False)]
             page = (await platform.public.get(f"/r/{platform.signer.link(ada['id'], 1)}?lang=en")).text
             assert "DE89 … 3000 (€10), FR14 … 2606 (€15)" in page
-            text = await member.open(f"/console/events/{office.event}/people/{ada['id']}")
+            text = await member.open(f"/console/events/{refund_client.event}/people/{ada['id']}")
             assert (IBAN in text, OTHER in text, "Not the account that paid" in text) == (True, True, False)
-            await office.make()
+            await refund_client.make()
 
 
 @pytest.mark.parametrize("sent_under", [10, 11])
 async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
-    async with running_console(rules_version=sent_under) as (platform, _, browser):
-        office, member = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
-        ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", IBAN)
-        await office.refund(ada, bo)
-        file = await office.make()
-        path = f"{office.path}/refund-files/{file['id']}"
+    async with running_console(rules_version=sent_under) as (platform, _, sign_in):
+        refund_client, member = (
+            RefundFileClient(platform, await platform.open_event(**TERMS)),
+            await sign_in(),
+        )
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", IBAN)
+        await refund_client.refund(ada, bo)
+        file = await refund_client.make()
+        path = f"{refund_client.path}/refund-files/{file['id']}"
         assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 2})).status_code == 404
         await platform.organizer.post(f"{path}/sent")
         if sent_under == 10:
-            await platform.pause()
+            await platform.stop_processing()
             platform._rules_version = 11
-            await platform.decide()
-            await platform.adopted()
-        page = f"/console/events/{office.event}/payments/refunds?file={file['id']}"
+            await platform.start_processing()
+            await platform.wait_for_rules_adoption()
+        page = f"/console/events/{refund_client.event}/payments/refunds?file={file['id']}"
         assert "Returned by the bank" in await member.open(page)
         await member.send({"action": "returned", "file": file["id"], "transfer": "2"})
         assert member.confirmation.startswith("Did the bank return the €25?")
         assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 3})).status_code == 404
-        assert await office.owed() == [("Bo", 2500, None, None)]
+        assert await refund_client.owed() == [("Bo", 2500, None, None)]
         await platform.organizer.put(f"/v1/registrations/{bo['id']}/refund-account", json=STRANGER_ACCOUNT)
-        second = await office.make()
-        assert await office.transfers(second) == [(OTHER, "25.00")]
-        await platform.organizer.post(f"{office.path}/refund-files/{second['id']}/sent")
+        second = await refund_client.make()
+        assert await refund_client.transfers(second) == [(OTHER, "25.00")]
+        await platform.organizer.post(f"{refund_client.path}/refund-files/{second['id']}/sent")
         assert (await platform.organizer.post(f"{path}/returned", json={"transfer": 2})).json()["returned"]
-        assert (await office.due(ada), await office.due(bo)) == (0, 0)
+        assert (await refund_client.due(ada), await refund_client.due(bo)) == (0, 0)
 
 
 async def test_the_erasure_warning_has_refunds_in_transferred_registrations():
     """Such refunds are still owed to the previous holder."""
-    async with running_console() as (platform, _, browser):
-        office, member = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
-        ada = await office.paid("Ada", IBAN)
-        await office.pay(ada, 700)
+    async with running_console() as (platform, _, sign_in):
+        refund_client, member = (
+            RefundFileClient(platform, await platform.open_event(**TERMS)),
+            await sign_in(),
+        )
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.pay(ada, 700)
         body = {"contact": person("Bo")["contact"]}
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
-        again = await order_by_transfer(platform, office.event, "Ada")
-        await member.open(f"/console/events/{office.event}/people/{again['id']}")
+        again = await order_by_transfer(platform, refund_client.event, "Ada")
+        await member.open(f"/console/events/{refund_client.event}/people/{again['id']}")
         await member.send({"action": "erase"})
         assert member.confirmation.startswith("Erase the data of Ada, who is owed €7?")
 
 
 async def test_the_erasure_warning_has_refunds_in_an_unsent_file():
     """The erasure would remove the payer's account from the file."""
-    async with running_console() as (platform, _, browser):
-        office, member = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
-        ada = await office.paid("Ada", IBAN)
-        await office.refund(ada)
-        file = await office.make()
-        await member.open(f"/console/events/{office.event}/people/{ada['id']}")
+    async with running_console() as (platform, _, sign_in):
+        refund_client, member = (
+            RefundFileClient(platform, await platform.open_event(**TERMS)),
+            await sign_in(),
+        )
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.refund(ada)
+        file = await refund_client.make()
+        await member.open(f"/console/events/{refund_client.event}/people/{ada['id']}")
         await member.send({"action": "erase"})
         assert member.confirmation.startswith("Erase the data of Ada, who is owed €25?")
-        await platform.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")
-        due = await platform.organizer.get(f"{office.path}/refunds-due", params={"email": "ada@example.org"})
+        await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")
+        due = await platform.organizer.get(
+            f"{refund_client.path}/refunds-due", params={"email": "ada@example.org"}
+        )
         assert due.json()["items"] == []
 
 
 async def test_saving_an_unchanged_address_changes_nothing():
     """The form of a cancelled registration is prefilled with the address."""
-    async with running_console() as (platform, _, browser):
-        office, member = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
-        ada = await office.paid("Ada", IBAN)
-        await office.refund(ada)
-        await member.open(f"/console/events/{office.event}/people/{ada['id']}")
+    async with running_console() as (platform, _, sign_in):
+        refund_client, member = (
+            RefundFileClient(platform, await platform.open_event(**TERMS)),
+            await sign_in(),
+        )
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.refund(ada)
+        await member.open(f"/console/events/{refund_client.event}/people/{ada['id']}")
         await member.send({"action": "address", "address": "ada@example.org"})
         assert member.page.status_code == 200
 
 
 async def test_only_the_undecided_part_is_called_undecided():
     """An overpayment is owed whatever the organizer decides about the ticket."""
-    async with running_console() as (platform, _, browser):
-        office, member = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
-        ada = await order_by_transfer(platform, office.event, "Ada")
-        await office.pay(ada, 3300)
-        await office.cancel(ada)
-        text = await member.open(f"/console/events/{office.event}/people/{ada['id']}")
+    async with running_console() as (platform, _, sign_in):
+        refund_client, member = (
+            RefundFileClient(platform, await platform.open_event(**TERMS)),
+            await sign_in(),
+        )
+        ada = await order_by_transfer(platform, refund_client.event, "Ada")
+        await refund_client.pay(ada, 3300)
+        await refund_client.cancel(ada)
+        text = await member.open(f"/console/events/{refund_client.event}/people/{ada['id']}")
         assert "Refund €25, or keep it?" in text
         assert re.search(r'Undecided\s*</div>\s*<span class="number">€25.00', text)
         assert re.search(r'To refund\s*</div>\s*<span class="number">€8.00', text)
-        assert "€25 undecided" in await member.open(f"/console/events/{office.event}/people?status=cancelled")
+        assert "€25 undecided" in await member.open(
+            f"/console/events/{refund_client.event}/people?status=cancelled"
+        )

@@ -103,49 +103,51 @@ def test_is_sepa_rejects_bad_check_digits_and_non_sepa_countries(iban, fits):
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_each_refund_is_sent_once_to_the_paying_or_entered_account(schema, rules_version):
     async with running_platform(rules_version=rules_version) as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo")
-        await office.refund(ada, bo)
-        assert await office.owed() == [("Ada", 2500, IBAN, None), ("Bo", 2500, None, None)]
-        first = await office.make()
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo")
+        await refund_client.refund(ada, bo)
+        assert await refund_client.owed() == [("Ada", 2500, IBAN, None), ("Bo", 2500, None, None)]
+        first = await refund_client.make()
         assert (first["people"], first["amount_minor"], first["state"]) == (1, 2500, "open")
         account = {"account_holder": "Bo", "iban": "fr14 2004 1010 0505 0001 3M02 606"}
         path = f"/v1/registrations/{bo['id']}/refund-account"
         assert (await platform.organizer.put(path, json=account)).status_code == 204
         assert (await platform.organizer.get(path)).json()["account"]["iban"] == "FR1420041010050500013M02606"
         assert (await platform.public.get(path)).status_code == 401
-        second = await office.make()
+        second = await refund_client.make()
         assert second["people"] == 1
-        assert (await office.make())["type"].endswith("no_refund_by_file")
-        assert [refund[3] for refund in await office.owed()] == [first["id"], second["id"]]
+        assert (await refund_client.make())["type"].endswith("no_refund_by_file")
+        assert [refund[3] for refund in await refund_client.owed()] == [first["id"], second["id"]]
 
-        content = (await platform.organizer.get(f"{office.path}/refund-files/{first['id']}")).content
+        content = (await platform.organizer.get(f"{refund_client.path}/refund-files/{first['id']}")).content
         schema.validate(content.decode())
         assert transfers_in(content) == [
             ("Ada Lowe", IBAN, "25.00", f"{ada['payment']['reference']} Party"),
         ]
-        sent_path = f"{office.path}/refund-files/{first['id']}/sent"
+        sent_path = f"{refund_client.path}/refund-files/{first['id']}/sent"
         responses = await asyncio.gather(*(platform.organizer.post(sent_path) for _ in range(3)))
         assert any(response.is_success for response in responses)
         assert (await platform.organizer.post(sent_path)).json()["state"] == "sent"
-        assert (await office.due(ada), await office.due(bo)) == (0, -2500)
-        assert (await platform.organizer.get(f"{office.path}/refund-files/{first['id']}")).status_code == 409
+        assert (await refund_client.due(ada), await refund_client.due(bo)) == (0, -2500)
         assert (
-            await platform.organizer.delete(f"{office.path}/refund-files/{first['id']}")
+            await platform.organizer.get(f"{refund_client.path}/refund-files/{first['id']}")
         ).status_code == 409
-        assert [refund[0] for refund in await office.owed()] == ["Bo"]
+        assert (
+            await platform.organizer.delete(f"{refund_client.path}/refund-files/{first['id']}")
+        ).status_code == 409
+        assert [refund[0] for refund in await refund_client.owed()] == ["Bo"]
 
 
 async def test_refunds_of_a_discarded_file_go_into_the_next_file():
     async with running_platform() as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await office.paid("Ada", IBAN)
-        await office.refund(ada)
-        file = await office.make()
-        path = f"{office.path}/refund-files/{file['id']}"
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.refund(ada)
+        file = await refund_client.make()
+        path = f"{refund_client.path}/refund-files/{file['id']}"
         assert [(await platform.organizer.delete(path)).status_code for _ in range(2)] == [204, 204]
         assert (await platform.organizer.post(f"{path}/sent")).status_code == 409
-        assert (await office.make())["people"] == 1
+        assert (await refund_client.make())["people"] == 1
 
 
 async def test_manual_refund_makes_a_rules_10_file_outdated():
@@ -154,34 +156,34 @@ async def test_manual_refund_makes_a_rules_10_file_outdated():
     If the file is sent anyway, the response lists who was refunded twice.
     """
     async with running_platform(rules_version=10) as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", OTHER)
-        await office.refund(ada, bo)
-        path = f"{office.path}/refund-files/{(await office.make())['id']}"
-        await office.pay(ada, -2500)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", OTHER)
+        await refund_client.refund(ada, bo)
+        path = f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
+        await refund_client.pay(ada, -2500)
         refused = await platform.organizer.get(path)
         assert refused.json()["type"].endswith("refund_file_outdated")
         sent = (await platform.organizer.post(f"{path}/sent")).json()
         assert sent["refused"] == [ada["id"]]
-        assert (await office.due(ada), await office.due(bo)) == (0, 0)
+        assert (await refund_client.due(ada), await refund_client.due(bo)) == (0, 0)
 
 
 async def test_erasure_removes_the_refund_account():
     async with running_platform() as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await office.paid("Ada", IBAN)
-        await office.refund(ada)
-        await platform.organizer.post(f"{office.path}/erasures", json={"email": "ada@example.org"})
-        assert await office.owed() == [(None, 2500, None, None)]
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.refund(ada)
+        await platform.organizer.post(f"{refund_client.path}/erasures", json={"email": "ada@example.org"})
+        assert await refund_client.owed() == [(None, 2500, None, None)]
 
 
 async def test_account_entered_on_the_order_page_is_validated_and_masked():
     async with running_platform() as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await office.paid("Ada")
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada = await refund_client.paid("Ada")
         link = platform.service.base.signer.link(ada["id"], 1)
         assert 'name="iban"' not in (await platform.public.get(f"/r/{link}")).text
-        await office.cancel(ada)
+        await refund_client.cancel(ada)
         text = (await platform.public.get(f"/r/{link}")).text
         assert "Refund of €25 not decided yet" in text
         assert "Which account should a refund by bank transfer go to?" in text
@@ -193,16 +195,16 @@ async def test_account_entered_on_the_order_page_is_validated_and_masked():
         assert response.status_code == 303
         text = (await platform.public.get(response.headers["location"])).text
         assert "Account saved." in text and "DE89 … 3000" in text and IBAN not in text
-        await office.waive_fee(ada)
-        assert (await office.make())["people"] == 1
+        await refund_client.waive_fee(ada)
+        assert (await refund_client.make())["people"] == 1
 
 
 async def test_account_cannot_change_while_its_refund_is_in_a_file():
     async with running_platform() as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await office.paid("Ada", IBAN)
-        await office.refund(ada)
-        file = await office.make()
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.refund(ada)
+        file = await refund_client.make()
         link = platform.service.base.signer.link(ada["id"], 1)
         page = (await platform.public.get(f"/r/{link}")).text
         assert "DE89 … 3000" in page and "can’t be changed" in page and 'name="iban"' not in page
@@ -212,21 +214,23 @@ async def test_account_cannot_change_while_its_refund_is_in_a_file():
         path = f"/v1/registrations/{ada['id']}/refund-account"
         assert (await platform.organizer.put(path, json=typed)).json()["type"].endswith("refund_in_file")
         stored = await platform.ledger.registration(ada["id"])
-        entered = EnteredAccount(BankAccount("Ada", OTHER), "ada@example.org", (), False, False)
+        entered = EnteredAccount(
+            BankAccount("Ada", OTHER), "ada@example.org", (), by_organizer=False, in_registrations=False
+        )
         accounts = platform.service.base.stores.refund_accounts
         await accounts.save_entered("acme", order_of(stored), stored.box.key_id, entered, 1)  # a racing write
         assert (await platform.organizer.get(path)).json()["account"]["iban"] == IBAN
-        assert (await office.owed())[0][2] == IBAN
-        await platform.organizer.delete(f"{office.path}/refund-files/{file['id']}")
+        assert (await refund_client.owed())[0][2] == IBAN
+        await platform.organizer.delete(f"{refund_client.path}/refund-files/{file['id']}")
         assert (await platform.public.post(f"/r/{link}/refund-account", data=typed)).status_code == 303
-        assert (await office.owed())[0][2] == OTHER
+        assert (await refund_client.owed())[0][2] == OTHER
 
 
 async def test_order_page_explains_the_refund_at_each_stage():
     async with running_platform() as platform:
         full_refund = {"returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}
-        office = RefundFileClient(platform, await platform.open_event(**TERMS, **full_refund))
-        ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo")
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, **full_refund))
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo")
         pages = [
             f"/r/{platform.service.base.signer.link(registration['id'], 1)}?lang=en"
             for registration in (ada, bo)
@@ -240,10 +244,10 @@ async def test_order_page_explains_the_refund_at_each_stage():
         ]
         assert "It goes to DE89 … 3000." in known
         assert "We’ll ask for your account next." in unknown
-        await office.cancel(ada)
+        await refund_client.cancel(ada)
         assert "You get €25 back By bank transfer to DE89" in words_on(await read(pages[0]))
-        file = await office.make()
-        await platform.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")
+        file = await refund_client.make()
+        await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")
         text = await read(pages[0])
         assert "€25 was refunded to your bank account on" in text
         assert "You get back" not in sums(text)
@@ -251,13 +255,15 @@ async def test_order_page_explains_the_refund_at_each_stage():
 
 async def test_a_refund_outside_the_eea_needs_the_organizers_address(schema):
     async with running_platform() as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        await office.refund(await office.paid("Ada", "CH9300762011623852957"), await office.paid("Bob", IBAN))
-        assert [refund["obstacle"] for refund in await office.refunds()] == ["no_address", None]
-        assert await office.transfers(await office.make()) == [(IBAN, "25.00")]
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        await refund_client.refund(
+            await refund_client.paid("Ada", "CH9300762011623852957"), await refund_client.paid("Bob", IBAN)
+        )
+        assert [refund["obstacle"] for refund in await refund_client.refunds()] == ["no_address", None]
+        assert await refund_client.transfers(await refund_client.make()) == [(IBAN, "25.00")]
         assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).is_success
-        file = await office.make()
-        content = (await platform.organizer.get(f"{office.path}/refund-files/{file['id']}")).text
+        file = await refund_client.make()
+        content = (await platform.organizer.get(f"{refund_client.path}/refund-files/{file['id']}")).text
         schema.validate(content)
         address = ElementTree.fromstring(content).find(".//Dbtr/PstlAdr", NAMESPACES)
         assert [(part.tag.partition("}")[2], part.text) for part in address] == [
@@ -269,14 +275,16 @@ async def test_a_refund_outside_the_eea_needs_the_organizers_address(schema):
 async def test_every_refund_in_a_file_has_a_name():
     """If the bank statement has no name, the buyer's is used. An entered name must contain letters."""
     async with running_platform() as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await order_by_transfer(platform, office.event, "Ada")
-        await office.import_transfer(ada, IBAN, 25, payer="")
-        await office.refund(ada)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada = await order_by_transfer(platform, refund_client.event, "Ada")
+        await refund_client.import_transfer(ada, IBAN, 25, payer="")
+        await refund_client.refund(ada)
         path = f"/v1/registrations/{ada['id']}/refund-account"
         response = await platform.organizer.put(path, json={"account_holder": "😀", "iban": OTHER})
         assert response.status_code == 422
         content = (
-            await platform.organizer.get(f"{office.path}/refund-files/{(await office.make())['id']}")
+            await platform.organizer.get(
+                f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
+            )
         ).text
-        assert transfers_in(content)[0][:2] == ((await office.refunds())[0]["name"], IBAN)
+        assert transfers_in(content)[0][:2] == ((await refund_client.refunds())[0]["name"], IBAN)

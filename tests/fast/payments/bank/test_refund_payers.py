@@ -50,38 +50,40 @@ async def refund_balances(platform, registration):
 
 
 async def adopt_journal(platform):
-    await platform.pause()
+    await platform.stop_processing()
     platform._rules_version = 11
-    await platform.decide()
-    await platform.adopted()
+    await platform.start_processing()
+    await platform.wait_for_rules_adoption()
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_refund_is_listed_only_after_the_fee_is_decided(rules_version):
     async with running_platform(rules_version=rules_version) as platform:
-        office = await open_office(platform)
-        ada = await office.paid("Ada", IBAN)
-        await office.cancel(ada)
-        assert await office.owed() == []
-        assert (await office.make())["type"].endswith("no_refund_by_file")
-        await office.waive_fee(ada)
-        assert await office.owed() == [("Ada", 2500, IBAN, None)]
+        refund_client = await open_office(platform)
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.cancel(ada)
+        assert await refund_client.owed() == []
+        assert (await refund_client.make())["type"].endswith("no_refund_by_file")
+        await refund_client.waive_fee(ada)
+        assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
 
 
 async def test_file_reserves_its_money_until_it_is_sent_or_discarded():
     async with running_platform() as platform:
-        office = await open_office(platform)
-        ada = await office.paid("Ada", IBAN)
-        await office.refund(ada)
-        file = await office.make()
+        refund_client = await open_office(platform)
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.refund(ada)
+        file = await refund_client.make()
         assert await refund_balances(platform, ada) == (0, 0, 2500, 0)
         by_hand = await platform.organizer.post(
             f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": -2500}
         )
         assert by_hand.json()["type"].endswith("refund_in_progress")
-        await platform.organizer.delete(f"{office.path}/refund-files/{file['id']}")
+        await platform.organizer.delete(f"{refund_client.path}/refund-files/{file['id']}")
         assert await refund_balances(platform, ada) == (0, 2500, 0, 0)
-        await platform.organizer.post(f"{office.path}/refund-files/{(await office.make())['id']}/sent")
+        await platform.organizer.post(
+            f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}/sent"
+        )
         assert await refund_balances(platform, ada) == (0, 0, 0, 2500)
 
 
@@ -96,12 +98,12 @@ async def test_file_reserves_its_money_until_it_is_sent_or_discarded():
 )
 async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step, expected, states, appended):
     async with running_platform() as platform:
-        office, gateway = await open_office(platform), platform.service.base.submitter.gateway
-        ada = await office.paid("Ada", IBAN)
-        await office.refund(ada)
-        files = path = f"{office.path}/refund-files"
+        refund_client, gateway = await open_office(platform), platform.service.base.submitter.gateway
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.refund(ada)
+        files = path = f"{refund_client.path}/refund-files"
         if step != "make":
-            path += f"/{(await office.make())['id']}" + "/sent" * (step == "sent")
+            path += f"/{(await refund_client.make())['id']}" + "/sent" * (step == "sent")
         append = gateway.append_and_wait
 
         async def interrupted(envelope, *arguments):
@@ -122,17 +124,20 @@ async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step,
 
 async def test_new_file_omits_money_refunded_concurrently(monkeypatch):
     async with running_platform() as platform:
-        office, records = await open_office(platform), platform.service.base.stores.refund_files.records
-        ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", OTHER)
-        await office.refund(ada, bo)
+        refund_client, records = (
+            await open_office(platform),
+            platform.service.base.stores.refund_files.records,
+        )
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", OTHER)
+        await refund_client.refund(ada, bo)
         add = records.add
 
         async def add_late(record):
-            await office.pay(ada, -2500)
+            await refund_client.pay(ada, -2500)
             return await add(record)
 
         monkeypatch.setattr(records, "add", add_late)
-        assert await office.transfers(await office.make()) == [(OTHER, "25.00")]
+        assert await refund_client.transfers(await refund_client.make()) == [(OTHER, "25.00")]
 
 
 @pytest.mark.parametrize("is_sent", [True, False])
@@ -141,21 +146,21 @@ async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
     discarded.
     """
     async with running_platform(rules_version=10) as platform:
-        office, stores = await open_office(platform), platform.service.base.stores
-        ada = await office.paid("Ada", IBAN)
-        await office.cancel(ada)
+        refund_client, stores = await open_office(platform), platform.service.base.stores
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.cancel(ada)
         old = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-file", dict)
         accounts = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-account", dict)
         account = (await accounts.get("acme", ada["id"])).value
         entry = {"registration": ada["id"], "amount_minor": 2500, "money": "", "account": account}
-        await old.add(old.new("acme", "refund-1", {"entries": [entry]}, 1, event=office.event))
-        assert await office.owed() == [("Ada", 2500, IBAN, "refund-1")]
+        await old.add(old.new("acme", "refund-1", {"entries": [entry]}, 1, event=refund_client.event))
+        assert await refund_client.owed() == [("Ada", 2500, IBAN, "refund-1")]
         await adopt_journal(platform)
         await platform.service.features.bank_refunds.files.schedule_old_files()
         await platform.service.features.bank_refunds.files.work.run_round()
         assert await refund_balances(platform, ada) == (0, 0, 2500, 0)
-        assert await office.transfers({"id": "refund-1"}) == [(IBAN, "25.00")]
-        path = f"{office.path}/refund-files/refund-1"
+        assert await refund_client.transfers({"id": "refund-1"}) == [(IBAN, "25.00")]
+        path = f"{refund_client.path}/refund-files/refund-1"
         await (platform.organizer.post(f"{path}/sent") if is_sent else platform.organizer.delete(path))
         assert await refund_balances(platform, ada) == ((0, 0, 0, 2500) if is_sent else (2500, 0, 0, 0))
         assert not (await stores.refund_files.records.get("acme", "refund-1")).value.entries[0].refused
@@ -163,9 +168,9 @@ async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
 
 async def test_release_0_7_reads_the_account_that_was_entered_under_rules_10():
     async with running_platform(rules_version=10) as platform:
-        office = await open_office(platform)
-        ada = await office.paid("Ada", IBAN)
-        await office.refund(ada)
+        refund_client = await open_office(platform)
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.refund(ada)
         await enter_account(platform, await link_of(platform, ada), OTHER)
         accounts = RecordStore(platform.documents, platform.signer, platform.entropy, "refund-account", dict)
         stored = (await accounts.get("acme", ada["id"])).value
@@ -173,10 +178,10 @@ async def test_release_0_7_reads_the_account_that_was_entered_under_rules_10():
             (await platform.vault.keys([stored["key"]]))[stored["key"]],
             msgspec.convert(stored["content"], bytes),
         )
-        assert OTHER.encode() in decrypt_secret(content, key, office.event, ada["id"])
+        assert OTHER.encode() in decrypt_secret(content, key, refund_client.event, ada["id"])
         assert (stored["holder"], stored["entered"]) == (1, True)
         await adopt_journal(platform)
-        (refund,) = await office.refunds()
+        (refund,) = await refund_client.refunds()
         assert (refund["account"]["iban"], refund["paid_from"][0]["iban"]) == (OTHER, IBAN)
 
 
@@ -184,18 +189,18 @@ async def test_release_0_7_reads_the_account_that_was_entered_under_rules_10():
 async def test_two_accounts_get_their_own_money(rules_version, sizes):
     """Rules 10 have one entry for a registration, so they need two files."""
     async with running_platform(rules_version=rules_version) as platform:
-        office = await open_office(platform)
-        ada = await order_by_transfer(platform, office.event, "Ada")
-        await office.import_transfer(ada, IBAN, 10)
-        await office.import_transfer(ada, OTHER, 15, "Her Mother")
-        await office.refund(ada)
-        assert await office.owed() == [("Ada", 1000, IBAN, None), ("Ada", 1500, OTHER, None)]
+        refund_client = await open_office(platform)
+        ada = await order_by_transfer(platform, refund_client.event, "Ada")
+        await refund_client.import_transfer(ada, IBAN, 10)
+        await refund_client.import_transfer(ada, OTHER, 15, "Her Mother")
+        await refund_client.refund(ada)
+        assert await refund_client.owed() == [("Ada", 1000, IBAN, None), ("Ada", 1500, OTHER, None)]
         files = []
-        while await office.owed():
-            file = await office.make()
-            files.append(await office.transfers(file))
+        while await refund_client.owed():
+            file = await refund_client.make()
+            files.append(await refund_client.transfers(file))
             assert not (
-                await platform.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")
+                await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")
             ).json()["refused"]
         assert [len(transfers) for transfers in files] == sizes
         assert [transfer for transfers in files for transfer in transfers] == [
@@ -207,17 +212,17 @@ async def test_two_accounts_get_their_own_money(rules_version, sizes):
 async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
     """The new holder's account is only for their own money. The payer can enter another one."""
     async with running_platform() as platform:
-        office = await open_office(platform)
-        ada = await order_by_transfer(platform, office.event, "Ada", 2)
-        await office.import_transfer(ada, IBAN, 50)
+        refund_client = await open_office(platform)
+        ada = await order_by_transfer(platform, refund_client.event, "Ada", 2)
+        await refund_client.import_transfer(ada, IBAN, 50)
         path = f"/v1/registrations/{ada['id']}"
         await platform.organizer.post(f"{path}/cancel", json={"seat": ada["seats"][1]["number"]})
-        await office.waive_fee(ada)
+        await refund_client.waive_fee(ada)
         await platform.organizer.post(f"{path}/transfer", json={"contact": person("Bo")["contact"]})
         bo = await link_of(platform, ada)
         assert (await enter_account(platform, bo, OTHER)).status_code == 204
-        (refund,) = await office.refunds()
-        assert (await office.owed(), refund["previous_holder"]) == ([("Ada", 2500, IBAN, None)], True)
+        (refund,) = await refund_client.refunds()
+        assert (await refund_client.owed(), refund["previous_holder"]) == ([("Ada", 2500, IBAN, None)], True)
         assert "DE89 … 3000" not in (await platform.public.get(f"/r/{bo}")).text
         body = {"account_holder": "Bo", "iban": OTHER}
         for_ada = await platform.public.put(
@@ -227,8 +232,8 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
         assert (
             await enter_account(platform, platform.signer.order_link(ada["id"], 1), THIRD)
         ).status_code == 204
-        await office.refund(ada)
-        assert await office.transfers(await office.make()) == [(THIRD, "50.00")]
+        await refund_client.refund(ada)
+        assert await refund_client.transfers(await refund_client.make()) == [(THIRD, "50.00")]
 
 
 @pytest.mark.parametrize(
@@ -243,50 +248,52 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
 async def test_a_transfer_that_is_not_due_is_refunded_to_its_sender(iban, account_holder, payer):
     """Without a reference, the account or name identifies the sender. The fallback is the previous payer."""
     async with running_platform() as platform:
-        office = await open_office(platform)
-        ada = await office.paid("Ada", IBAN)
+        refund_client = await open_office(platform)
+        ada = await refund_client.paid("Ada", IBAN)
         body = {"contact": person("Bo")["contact"]}
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
         bo = await link_of(platform, ada)
         await enter_account(platform, bo, OTHER)
-        await office.import_transfer(ada | {"payment": {"reference": "tickets"}}, iban, 10, account_holder)
-        assert await office.owed() == [(payer, 1000, iban, None)]
+        await refund_client.import_transfer(
+            ada | {"payment": {"reference": "tickets"}}, iban, 10, account_holder
+        )
+        assert await refund_client.owed() == [(payer, 1000, iban, None)]
         assert (f"… {iban[-4:]}" in (await platform.public.get(f"/r/{bo}")).text) == (payer == "Bo")
 
 
 @pytest.mark.parametrize("new_holder", ["Bo", "Ada Bo"])
 async def test_payment_with_the_buyers_reference_after_a_ticket_transfer_is_the_buyers(new_holder):
     async with running_platform() as platform:
-        office = await open_office(platform)
-        ada = await order_by_transfer(platform, office.event, "Ada")
+        refund_client = await open_office(platform)
+        ada = await order_by_transfer(platform, refund_client.event, "Ada")
         contact = person("Bo")["contact"] | {"name": new_holder}
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json={"contact": contact})
-        await office.import_transfer(ada, IBAN, 25, "Ada Bo")
-        await office.refund(ada)
+        await refund_client.import_transfer(ada, IBAN, 25, "Ada Bo")
+        await refund_client.refund(ada)
         await enter_account(platform, await link_of(platform, ada), OTHER)
-        assert await office.owed() == [("Ada", 2500, IBAN, None)]
+        assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
 
 
 async def test_refund_to_a_different_account_is_flagged_until_erasure():
-    async with running_console() as (platform, _, browser):
-        office = await open_office(platform)
-        ada = await office.paid("Ada", IBAN)
-        await office.refund(ada)
-        member, history = await browser(), f"/v1/registrations/{ada['id']}/history"
-        page = f"/console/events/{office.event}/payments/refunds"
+    async with running_console() as (platform, _, sign_in):
+        refund_client = await open_office(platform)
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.refund(ada)
+        member, history = await sign_in(), f"/v1/registrations/{ada['id']}/history"
+        page = f"/console/events/{refund_client.event}/payments/refunds"
         await enter_account(platform, await link_of(platform, ada), IBAN)
         assert "Not the account that paid" not in await member.open(page)
         await enter_account(platform, await link_of(platform, ada), OTHER)
-        (refund,) = await office.refunds()
+        (refund,) = await refund_client.refunds()
         assert refund["paid_from"] == [{"account_holder": "Ada Löwe", "iban": IBAN}]
-        for path in (page, f"/console/events/{office.event}/people/{ada['id']}"):
+        for path in (page, f"/console/events/{refund_client.event}/people/{ada['id']}"):
             text = await member.open(path)
             assert ("Not the account that paid" in text, IBAN in text, OTHER in text) == (True, True, True)
         entries = (await platform.organizer.get(history)).json()["items"]
         assert [(entry["by"], entry["iban"], entry["paid_from"]) for entry in entries if "iban" in entry] == [
             ("registrant", OTHER, [IBAN])
         ]
-        await platform.organizer.post(f"{office.path}/erasures", json={"email": "ada@example.org"})
+        await platform.organizer.post(f"{refund_client.path}/erasures", json={"email": "ada@example.org"})
         accounts = platform.service.base.stores.refund_accounts
         assert await accounts.entered("acme", [refund["order"]]) == {}
         assert IBAN not in (await platform.organizer.get(history)).text
@@ -294,17 +301,17 @@ async def test_refund_to_a_different_account_is_flagged_until_erasure():
 
 async def file_refund_for_cancelled_date(platform):
     _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
-    office = RefundFileClient(platform, events[0])
-    ada = await office.paid("Ada", IBAN)
-    await platform.organizer.post(f"{office.path}/cancel")
-    await office.waive_fee(ada)
-    return office, ada, await office.make(), events[1]
+    refund_client = RefundFileClient(platform, events[0])
+    ada = await refund_client.paid("Ada", IBAN)
+    await platform.organizer.post(f"{refund_client.path}/cancel")
+    await refund_client.waive_fee(ada)
+    return refund_client, ada, await refund_client.make(), events[1]
 
 
 @pytest.mark.parametrize("made_under", [10, 11])
 async def test_money_in_a_refund_file_cannot_pay_for_a_rebooking(made_under):
     async with running_platform(rules_version=made_under) as platform:
-        office, ada, file, other_date = await file_refund_for_cancelled_date(platform)
+        refund_client, ada, file, other_date = await file_refund_for_cancelled_date(platform)
         if made_under == 10:
             refused = await submit_date_change(platform, await link_of(platform, ada), other_date)
             assert (refused.status_code, "in a bank file" in refused.text) == (409, True)
@@ -314,23 +321,25 @@ async def test_money_in_a_refund_file_cannot_pay_for_a_rebooking(made_under):
         ).status_code == 303
         (new,) = (await platform.organizer.get(f"/v1/events/{other_date}/registrations")).json()["items"]
         assert await RefundFileClient(platform, other_date).due(new) == 2500
-        assert not (await platform.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")).json()[
-            "refused"
-        ]
+        assert not (
+            await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")
+        ).json()["refused"]
         assert await refund_balances(platform, ada) == (0, 0, 0, 2500)
 
 
 async def test_paying_and_entered_accounts_follow_a_rebooking():
     async with running_platform() as platform:
         _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
-        ada, office = (
+        ada, refund_client = (
             await RefundFileClient(platform, events[0]).paid("Ada", IBAN),
             RefundFileClient(platform, events[1]),
         )
         await enter_account(platform, await link_of(platform, ada), OTHER)
         await submit_date_change(platform, await link_of(platform, ada), events[1])
-        await office.refund(*(await platform.organizer.get(f"{office.path}/registrations")).json()["items"])
-        (refund,) = await office.refunds()
+        await refund_client.refund(
+            *(await platform.organizer.get(f"{refund_client.path}/registrations")).json()["items"]
+        )
+        (refund,) = await refund_client.refunds()
         assert (refund["account"]["iban"], refund["paid_from"][0]["iban"]) == (OTHER, IBAN)
 
 
@@ -340,30 +349,30 @@ async def test_two_registrations_on_one_date_are_listed_once():
         _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
         dates = (await book(platform, booking(events[:2], payment="at_door"))).json()["dates"]
         first, second = ({"id": platform.signer.read_link(date["link"]).registration} for date in dates)
-        office = RefundFileClient(platform, events[1])
+        refund_client = RefundFileClient(platform, events[1])
         for registration in (first, second):
             payment = {"amount_minor": 2500, "source": "transfer"}
             await platform.organizer.post(f"/v1/registrations/{registration['id']}/payments", json=payment)
-        await office.refund(second)
+        await refund_client.refund(second)
         assert (await submit_date_change(platform, dates[0]["link"], events[1])).status_code == 303
-        registrations = (await platform.organizer.get(f"{office.path}/registrations")).json()["items"]
-        await office.refund(*(other for other in registrations if other["id"] != second["id"]))
-        assert await office.owed() == [("Ada", 5000, None, None)]
-        path = f"{office.path}/transfer-refunds"
+        registrations = (await platform.organizer.get(f"{refund_client.path}/registrations")).json()["items"]
+        await refund_client.refund(*(other for other in registrations if other["id"] != second["id"]))
+        assert await refund_client.owed() == [("Ada", 5000, None, None)]
+        path = f"{refund_client.path}/transfer-refunds"
         cursor = (await platform.organizer.get(path, params={"limit": 1})).json()["next_cursor"]
         assert (await platform.organizer.get(path, params={"cursor": cursor})).json()["items"] == []
 
 
 async def test_rules_10_file_is_outdated_only_for_money_refunded_otherwise():
     async with running_platform(rules_version=10) as platform:
-        office = await open_office(platform)
-        ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", OTHER)
-        await office.refund(ada, bo)
-        await office.make()
-        await office.pay(bo, -2500)
+        refund_client = await open_office(platform)
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", OTHER)
+        await refund_client.refund(ada, bo)
+        await refund_client.make()
+        await refund_client.pay(bo, -2500)
         await adopt_journal(platform)
         for _ in range(2):
-            (file,) = (await platform.organizer.get(f"{office.path}/refund-files")).json()["items"]
+            (file,) = (await platform.organizer.get(f"{refund_client.path}/refund-files")).json()["items"]
             assert file["outdated"] == [bo["id"]]
             await platform.service.features.bank_refunds.files.schedule_old_files()
             await platform.service.features.bank_refunds.files.work.run_round()
@@ -373,9 +382,9 @@ async def test_rules_10_file_is_outdated_only_for_money_refunded_otherwise():
 @pytest.mark.parametrize("paid_from", [IBAN, ""])
 async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(paid_from, entered_under):
     """If the paying account is unknown, the holder's account is used and flagged."""
-    async with running_console(rules_version=10) as (platform, _, browser):
-        office = await open_office(platform)
-        ada = await office.paid("Ada", paid_from)
+    async with running_console(rules_version=10) as (platform, _, sign_in):
+        refund_client = await open_office(platform)
+        ada = await refund_client.paid("Ada", paid_from)
         path = f"/v1/registrations/{ada['id']}"
         for document in await platform.documents.documents(Selection("acme", "paying-account"), 10):
             await platform.documents.remove("acme", document.kind, document.id)
@@ -383,32 +392,34 @@ async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(pai
         if entered_under == 10:
             await enter_account(platform, await link_of(platform, ada), OTHER)
         await adopt_journal(platform)
-        await office.refund(ada)
+        await refund_client.refund(ada)
         bo = await link_of(platform, ada)
         if entered_under == 11:
             await enter_account(platform, bo, OTHER)
-        (refund,) = await office.refunds()
+        (refund,) = await refund_client.refunds()
         assert (refund["unknown_payer"], refund["other_account"]) == (True, not paid_from)
-        text = await (await browser()).open(f"/console/events/{office.event}/payments/refunds")
+        text = await (await sign_in()).open(f"/console/events/{refund_client.event}/payments/refunds")
         assert "Paid by a previous ticket holder" in text
         assert ("Not the account that paid" in text) == (not paid_from)
-        text = await (await browser()).open(f"/console/events/{office.event}/people/{ada['id']}")
+        text = await (await sign_in()).open(f"/console/events/{refund_client.event}/people/{ada['id']}")
         assert ("Not the account that paid" in text) == (not paid_from)
         text = (await platform.public.get(f"/r/{bo}")).text
         assert ("… 3000" in text, "is refunded to them" in text) == (False, bool(paid_from))
-        assert await office.transfers(await office.make()) == [(paid_from or OTHER, "25.00")]
+        assert await refund_client.transfers(await refund_client.make()) == [(paid_from or OTHER, "25.00")]
 
 
 async def test_the_refund_of_a_transferred_ticket_has_its_payers_reference():
     """The payer has never seen the new holder's reference."""
     async with running_platform() as platform:
-        office = await open_office(platform)
-        ada = await office.paid("Ada", IBAN)
+        refund_client = await open_office(platform)
+        ada = await refund_client.paid("Ada", IBAN)
         seat = ada["seats"][0]["number"]
         body = {"contact": person("Bo")["contact"], "seat": seat}
         await platform.organizer.post(f"/v1/registrations/{ada['id']}/transfer", json=body)
-        await office.refund({"id": received_id(ada["id"], seat)})
-        file = await platform.organizer.get(f"{office.path}/refund-files/{(await office.make())['id']}")
+        await refund_client.refund({"id": received_id(ada["id"], seat)})
+        file = await platform.organizer.get(
+            f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
+        )
         assert f"<Ustrd>{ada['payment']['reference']} " in file.text
 
 

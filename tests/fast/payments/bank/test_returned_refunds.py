@@ -13,17 +13,17 @@ from tests.support.platform import running_platform
 from tests.support.site.passing_on import transfer_harness
 
 
-async def send_file(office):
-    path = f"{office.path}/refund-files/{(await office.make())['id']}"
-    assert (await office.platform.organizer.post(f"{path}/sent")).is_success
+async def send_file(harness):
+    path = f"{harness.path}/refund-files/{(await harness.make())['id']}"
+    assert (await harness.platform.organizer.post(f"{path}/sent")).is_success
     return path
 
 
 async def send_refund(platform):
-    office = RefundFileClient(platform, await platform.open_event(**TERMS))
-    ada = await office.paid("Ada", IBAN)
-    await office.refund(ada)
-    return office, ada, await send_file(office)
+    harness = RefundFileClient(platform, await platform.open_event(**TERMS))
+    ada = await harness.paid("Ada", IBAN)
+    await harness.refund(ada)
+    return harness, ada, await send_file(harness)
 
 
 async def mark_returned(platform, file):
@@ -43,9 +43,9 @@ def credit(registration=None, iban=IBAN, day="2031-02-03"):
 @pytest.mark.parametrize(("marked", "has_reference"), [("before", True), ("after", False), ("never", True)])
 async def test_a_returned_refund_is_owed_once(marked, has_reference):
     """The organizer may also mark the refund as returned, before or after the import."""
-    async with running_console() as (platform, _, browser):
-        office, ada, file = await send_refund(platform)
-        treasurer, member = StatementImporter(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        harness, ada, file = await send_refund(platform)
+        treasurer, member = StatementImporter(platform), await sign_in()
         row = credit(ada, "") if has_reference else credit()
         if marked == "before":
             await mark_returned(platform, file)
@@ -56,7 +56,7 @@ async def test_a_returned_refund_is_owed_once(marked, has_reference):
         await member.send({"action": "record", "payment": question["id"]})
         if marked == "after":
             await mark_returned(platform, file)
-        assert await office.owed() == [("Ada", 2500, None, None)]
+        assert await harness.owed() == [("Ada", 2500, None, None)]
         assert (await platform.organizer.get(f"{file}/transfers")).json()["items"][0]["returned"]
         assert (await treasurer.results(row), await treasurer.questions()) == (["known"], [])
 
@@ -64,55 +64,55 @@ async def test_a_returned_refund_is_owed_once(marked, has_reference):
 async def test_each_credit_returns_its_own_refund():
     """The first credit arrives after the refund was sent again."""
     async with running_platform() as platform:
-        office, ada, file = await send_refund(platform)
-        treasurer = StatementImporter(platform, office.event)
+        harness, ada, file = await send_refund(platform)
+        treasurer = StatementImporter(platform, harness.event)
         await mark_returned(platform, file)
         await enter_account(platform, ada, OTHER)
-        await send_file(office)
+        await send_file(harness)
         for day, due_minor in (("2031-02-03", 0), ("2031-02-20", -2500)):
             assert await treasurer.results(credit(ada, "", day)) == ["returned_refund"]
             assert (await treasurer.answer(*await treasurer.questions())).is_success
-            assert await office.due(ada) == due_minor
+            assert await harness.due(ada) == due_minor
 
 
 async def test_other_credits_from_the_account_are_payments():
     """One credit predates the refund, one has another reference, and the organizer assigns the third."""
     async with running_platform() as platform:
-        office, ada, _ = await send_refund(platform)
-        bo, cy = [await order_by_transfer(platform, office.event, name) for name in ("Bo", "Cy")]
+        harness, ada, _ = await send_refund(platform)
+        bo, cy = [await order_by_transfer(platform, harness.event, name) for name in ("Bo", "Cy")]
         treasurer = StatementImporter(platform)
         results = await treasurer.results(credit(ada, day="2020-01-01"), credit(bo), credit())
         assert results == ["too_much", "recorded", "returned_refund"]
         (question,) = [item for item in await treasurer.questions() if item["reason"] == "returned_refund"]
         await treasurer.answer(question, parts=[{"registration": cy["id"], "amount_minor": 2500}])
-        assert (await treasurer.paid(bo, cy), await office.owed()) == ([2500, 2500], [])
+        assert (await treasurer.paid(bo, cy), await harness.owed()) == ([2500, 2500], [])
 
 
 async def test_the_account_of_a_returned_refund_must_be_entered_anew():
     """The first iteration covers the paying account, and the second an entered account."""
     async with running_platform() as platform:
-        office, ada, file = await send_refund(platform)
+        harness, ada, file = await send_refund(platform)
         for _ in range(2):
             await mark_returned(platform, file)
-            assert (await office.make())["type"].endswith("no_refund_by_file")
+            assert (await harness.make())["type"].endswith("no_refund_by_file")
             page = (await platform.public.get(f"/r/{platform.signer.link(ada['id'], 1)}?lang=en")).text
             assert ('name="iban"' in page, "DE89 … 3000" in page) == (True, False)
             await enter_account(platform, ada, IBAN)
             await mark_returned(platform, file)
-            assert await office.owed() == [("Ada", 2500, IBAN, None)]
-            file = await send_file(office)
+            assert await harness.owed() == [("Ada", 2500, IBAN, None)]
+            file = await send_file(harness)
 
 
 async def test_the_mail_about_a_returned_refund_asks_for_an_account():
     async with transfer_harness() as scene:
-        office, (ada, _) = (
+        harness, (ada, _) = (
             RefundFileClient(scene.platform, scene.event),
             await scene.register("std", invoice=False),
         )
         await scene.pay(ada, 4000)
         await scene.pay(ada, 500)
         await enter_account(scene.platform, {"id": ada}, IBAN)
-        file = await send_file(office)
+        file = await send_file(harness)
         await scene.mails()
         await mark_returned(scene.platform, file)
         text = (await scene.mails())["ada"]

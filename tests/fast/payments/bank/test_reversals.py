@@ -9,7 +9,7 @@ from tests.support.console.browsing import running_console
 from tests.support.payments.questions import EventPaymentsClient, StatementImporter
 from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import EVENT, running_platform, strong_key
+from tests.support.platform import EVENT, new_idempotency_key, running_platform
 from tests.support.series.bookings import book, booking
 from tests.support.series.date_changes import create_rebookable_series
 from veltrix.domain import limits
@@ -39,7 +39,7 @@ async def reverse(platform, registration, key="", path="payments", **body):
     return await platform.organizer.post(
         f"/v1/registrations/{registration['id']}/{path}",
         json={"amount_minor": -2500, "mistaken": True} | body,
-        headers={"idempotency-key": key or strong_key()},
+        headers={"idempotency-key": key or new_idempotency_key()},
     )
 
 
@@ -52,7 +52,7 @@ async def test_reversed_transfer_can_be_reassigned_repeatedly_across_events():
     async with running_platform() as platform:
         treasurer, ada, bo = await wrongly_assigned(platform)
         for wrong, right in ((ada, bo), (bo, ada), (ada, bo)):
-            key = strong_key()
+            key = new_idempotency_key()
             assert [(await reverse(platform, wrong, key)).status_code for _ in range(2)] == [200, 200]
             assert (await EventPaymentsClient(platform, "").balance(wrong))[1:] == (0, 2500)
             (question,) = await treasurer.questions()
@@ -65,9 +65,9 @@ async def test_reversed_transfer_can_be_reassigned_repeatedly_across_events():
             assert (await reverse(platform, wrong, key)).status_code == 200
             assert (await treasurer.results(ROW), await treasurer.questions()) == (["known"], [])
             assert await treasurer.paid(wrong, right) == [0, 2500]
-        office = RefundFileClient(platform, bo["event"])
-        await office.refund(bo)
-        assert await office.owed() == [("Bo", 2500, IBAN, None)]
+        refund_client = RefundFileClient(platform, bo["event"])
+        await refund_client.refund(bo)
+        assert await refund_client.owed() == [("Bo", 2500, IBAN, None)]
 
 
 async def test_an_older_payment_is_reversed_by_its_id():
@@ -114,11 +114,11 @@ async def test_a_transfer_is_not_reversed_while_a_rollback_is_possible(monkeypat
 
 
 async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
         dates = (await book(platform, booking(events[:2], payment="at_door"))).json()["dates"]
         first, second = ({"id": platform.signer.read_link(date["link"]).registration} for date in dates)
-        treasurer, member = StatementImporter(platform), await browser()
+        treasurer, member = StatementImporter(platform), await sign_in()
         await treasurer.results(ROW.replace("25.00", "50.00"))
         await assign(treasurer, first)
         assert await treasurer.paid(first, second) == [2500, 2500]
@@ -146,23 +146,23 @@ async def test_dismissed_transfer_is_reported_as_dismissed_on_reimport(was_rever
 
 async def test_a_reversed_transfer_names_whom_it_was_taken_from():
     """For a transfer imported by release 0.7.0, the only other known details are amount and day."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         treasurer, ada, _ = await wrongly_assigned(platform)
         await reverse(platform, ada)
         (question,) = await treasurer.questions()
         assert (question["taken_from"]["registration"], question["taken_from"]["name"]) == (ada["id"], "Ada")
-        page = await (await browser()).open("/console/finances")
+        page = await (await sign_in()).open("/console/finances")
         after = page.partition("It was recorded for")[2].lstrip()
         assert after.startswith(f'<a href="/console/events/{ada["event"]}/people/{ada["id"]}"')
 
 
 @pytest.mark.parametrize("was_reversed", [False, True])
 async def test_dismissed_transfer_can_be_reopened_with_its_account(was_reversed):
-    async with running_console() as (platform, _, browser):
-        treasurer, member = StatementImporter(platform), await browser()
+    async with running_console() as (platform, _, sign_in):
+        treasurer, member = StatementImporter(platform), await sign_in()
         if was_reversed:
             await reverse(platform, (await wrongly_assigned(platform))[1])
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
         await treasurer.results(ROW)
         (question,) = await treasurer.questions()
         await treasurer.answer(question, "dismiss")
@@ -170,12 +170,12 @@ async def test_dismissed_transfer_can_be_reopened_with_its_account(was_reversed)
         assert "Kim Miller" in await member.open("/console/finances?dismissed=true")
         await member.send({"action": "reopen", "payment": question["id"]})
         assert await treasurer.results(ROW) == [question["reason"]]
-        cy = await order_by_transfer(platform, office.event, "Cy")
+        cy = await order_by_transfer(platform, refund_client.event, "Cy")
         await assign(treasurer, cy)
         assert (await treasurer.answer(question, "reopen")).status_code == 404
         assert await treasurer.results(ROW) == ["known"]
-        await office.refund(cy)
-        assert await office.owed() == [("Cy", 2500, IBAN, None)]
+        await refund_client.refund(cy)
+        assert await refund_client.owed() == [("Cy", 2500, IBAN, None)]
 
 
 async def test_reopened_transfer_recorded_for_another_event_is_flagged():
@@ -192,10 +192,10 @@ async def test_reopened_transfer_recorded_for_another_event_is_flagged():
 
 async def test_reversal_is_refused_if_a_refund_file_is_open_or_sent():
     async with running_platform() as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await office.paid("Ada", IBAN)
-        await office.refund(ada)
-        file = await office.make()
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada = await refund_client.paid("Ada", IBAN)
+        await refund_client.refund(ada)
+        file = await refund_client.make()
         for _ in range(2):
             assert (await reverse(platform, ada)).json()["type"].endswith("refund_in_progress")
-            await platform.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")
+            await platform.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")

@@ -202,9 +202,9 @@ async def test_reimport_stores_the_account_that_an_interrupted_import_missed(pla
         failed = await platform.organizer.post("/v1/bank-statements", content=statement(row), headers=CSV)
     assert failed.status_code == 503
     assert await StatementImporter(platform).results(row) == ["known"]
-    office = RefundFileClient(platform, ada["event"])
-    await office.refund(ada)
-    assert await office.transfers(await office.make()) == [(ADA.split(",")[1], "50.00")]
+    refund_client = RefundFileClient(platform, ada["event"])
+    await refund_client.refund(ada)
+    assert await refund_client.transfers(await refund_client.make()) == [(ADA.split(",")[1], "50.00")]
 
 
 @pytest.mark.parametrize("rules_version", [10, limits.NEWEST_RULES])

@@ -16,17 +16,19 @@ from veltrix.domain.notices import buyer_notices
 SOON = {"payment": {"transfer": TERMS["payment"]["transfer"] | {"days": 2}}}
 
 
-async def confirm(office, sent, *registrations):
+async def confirm(refund_client, sent, *registrations):
     chosen = (
         {"registrations": [registration["id"] for registration in registrations]} if registrations else {}
     )
-    path = f"{office.path}/transfer-refunds/confirm"
-    response = await office.platform.organizer.post(path, json={"sent": sent} | chosen)
+    path = f"{refund_client.path}/transfer-refunds/confirm"
+    response = await refund_client.platform.organizer.post(path, json={"sent": sent} | chosen)
     assert response.status_code == 204, response.text
 
 
-async def unconfirmed(office):
-    return (await office.platform.organizer.get(f"{office.path}/restore-tasks")).json()["unconfirmed_refunds"]
+async def unconfirmed(refund_client):
+    return (await refund_client.platform.organizer.get(f"{refund_client.path}/restore-tasks")).json()[
+        "unconfirmed_refunds"
+    ]
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
@@ -36,23 +38,27 @@ async def test_only_refunds_confirmed_as_unsent_go_into_a_file(rules_version):
     Payments after the restore need no confirmation.
     """
     async with running_platform(rules_version=rules_version) as platform:
-        await platform.adopted()
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", IBAN)
-        await office.refund(ada, bo)
-        assert await unconfirmed(office) == 0
+        await platform.wait_for_rules_adoption()
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", IBAN)
+        await refund_client.refund(ada, bo)
+        assert await unconfirmed(refund_client) == 0
         await simulate_restore(platform, rules_version)
-        assert await unconfirmed(office) == 2
-        cy = await office.paid("Cy", IBAN)
-        await office.refund(cy)
-        assert (await office.make())["people"] == 1
+        assert await unconfirmed(refund_client) == 2
+        cy = await refund_client.paid("Cy", IBAN)
+        await refund_client.refund(cy)
+        assert (await refund_client.make())["people"] == 1
         for _ in range(2):
-            await confirm(office, True, ada)
-        assert (await office.due(ada), await office.due(bo), await unconfirmed(office)) == (0, -2500, 1)
-        await confirm(office, False)
-        await confirm(office, True)
-        assert (await office.due(bo), await unconfirmed(office)) == (-2500, 0)
-        assert await office.transfers(await office.make()) == [(IBAN, "25.00")]
+            await confirm(refund_client, True, ada)
+        assert (
+            await refund_client.due(ada),
+            await refund_client.due(bo),
+            await unconfirmed(refund_client),
+        ) == (0, -2500, 1)
+        await confirm(refund_client, False)
+        await confirm(refund_client, True)
+        assert (await refund_client.due(bo), await unconfirmed(refund_client)) == (-2500, 0)
+        assert await refund_client.transfers(await refund_client.make()) == [(IBAN, "25.00")]
         assert (await notices_of(platform))[NoticeKind.REFUNDED] == 0
 
 
@@ -60,17 +66,17 @@ async def test_only_refunds_confirmed_as_unsent_go_into_a_file(rules_version):
 async def test_an_open_file_is_not_downloaded_again(rules_version):
     """If the file is discarded, its refunds stay unconfirmed, because a lost file may have included them."""
     async with running_platform(rules_version=rules_version) as platform:
-        await platform.adopted()
-        office, paths = RefundFileClient(platform, await platform.open_event(**TERMS)), []
+        await platform.wait_for_rules_adoption()
+        refund_client, paths = RefundFileClient(platform, await platform.open_event(**TERMS)), []
         for name in ("Ada", "Bo"):
-            await office.refund(await office.paid(name, IBAN))
-            paths.append(f"{office.path}/refund-files/{(await office.make())['id']}")
+            await refund_client.refund(await refund_client.paid(name, IBAN))
+            paths.append(f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}")
         await simulate_restore(platform, rules_version)
-        assert await unconfirmed(office) == 2
+        assert await unconfirmed(refund_client) == 2
         assert (await platform.organizer.get(paths[0])).json()["type"].endswith("refunds_unconfirmed")
         assert (await platform.organizer.post(f"{paths[0]}/sent")).json()["state"] == "sent"
         assert (await platform.organizer.delete(paths[1])).is_success
-        assert [(refund["name"], refund["unconfirmed"]) for refund in await office.refunds()] == [
+        assert [(refund["name"], refund["unconfirmed"]) for refund in await refund_client.refunds()] == [
             ("Bo", True)
         ]
         assert (await notices_of(platform))[NoticeKind.REFUNDED] == 0
@@ -79,26 +85,26 @@ async def test_an_open_file_is_not_downloaded_again(rules_version):
 async def test_another_restore_asks_again():
     """The refund may have been sent after the answer."""
     async with running_platform() as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        await office.refund(await office.paid("Ada", IBAN))
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        await refund_client.refund(await refund_client.paid("Ada", IBAN))
         await simulate_restore(platform)
-        await confirm(office, False)
+        await confirm(refund_client, False)
         await simulate_restore(platform)
-        assert await unconfirmed(office) == 1
+        assert await unconfirmed(refund_client) == 1
 
 
 async def test_a_previous_holder_gets_no_second_mail():
     """Mails to previous holders are derived from journal entries, not from the kind of fact."""
     async with running_platform() as platform:
-        office = RefundFileClient(platform, await platform.open_event(**TERMS))
-        ada = await office.paid("Ada", IBAN)
+        refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+        ada = await refund_client.paid("Ada", IBAN)
         path = f"/v1/registrations/{ada['id']}/transfer"
         assert (await platform.organizer.post(path, json={"contact": person("Bo")["contact"]})).is_success
-        await office.refund(ada)
+        await refund_client.refund(ada)
         await simulate_restore(platform)
-        await confirm(office, True)
+        await confirm(refund_client, True)
         last = (await platform.ledger.facts(0, 0, 1_000))[-1].fact
-        assert (len(last.entries), buyer_notices(last), await office.refunds()) == (1, [], [])
+        assert (len(last.entries), buyer_notices(last), await refund_client.refunds()) == (1, [], [])
 
 
 async def test_a_short_hold_is_extended_without_a_mail():
@@ -131,15 +137,15 @@ async def test_a_bank_transfer_is_matched_by_an_invoice_number_with_a_range():
 
 
 async def test_organizer_confirms_refunds_in_the_console():
-    async with running_console() as (platform, _, browser):
-        office, owner = RefundFileClient(platform, await platform.open_event(**TERMS)), await browser()
-        ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", IBAN)
-        await office.refund(ada, bo)
+    async with running_console() as (platform, _, sign_in):
+        refund_client, owner = RefundFileClient(platform, await platform.open_event(**TERMS)), await sign_in()
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", IBAN)
+        await refund_client.refund(ada, bo)
         await simulate_restore(platform)
-        overview = await owner.open(f"/console/events/{office.event}")
+        overview = await owner.open(f"/console/events/{refund_client.event}")
         assert "2 refunds may have been sent" in overview
         assert "Import your bank files since then again" in overview
-        page = await owner.open(f"/console/events/{office.event}/payments/refunds")
+        page = await owner.open(f"/console/events/{refund_client.event}/payments/refunds")
         assert ("Were these refunds already sent?" in page, "Create refund file" in page) == (True, False)
         assert "Refunds to send" not in page
         await owner.send({"action": "were_sent", "registrations": ada["id"], "money": "€25.00"})
@@ -147,7 +153,7 @@ async def test_organizer_confirms_refunds_in_the_console():
         page = await owner.send({"action": "were_not_sent"})
         assert ("Were these refunds already sent?" in page, "Create refund file" in page) == (False, True)
         assert "Refunds to send" in page
-        assert await office.owed() == [("Bo", 2500, IBAN, None)]
+        assert await refund_client.owed() == [("Bo", 2500, IBAN, None)]
 
 
 async def test_the_task_to_upload_statements_ends_with_an_upload():
@@ -172,8 +178,8 @@ async def test_the_task_to_upload_statements_ends_with_an_upload():
 
 
 async def test_organizer_with_invoice_details_is_warned_of_duplicate_invoices():
-    async with running_console() as (platform, _, browser):
-        page, owner = f"/console/events/{await platform.open_event(**TERMS)}", await browser()
+    async with running_console() as (platform, _, sign_in):
+        page, owner = f"/console/events/{await platform.open_event(**TERMS)}", await sign_in()
         await simulate_restore(platform)
         assert "creates duplicates" not in await owner.open(page)
         assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).is_success

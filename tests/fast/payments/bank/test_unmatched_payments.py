@@ -202,13 +202,13 @@ async def test_suggestion_is_withdrawn_once_the_registration_is_paid(desk: Event
 @pytest.mark.parametrize("provider", ["stripe", "practice"])
 async def test_transfer_after_an_online_payment_is_a_question_and_can_be_recorded(provider):
     async with running_platform(payment_providers={"stripe": (stripe := SimulatedProvider())}) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         account = {"provider": provider} | ({"secret": "rk_live_1"} if provider == "stripe" else {})
         await platform.organizer.put("/v1/payment-account", json=account)
-        desk = EventPaymentsClient(
+        payments = EventPaymentsClient(
             platform, await platform.open_event(payment=TERMS["payment"] | {"online": {}})
         )
-        registration, link = await create_held_order(platform, desk.event)
+        registration, link = await create_held_order(platform, payments.event)
         payment = (await start_online_payment(platform, link))["id"]
         if provider == "stripe":
             stripe.pay(payment)
@@ -217,31 +217,31 @@ async def test_transfer_after_an_online_payment_is_a_question_and_can_be_recorde
         await platform.public.get(f"/r/{link}/paid")
         view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
         assert view["status"] == "confirmed"
-        await desk.send(f"{view['payment']['reference']};25,00")
-        (question,) = await desk.questions()
+        await payments.send(f"{view['payment']['reference']};25,00")
+        (question,) = await payments.questions()
         assert question["reason"] == "too_much"
         part = {"registration": registration, "amount_minor": 2500}
-        recorded = await desk.answer(question, parts=[part])
+        recorded = await payments.answer(question, parts=[part])
         assert recorded.status_code == 200, recorded.text
         extra = 2500 if provider == "stripe" else 0
-        assert await desk.balance(view) == ("confirmed", 2500 + extra, -extra)
+        assert await payments.balance(view) == ("confirmed", 2500 + extra, -extra)
 
 
 async def test_real_payment_for_test_mode_tickets_is_refused_until_cancellation():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        desk = EventPaymentsClient(
+        payments = EventPaymentsClient(
             platform, await platform.open_event(payment=TERMS["payment"] | {"online": {}})
         )
-        registration, *_ = await buy_in_test_mode(platform, desk.event)
+        registration, *_ = await buy_in_test_mode(platform, payments.event)
         path = f"/v1/registrations/{registration}"
         reference = (await platform.organizer.get(path)).json()["registration"]["payment"]["reference"]
-        await desk.send(f"{reference};0,01")
-        (question,) = await desk.questions()
-        refused = await desk.answer(question)
+        await payments.send(f"{reference};0,01")
+        (question,) = await payments.questions()
+        refused = await payments.answer(question)
         assert (refused.status_code, "test tickets" in refused.text) == (422, True)
         assert (await platform.organizer.get(path)).json()["registration"]["practice"] is True
         assert (await platform.organizer.post(f"{path}/cancel")).is_success
-        recorded = await desk.answer(question, parts=[{"registration": registration, "amount_minor": 1}])
+        recorded = await payments.answer(question, parts=[{"registration": registration, "amount_minor": 1}])
         assert recorded.status_code == 200, recorded.text

@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from python_calamine import CalamineWorkbook
 
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from veltrix.lab.simulator.payment_provider import Page, SimulatedProvider
 from veltrix.ports.payment_provider import ProviderPaymentState, ProviderRefund, RefundOrder, RefundState
 
@@ -31,7 +31,9 @@ class Shop:
         """Sell a ticket and return the payment id and the registration id."""
         created = (await self.platform.register(self.event, person(name))).json()
         path = f"/v1/registrations/{created['link']}/online-payments"
-        response = await self.platform.public.post(path, json={}, headers={"idempotency-key": strong_key()})
+        response = await self.platform.public.post(
+            path, json={}, headers={"idempotency-key": new_idempotency_key()}
+        )
         payment = response.json()["id"]
         self.provider.page_of(payment).fee_minor = fee_minor
         self.provider.pay(payment)
@@ -53,7 +55,7 @@ class Shop:
 async def running_shop(**fields):
     provider = SimulatedProvider()
     async with running_platform(payment_providers={"stripe": provider}) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
@@ -92,8 +94,11 @@ async def test_a_payout_counts_a_failed_refund_once():
     """The provider lists a failed refund as two movements."""
     async with running_shop() as shop:
         await shop.refund(*await shop.sell("Ada"), 500)
-        moved = shop.provider._moved
-        shop.provider._moved = lambda name: [*moved(name), replace([*moved(name)][-1], amount_minor=500)]
+        moved = shop.provider._movements_of
+        shop.provider._movements_of = lambda name: [
+            *moved(name),
+            replace([*moved(name)][-1], amount_minor=500),
+        ]
         (payout,) = (await shop.get("/v1/payouts")).json()["items"]
         refunds = (await shop.get(f"/v1/payouts/{payout['id']}")).json()["parts"][-1]
         assert (refunds["kind"], refunds["count"], refunds["amount_minor"]) == ("refund", 1, 0)
@@ -116,7 +121,9 @@ async def test_reconciliation_reports_every_kind_of_difference():
         name = next(key for key, page in shop.provider.pages.items() if page.opening.id == ada[0])
         del shop.provider.pages[name]
         page = shop.provider.page_of(bo[0])
-        page.orders["x"] = RefundOrder("x", 1, bo[0], "", 700, "EUR")
+        page.orders["x"] = RefundOrder(
+            "x", attempt=1, payment=bo[0], reference="", amount_minor=700, currency="EUR"
+        )
         page.refunds["x"] = ProviderRefund("x", RefundState.DONE)
         shop.provider.page_of(cleo[0]).refunds.clear()
         other = replace(page.opening, id="pay_" + "9" * 32)

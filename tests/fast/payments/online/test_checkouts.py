@@ -10,7 +10,7 @@ import pytest
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import Buyer, restorable_shop
 from tests.support.payments.shop import status
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 from veltrix.domain.limits import NEWEST_RULES
 
 PROVIDERS = pytest.mark.parametrize("provider", ["stripe", "mollie"])
@@ -51,7 +51,10 @@ async def test_an_outage_does_not_lead_to_an_outdated_amount(provider):
     async with restorable_shop(provider) as shop:
         old = await outdated_checkout(shop)
         shop.reachable = False
-        path, headers = f"/v1/registrations/{old.link}/online-payments", {"idempotency-key": strong_key()}
+        path, headers = (
+            f"/v1/registrations/{old.link}/online-payments",
+            {"idempotency-key": new_idempotency_key()},
+        )
         assert (await shop.platform.public.post(path, json={}, headers=headers)).status_code == 503
         shop.reachable = True
         assert (await new_checkout(shop, old)).page != old.page

@@ -25,7 +25,7 @@ from tests.support.payments.shop import (
     start_online_payment,
     wait_for_refund_state,
 )
-from tests.support.platform import notices_of, strong_key
+from tests.support.platform import new_idempotency_key, notices_of
 from tests.support.series.date_changes import create_rebookable_series
 from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.commands import ClosePayment
@@ -95,7 +95,9 @@ class Purchase:
             if link
             else (self.platform.organizer, self.path)
         )
-        response = await client.post(f"{path}/{action}", json=body, headers={"idempotency-key": strong_key()})
+        response = await client.post(
+            f"{path}/{action}", json=body, headers={"idempotency-key": new_idempotency_key()}
+        )
         assert response.is_success, response.text
         return response.json()
 

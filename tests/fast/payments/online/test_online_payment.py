@@ -18,7 +18,7 @@ from tests.support.payments.shop import (
     wait_for_refund_state,
     wait_for_status,
 )
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.printing import pages_of, text_of
 from veltrix.domain import limits
 from veltrix.domain.identifiers import received_id
@@ -50,7 +50,7 @@ async def test_return_urls_keep_the_chosen_language():
     """A payment started through the API has no chosen language."""
     async with online_shop() as (platform, provider, event):
         _, link = await create_held_order(platform, event)
-        await platform.public.post(f"/r/{link}/pay?lang=fr", data={"key": strong_key()})
+        await platform.public.post(f"/r/{link}/pay?lang=fr", data={"key": new_idempotency_key()})
         opening = provider.page_of((await start_online_payment(platform, link))["id"]).opening
         for url in (opening.success_url, opening.cancel_url):
             redirect = await platform.public.get(url, headers={"accept-language": "de"})
@@ -144,7 +144,7 @@ async def test_repeated_visits_do_not_postpone_the_next_poll():
 
 
 async def test_opening_the_order_page_confirms_a_payment_whose_webhook_was_lost(monkeypatch):
-    monkeypatch.setattr(lifecycle, "_JUST_LOOKED_MS", 0)
+    monkeypatch.setattr(lifecycle, "_MIN_POLL_GAP_MS", 0)
     async with online_shop() as (platform, provider, event):
         registration, link = await create_held_order(platform, event)
         provider.pay((await start_online_payment(platform, link))["id"])
@@ -160,7 +160,10 @@ async def test_refund_is_deducted_once_and_restored_if_it_fails():
         await send_payment_webhook(platform, payment["id"])
         await wait_for_status(platform, registration, "confirmed")
         path = f"/v1/registrations/{registration}/refunds"
-        body, key = {"payment": payment["id"], "amount_minor": 1000}, {"idempotency-key": strong_key()}
+        body, key = (
+            {"payment": payment["id"], "amount_minor": 1000},
+            {"idempotency-key": new_idempotency_key()},
+        )
         response = [await platform.organizer.post(path, json=body, headers=key) for _ in range(2)][-1]
         assert [item["amount_minor"] for item in response.json()["refunds"]] == [1000]
 
@@ -226,7 +229,7 @@ async def test_payment_for_a_released_hold_is_refunded_automatically():
 
 async def test_payment_is_refused_without_a_valid_account():
     async with running_platform(payment_providers={"stripe": SimulatedProvider()}) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         assert (
             (await platform.organizer.get("/v1/payment-account"))
             .json()["type"]
@@ -241,7 +244,9 @@ async def test_payment_is_refused_without_a_valid_account():
         _, link = await create_held_order(platform, event)
         await platform.organizer.delete("/v1/payment-account")
         refused = await platform.public.post(
-            f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{link}/online-payments",
+            json={},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         assert refused.json()["type"].endswith("no_payment_account")
 
@@ -341,7 +346,7 @@ async def test_refund_uses_the_original_provider_and_key_after_a_switch(monkeypa
 
     monkeypatch.setattr(first, "refund", recording_refund)
     async with running_platform(payment_providers={"stripe": first, "mollie": second}) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**TERMS)
         for provider, secret in (("stripe", "rk_live_1"), ("mollie", "live_1")):
             account = {"provider": provider, "secret": secret}
@@ -378,7 +383,7 @@ async def test_page_of_a_registration_not_yet_in_the_ledger_reloads_automaticall
 
 async def test_bank_transfer_details_precede_the_online_alternative():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}
         event = await platform.open_event(payment={"online": {}, "transfer": transfer})
@@ -396,7 +401,7 @@ async def test_bank_transfer_details_precede_the_online_alternative():
 async def test_declined_test_mode_card_redirects_to_an_error_page():
     """The redirect lets the buyer use the back button without resubmitting the form."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         _, link = await create_held_order(platform, await platform.open_event(payment={"online": {}}))
         path = f"/practice-payments/{(await start_online_payment(platform, link))['id']}"
@@ -411,7 +416,7 @@ async def test_declined_test_mode_card_redirects_to_an_error_page():
 @pytest.mark.parametrize(("provider", "is_test_mode"), [("practice", True), ("stripe", False)])
 async def test_event_page_shows_a_banner_only_in_test_mode(provider, is_test_mode):
     async with running_platform(payment_providers={"stripe": SimulatedProvider()}) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"online": {}, "at_door": True})
         banner = "Test mode: online payments are simulated, and their tickets aren’t valid. Other orders"
         assert banner not in (await platform.public.get(f"/e/{event}")).text
@@ -425,7 +430,7 @@ async def test_event_page_shows_a_banner_only_in_test_mode(provider, is_test_mod
 
 async def test_test_mode_ticket_is_labelled_on_its_page_and_pdf():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(payment={"online": {}})
         _, link, _ = await buy_in_test_mode(platform, event)
@@ -440,7 +445,7 @@ async def test_test_mode_ticket_is_labelled_on_its_page_and_pdf():
 @pytest.mark.parametrize("after", ["real", "none"])
 async def test_ending_test_mode_deletes_only_registrations_paid_in_test_mode(after):
     async with running_platform(payment_providers={"stripe": SimulatedProvider()}) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(payment={"online": {}, "at_door": True})
         registration, link, ticket = await buy_in_test_mode(platform, event)
@@ -510,7 +515,7 @@ async def test_online_orders_are_refused_without_an_account_but_other_methods_wo
         return refused.json()["type"].rpartition(":")[2]
 
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         online_only = await platform.open_event(payment={"online": {}})
         online_or_door = await platform.open_event(payment={"online": {}, "at_door": True})
@@ -531,7 +536,7 @@ async def test_online_orders_are_refused_without_an_account_but_other_methods_wo
 
 async def test_transfer_offer_discloses_a_test_mode_ticket():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         _, link, _ = await buy_in_test_mode(platform, await platform.open_event(payment={"online": {}}))
         seat = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"][0]

@@ -254,7 +254,7 @@ def refund_deadline(page):
 @pytest.mark.parametrize("whole", [True, False])
 async def test_payers_refund_mail_in_test_mode_says_that_no_money_moved(whole):
     async with running_platform(rules_version=10) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(payment={"online": {}})
         registration, _, _ = await buy_in_test_mode(platform, event)

@@ -30,8 +30,8 @@ async def test_checkout_is_not_opened_after_the_hold_was_released():
 
 
 async def test_hold_is_extended_while_the_provider_is_unavailable(monkeypatch):
-    monkeypatch.setattr(purchases, "_WAITED_MS", 0)
-    monkeypatch.setattr(purchases, "_EXTENDED_MS", 1)
+    monkeypatch.setattr(purchases, "_LONG_WAIT_MS", 0)
+    monkeypatch.setattr(purchases, "_EXTEND_INTERVAL_MS", 1)
     async with online_shop(payment={"online": {"minutes": 5}}) as (platform, provider, event):
         registration, link = await create_held_order(platform, event)
         provider.busy = 3
@@ -53,16 +53,16 @@ async def test_manual_refund_racing_an_automatic_refund_does_not_refund_twice():
         provider.pay(payment)
         await platform.organizer.post(f"/v1/registrations/{registration}/release", json={})
         purchases = platform.service.features.online_payments.purchases
-        paid = purchases.paid
+        paid = purchases.record_paid
 
         async def paid_and_refunded(*args):
-            recorded, purchases.paid = await paid(*args), paid
+            recorded, purchases.record_paid = await paid(*args), paid
             body = {"payment": payment, "amount_minor": 1}
             response = await platform.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
             assert response.status_code == 200, response.text
             return recorded
 
-        purchases.paid = paid_and_refunded
+        purchases.record_paid = paid_and_refunded
         await send_payment_webhook(platform, payment)
 
         async def is_fully_refunded():

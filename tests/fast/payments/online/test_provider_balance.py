@@ -14,7 +14,7 @@ import pytest
 from tests.payment_doubles import mollie
 from tests.support.outages import advance_hours, in_simulated_time, stalled_kinds
 from tests.support.payments.restores import EVENT, RECORDS, restorable_shop
-from tests.support.platform import notices_of, strong_key
+from tests.support.platform import new_idempotency_key, notices_of
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.console.money.unaccounted_payments import UNACCOUNTED_PAGE
 from veltrix.domain.mail.kinds import NoticeKind
@@ -176,7 +176,7 @@ async def test_refunds_that_failed_for_lack_of_balance_are_sent_again_together(p
         for total in (2, 0):
             path, order = f"/v1/events/{shop.event}/actions", {"action": "return_money"}
             people = {"people": {"payment": "refund_owed"}}
-            headers = {"idempotency-key": strong_key()}
+            headers = {"idempotency-key": new_idempotency_key()}
             job = (await shop.platform.organizer.post(path, json=order | people, headers=headers)).json()
             await shop.settle()
             assert (await shop.get(f"/v1/jobs/{job['id']}"))["total"] == total

@@ -7,7 +7,7 @@ from tests.support.payments.shop import (
     send_payment_webhook,
     start_online_payment,
 )
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 from veltrix.ports.errors import Unavailable
 
 
@@ -44,7 +44,7 @@ async def test_if_match_does_not_refuse_the_repetition_of_an_interrupted_refund(
 
         body = {"payment": payment, "amount_minor": 500}
         headers = {
-            "idempotency-key": strong_key(),
+            "idempotency-key": new_idempotency_key(),
             "if-match": (await platform.organizer.get(path)).headers["etag"],
         }
         with monkeypatch.context() as patch:

@@ -12,7 +12,7 @@ from tests.support.payments.shop import (
     start_online_payment,
     wait_for_status,
 )
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 
 SHOP = "https://shop.example.org/orders?id=7#top"
 
@@ -21,7 +21,7 @@ async def begin_payment(client, ref, url=SHOP):
     return await client.post(
         f"/v1/registrations/{ref}/online-payments",
         json={"return_url": url},
-        headers={"idempotency-key": strong_key()},
+        headers={"idempotency-key": new_idempotency_key()},
     )
 
 

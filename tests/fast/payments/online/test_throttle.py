@@ -39,7 +39,7 @@ async def saturate(limit, endpoints, processes=1):
 
     async def send(process, endpoint):
         while clock.monotonic_s() < end_s:
-            await throttles[process].turn(endpoint)
+            await throttles[process].acquire(endpoint)
             if is_full("total", limit.total) or is_full(endpoint, limit.endpoint):
                 refused.append(endpoint)
                 throttles[process].slow_down()
@@ -55,7 +55,15 @@ async def saturate(limit, endpoints, processes=1):
     return accepted, len(refused)
 
 
-@pytest.mark.parametrize("limit", [RateLimit(), RateLimit(100, 25), RateLimit(100, 37), RateLimit(7, 7)])
+@pytest.mark.parametrize(
+    "limit",
+    [
+        RateLimit(),
+        RateLimit(total=100, endpoint=25),
+        RateLimit(total=100, endpoint=37),
+        RateLimit(total=7, endpoint=7),
+    ],
+)
 @in_simulated_time
 async def test_one_process_uses_90_percent_of_the_limit_without_refusals(limit):
     accepted, refused = await saturate(limit, [Endpoint.CHECKOUT, Endpoint.STATUS])
@@ -122,17 +130,17 @@ def test_wait_estimate_follows_queue_position_and_observed_rate():
     clock = ManualClock()
     throttle = ProviderThrottle(clock)
     per_buyer_s = 1 / RateLimit().buyers_per_s
-    estimates_s = [throttle.joined(f"pay_{number}") for number in range(100)]
+    estimates_s = [throttle.enqueue(f"pay_{number}") for number in range(100)]
     assert estimates_s == pytest.approx([number * per_buyer_s for number in range(100)])
     for number in range(40):
         clock.ms += 1_000
-        throttle.left(f"pay_{number}")
-    throttle.left("pay_0")
-    assert throttle.joined("pay_59") == pytest.approx(19, rel=0.1)
+        throttle.dequeue(f"pay_{number}")
+    throttle.dequeue("pay_0")
+    assert throttle.enqueue("pay_59") == pytest.approx(19, rel=0.1)
     assert throttle.wait_s == pytest.approx(60, rel=0.1)
-    assert throttle.waits("pay_99")
+    assert throttle.is_queued("pay_99")
     throttle.forget_until(clock.now_ms())
-    assert (throttle.waits("pay_99"), throttle.wait_s) == (False, 0)
+    assert (throttle.is_queued("pay_99"), throttle.wait_s) == (False, 0)
 
 
 async def test_queue_keeps_payments_that_are_not_due_yet(monkeypatch):

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 
-from tests.support.platform import person, quick, running_platform, until
+from tests.support.platform import fast_settings, person, running_platform, until
 from tests.support.registrations.streams import StreamClient
 from veltrix.domain.identifiers import partition_of
 from veltrix.web.event_streams import is_disconnected
 
-FAST_STREAMS = quick(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
+FAST_STREAMS = fast_settings(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
 
 
 async def test_seats_are_pushed_as_they_change():
@@ -95,7 +95,7 @@ async def test_watchers_take_at_most_half_of_the_time():
 
 
 async def test_slow_watcher_skips_to_the_latest_state_without_blocking_others():
-    settings = quick(stream_coalesce_s=0.01, stream_heartbeat_s=0.5)  # or the slow one is dropped
+    settings = fast_settings(stream_coalesce_s=0.01, stream_heartbeat_s=0.5)  # or the slow one is dropped
     async with running_platform(settings) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 50}])
         slow, fast = [StreamClient(platform, f"/v1/events/{event}/seats/stream") for _ in range(2)]
@@ -129,7 +129,7 @@ async def test_watcher_that_stops_reading_is_dropped():
 async def test_pending_request_streams_its_position_and_then_its_decision():
     async with running_platform(FAST_STREAMS) as platform:
         event = await platform.open_event()
-        await platform.pause()
+        await platform.stop_processing()
         responses = [
             await platform.register(event, person(f"P{n}"), prefer="respond-async") for n in range(3)
         ]
@@ -138,7 +138,7 @@ async def test_pending_request_streams_its_position_and_then_its_decision():
         await watcher.until(lambda: watcher.events)
         assert watcher.events[0][0] == "place"
         assert watcher.events[0][2]["place_in_line"] == 2
-        await platform.decide()
+        await platform.start_processing()
         async with asyncio.timeout(30):
             await watcher.task
         name, event_id, decision = watcher.events[-1]
@@ -165,12 +165,12 @@ async def test_a_decision_is_streamed_when_replies_are_lost():
     """The queue's progress makes the stream look up the decision."""
     async with running_platform(FAST_STREAMS) as platform:
         event = await platform.open_event()
-        await platform.pause()
+        await platform.stop_processing()
         response = await platform.register(event, prefer="respond-async")
         watcher = StreamClient(platform, f"{response.headers['location']}/stream")
         await watcher.until(lambda: watcher.events)
         platform.replies.listen(lambda replies: None)
-        await platform.decide()
+        await platform.start_processing()
         async with asyncio.timeout(30):
             await watcher.task
         assert watcher.events[-1][0] == "decision"
@@ -189,7 +189,7 @@ async def test_shutdown_sends_a_final_end_event():
 
 
 async def test_streams_beyond_the_limit_get_503_until_a_client_leaves():
-    async with running_platform(quick(stream_clients_max=1, stream_heartbeat_s=0.01)) as platform:
+    async with running_platform(fast_settings(stream_clients_max=1, stream_heartbeat_s=0.01)) as platform:
         event = await platform.open_event()
         path = f"/v1/events/{event}/seats/stream"
         watcher = StreamClient(platform, path)
@@ -241,7 +241,7 @@ async def test_stream_retries_a_failed_ledger_read():
 
 async def test_a_stream_whose_client_has_left_ends_at_its_next_poll():
     """A closed page causes no more reads, although the next heartbeat is far off."""
-    async with running_platform(quick(stream_heartbeat_s=3_600)) as platform:
+    async with running_platform(fast_settings(stream_heartbeat_s=3_600)) as platform:
         link = (await platform.register(await platform.open_event())).json()["link"]
         page = StreamClient(platform, f"/v1/registrations/{link}/stream")
         await page.until(lambda: page.events)

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.platform import EVENT, Platform, person, quick, running_platform, until
+from tests.support.platform import EVENT, Platform, fast_settings, person, running_platform, until
 from tests.support.registrations.streams import StreamClient
 from veltrix.domain import limits
 from veltrix.ports.access import Scope
@@ -18,7 +18,7 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.notification.notices import Notice, NoticeStatus, Planned, Result
 from veltrix.registrations.live.changes import EventFactCache, EventFactSource
 
-FAST_STREAMS = quick(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
+FAST_STREAMS = fast_settings(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
 
 
 class OrganizerListener(StreamClient):
@@ -167,7 +167,7 @@ async def test_only_the_events_organizer_may_stream_its_facts():
 @pytest.mark.parametrize("problem", ["unauthorized", "forbidden"])
 async def test_revoked_or_downgraded_key_ends_its_streams(problem: str, monkeypatch: pytest.MonkeyPatch):
     """A stream opened with a registration link needs no key and continues."""
-    monkeypatch.setattr("veltrix.web.authentication._KNOWN_FOR_S", 0.0)
+    monkeypatch.setattr("veltrix.web.authentication._CACHE_TTL_S", 0.0)
     async with running_platform(FAST_STREAMS) as platform:
         event = await platform.open_event()
         created = await register(platform, event)
@@ -200,8 +200,8 @@ async def test_revoked_or_downgraded_key_ends_its_streams(problem: str, monkeypa
 
 
 async def test_stream_pauses_while_its_key_cannot_be_verified(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("veltrix.web.authentication._KNOWN_FOR_S", 0.0)
-    monkeypatch.setattr("veltrix.web.authentication._KNOWN_WITHOUT_STORE_S", -1.0)
+    monkeypatch.setattr("veltrix.web.authentication._CACHE_TTL_S", 0.0)
+    monkeypatch.setattr("veltrix.web.authentication._OUTAGE_CACHE_TTL_S", -1.0)
     async with running_platform(FAST_STREAMS) as platform:
         event = await platform.open_event()
         stream = OrganizerListener(platform, f"/v1/events/{event}/stream")
@@ -287,7 +287,7 @@ async def test_holder_sees_the_delivery_status_of_their_own_notices(monkeypatch:
         [item] = holder.events[-1][2]["items"]
         assert (item["id"], item["status"]) == (notice.id, "pending")
         claimed = (await platform.notices.claim(10**15, 2, 1000))[1]
-        done = Result(notice.id, claimed.fence, NoticeStatus.ACCEPTED, "", 10)
+        done = Result(notice.id, claimed.fence, NoticeStatus.ACCEPTED, "", at_ms=10)
         await platform.notices.finish([done])
         await holder.until(lambda: holder.events[-1][2]["items"][0]["status"] == "accepted")
         await disconnect(holder)

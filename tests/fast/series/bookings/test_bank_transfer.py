@@ -8,7 +8,7 @@ from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails, running_console
 from tests.support.invoices.business import sheets_of_month, text_of_pdf
 from tests.support.payments.shop import eventually
-from tests.support.platform import running_platform, strong_key
+from tests.support.platform import new_idempotency_key, running_platform
 from tests.support.series.bookings import book, booking, open_dates
 from tests.support.series.course_transfers import (
     ACCOUNT,
@@ -47,7 +47,7 @@ async def test_invoice_errors_are_shown_at_their_fields():
     async with invoicing_platform() as platform:
         series, events = await create_course_series(platform, payment={"transfer": ACCOUNT})
         form = {"ticket": "std", "invoice": "true", "invoice.name": "Example Engines Ltd"}
-        form |= {"key": strong_key(), "name": "Ada Lovelace", "email": "ada@example.org"}
+        form |= {"key": new_idempotency_key(), "name": "Ada Lovelace", "email": "ada@example.org"}
         form |= {f"d.{event}": "1" for event in events} | {"invoice.vat_id": "DE1"}
         page = (await platform.public.post(f"/e/acme/{series}/dates", data=form)).text
         assert re.search(r'id="invoice\.\w+-error">\w', page)
@@ -56,15 +56,15 @@ async def test_invoice_errors_are_shown_at_their_fields():
 
 async def test_bank_statement_pays_all_dates_and_reimport_records_nothing():
     async with invoicing_platform() as platform:
-        page_path, ids, desk = await book_course_by_transfer(platform)
+        page_path, ids, payments = await book_course_by_transfer(platform)
         reference = reference_on((await platform.public.get(page_path)).text)
         first, second = f"{reference} first;60,00", f"{reference} rest;90,00"
-        assert [item["result"] for item in (await desk.send(first))["payments"]] == ["recorded"]
+        assert [item["result"] for item in (await payments.send(first))["payments"]] == ["recorded"]
         assert await balances(platform, ids) == [2500, 2500, 1000, 0, 0, 0]
         assert "Please transfer €90 " in (await platform.public.get(page_path)).text
         assert "To pay: €90" in mails(platform)[-1][1].get_body(("plain",)).get_content()
         for results in (["known", "recorded"], ["known", "known"]):
-            assert [item["result"] for item in (await desk.send(first, second))["payments"]] == results
+            assert [item["result"] for item in (await payments.send(first, second))["payments"]] == results
         assert await balances(platform, ids) == [2500] * 6
         assert [mail["subject"].split(":")[0] for _, mail in mails(platform)[1:]] == ["Payment received"] * 2
         rest = mails(platform)[-1][1].get_body(("plain",)).get_content()
@@ -73,13 +73,13 @@ async def test_bank_statement_pays_all_dates_and_reimport_records_nothing():
 
 @pytest.mark.parametrize("typed", [[60], [150], [25, 30, 20]])
 async def test_import_skips_course_payments_already_recorded_manually(typed):
-    async with running_console() as (platform, _, browser):
-        page_path, ids, desk = await book_course_by_transfer(platform)
-        reference, member = reference_on((await platform.public.get(page_path)).text), await browser()
+    async with running_console() as (platform, _, sign_in):
+        page_path, ids, payments = await book_course_by_transfer(platform)
+        reference, member = reference_on((await platform.public.get(page_path)).text), await sign_in()
         for euros in typed:
-            await member.open(f"/console/events/{desk.event}/people/{ids[0]}")
+            await member.open(f"/console/events/{payments.event}/people/{ids[0]}")
             await member.send({"action": "paid_all", "amount": str(euros), "source": "transfer"})
-        report = await desk.send(*(f"{reference};{euros},00" for euros in typed))
+        report = await payments.send(*(f"{reference};{euros},00" for euros in typed))
         assert [item.get("reason") for item in report["payments"]] == ["recorded_before"] * len(typed)
         assert sum(await balances(platform, ids)) == sum(typed) * 100
 
@@ -87,10 +87,10 @@ async def test_import_skips_course_payments_already_recorded_manually(typed):
 async def test_cancelled_course_has_one_refund_total_and_one_refund_account():
     async with invoicing_platform() as platform:
         rules = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
-        page_path, ids, desk = await book_course_by_transfer(platform, rules)
-        await desk.send(f"{reference_on((await platform.public.get(page_path)).text)};85,00")
+        page_path, ids, payments = await book_course_by_transfer(platform, rules)
+        await payments.send(f"{reference_on((await platform.public.get(page_path)).text)};85,00")
         page_path = page_path.partition("?")[0]
-        await platform.public.post(f"{page_path}/dates/cancel", data={"key": strong_key()})
+        await platform.public.post(f"{page_path}/dates/cancel", data={"key": new_idempotency_key()})
         page = (await platform.public.get(page_path)).text
         assert sums(page) == {"Fee": "€75.00", "Paid": "€85.00", "You get back": "€10.00"}
 
@@ -100,7 +100,7 @@ async def test_cancelled_course_has_one_refund_total_and_one_refund_account():
             response = await platform.organizer.get(f"/v1/registrations/{registration_id}/refund-account")
             assert account["iban"] in response.text
 
-        files = f"/v1/events/{desk.event}/refund-files"
+        files = f"/v1/events/{payments.event}/refund-files"
         file = (await platform.organizer.post(files)).json()["id"]
         assert "can’t be changed" in (await platform.public.get(page_path)).text
         assert (await platform.organizer.post(f"{files}/{file}/sent")).is_success
@@ -122,7 +122,7 @@ async def test_page_shows_the_part_of_a_refund_sent_by_bank_transfer():
             )
             assert paid.is_success, paid.text
         page_path = f"/r/{link}"
-        await platform.public.post(f"{page_path}/dates/cancel", data={"key": strong_key()})
+        await platform.public.post(f"{page_path}/dates/cancel", data={"key": new_idempotency_key()})
         page = (await platform.public.get(page_path)).text
         assert sums(page)["You get back"] == "€150.00"
         assert "€50 by bank transfer." in page
@@ -132,9 +132,9 @@ async def test_page_shows_the_part_of_a_refund_sent_by_bank_transfer():
 async def test_a_payment_without_a_reference_is_suggested_for_all_dates():
     """The payment is matched by its amount, which is the total of all dates."""
     async with invoicing_platform() as platform:
-        _, ids, desk = await book_course_by_transfer(platform)
-        await desk.send("pottery;150,00")
-        path = f"/v1/events/{desk.event}/payment-questions"
+        _, ids, payments = await book_course_by_transfer(platform)
+        await payments.send("pottery;150,00")
+        path = f"/v1/events/{payments.event}/payment-questions"
         (question,) = (await platform.organizer.get(path)).json()["items"]
         assert [(item["registration"], item["due_minor"]) for item in question["suggestion"]] == [
             (ids[0], 15000)
@@ -147,12 +147,12 @@ async def test_a_payment_without_a_reference_is_suggested_for_all_dates():
 
 
 async def test_console_assigns_an_unmatched_payment_to_the_whole_course():
-    async with running_console() as (platform, _, browser):
-        _, ids, desk = await book_course_by_transfer(platform)
-        await desk.send("pottery;150,00")
-        (question,) = await desk.questions()
-        member = await browser()
-        page = await member.open(f"/console/events/{desk.event}/payments?payment={question['id']}")
+    async with running_console() as (platform, _, sign_in):
+        _, ids, payments = await book_course_by_transfer(platform)
+        await payments.send("pottery;150,00")
+        (question,) = await payments.questions()
+        member = await sign_in()
+        page = await member.open(f"/console/events/{payments.event}/payments?payment={question['id']}")
         assert ("owes €150" in page, "€25" in page) == (True, False)
         result_page = await member.send(
             {"action": "divide", "payment": question["id"], f"amount.{ids[0]}": "150"}
@@ -163,13 +163,13 @@ async def test_console_assigns_an_unmatched_payment_to_the_whole_course():
 @pytest.mark.parametrize("text", ["{reference}", "pottery"])
 async def test_imported_transfer_keeps_the_bank_statement_date(text):
     async with invoicing_platform() as platform:
-        page_path, ids, desk = await book_course_by_transfer(platform)
+        page_path, ids, payments = await book_course_by_transfer(platform)
         wall_clock.move_to("2031-02-02T12:00")
-        await desk.send(
+        await payments.send(
             text.format(reference=reference_on((await platform.public.get(page_path)).text)) + ";150,00"
         )
-        for question in await desk.questions():
-            assert (await desk.answer(question)).is_success
+        for question in await payments.questions():
+            assert (await payments.answer(question)).is_success
         for registration_id in (ids[0], ids[-1]):
             registration = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
                 "registration"
@@ -179,21 +179,21 @@ async def test_imported_transfer_keeps_the_bank_statement_date(text):
 
 async def test_accounting_export_links_the_course_payment_to_its_invoice():
     async with invoicing_platform() as platform:
-        page_path, _, desk = await book_course_by_transfer(platform, invoice="true")
-        await desk.send(f"{reference_on((await platform.public.get(page_path)).text)};150,00")
+        page_path, _, payments = await book_course_by_transfer(platform, invoice="true")
+        await payments.send(f"{reference_on((await platform.public.get(page_path)).text)};150,00")
         (invoice,), money, _, _ = await sheets_of_month(platform)
         assert [row[3] for row in money] == [invoice[0]]
 
 
 async def test_console_reminds_of_and_records_the_course_total():
-    async with running_console() as (platform, _, browser):
-        _, ids, desk = await book_course_by_transfer(platform)
-        member, path = await browser(), f"/console/events/{desk.event}/people/{ids[0]}"
+    async with running_console() as (platform, _, sign_in):
+        _, ids, payments = await book_course_by_transfer(platform)
+        member, path = await sign_in(), f"/console/events/{payments.event}/people/{ids[0]}"
         assert "€150 has not arrived yet" in await member.open(path)
         await member.send({"action": "remind"})
 
         async def messages():
-            return (await platform.organizer.get(f"/v1/events/{desk.event}/messages")).json()["items"]
+            return (await platform.organizer.get(f"/v1/events/{payments.event}/messages")).json()["items"]
 
         assert "€150 is still due for your dates" in str(await eventually(messages))
         await member.send({"action": "paid_all", "amount": "150", "source": "transfer", "day": "2026-01-05"})

@@ -3,7 +3,7 @@
 import re
 
 from tests.support.console.browsing import mails, running_console
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.series.bookings import book, booking
 from tests.support.series.date_changes import registration, submit_date_change
 from tests.support.series.priced_dates import PRICED, TIMES, balances, book_priced_dates
@@ -15,7 +15,7 @@ async def test_one_payment_is_split_across_all_dates_with_one_mail():
     async with running_platform(partitions=3) as platform:
         created, ids = await book_priced_dates(platform)
         before, path = len(mails(platform)), f"/v1/registrations/{ids[1]}/dates/payments"
-        key = {"idempotency-key": strong_key()}
+        key = {"idempotency-key": new_idempotency_key()}
         for _ in range(2):  # a repeated request records nothing again
             paid = await platform.organizer.post(path, json={"amount_minor": 6000}, headers=key)
             assert (paid.status_code, paid.json()["due_minor"]) == (200, 1500), paid.text
@@ -76,7 +76,7 @@ async def test_link_of_any_date_cancels_all_dates_with_one_mail():
     async with running_platform() as platform:
         created, ids = await book_priced_dates(platform)
         before, link = len(mails(platform)), created["dates"][1]["link"]
-        key = {"idempotency-key": strong_key()}
+        key = {"idempotency-key": new_idempotency_key()}
         cancelled = await platform.public.post(f"/v1/registrations/{link}/dates/cancel", headers=key)
         assert cancelled.status_code == 200, cancelled.text
         views = [
@@ -88,14 +88,14 @@ async def test_link_of_any_date_cancels_all_dates_with_one_mail():
         assert mail["subject"].startswith("Order cancelled: ")
         assert "3 dates" in mail.get_body(("plain",)).get_content()
         again = await platform.public.post(
-            f"/v1/registrations/{link}/dates/cancel", headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{link}/dates/cancel", headers={"idempotency-key": new_idempotency_key()}
         )
         assert again.status_code == 409
 
 
 async def test_page_and_console_link_to_the_other_dates_after_a_rebooking():
-    async with running_console() as (platform, _, browser):
-        member = await browser()
+    async with running_console() as (platform, _, sign_in):
+        member = await sign_in()
         event = await platform.open_event(**TIMES, **PRICED)
         series = await create_weekly_series(platform, event=event, changeable_until=24)
         events = [date["event"] for date in await dates_of(platform, series)]
@@ -140,7 +140,7 @@ async def test_public_can_book_and_cancel_a_course_only_as_a_whole():
         html = (await platform.public.get(page)).text
         assert (re.findall(r'name="d\.(\w+)"', html), "checkbox" in html) == (events, False)
         assert "€150" in html, "the price of the course"
-        form = {"ticket": "std", "key": strong_key(), "name": "Ada", "email": "ada@example.org"}
+        form = {"ticket": "std", "key": new_idempotency_key(), "name": "Ada", "email": "ada@example.org"}
         form |= {f"d.{event_id}": "1" for event_id in events}
         booked = await platform.public.post(page, data=form | {"payment": "at_door"})
         assert booked.status_code == 303, booked.text
@@ -152,7 +152,7 @@ async def test_public_can_book_and_cancel_a_course_only_as_a_whole():
         link = booked.headers["location"].split("/r/")[1].partition("?")[0]
         single = await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
         assert (single.status_code, single.json()["type"][-13:]) == (409, "only_together")
-        cancelled = await platform.public.post(f"/r/{link}/dates/cancel", data={"key": strong_key()})
+        cancelled = await platform.public.post(f"/r/{link}/dates/cancel", data={"key": new_idempotency_key()})
         assert "Your dates are cancelled." in (await platform.public.get(cancelled.headers["location"])).text
         assert (
             await platform.organizer.post(f"/v1/events/{events[0]}/registrations", json=person())

@@ -15,7 +15,7 @@ from tests.support.payments.shop import (
     wait_for_status,
 )
 from tests.support.payments.transfers import TERMS as BY_TRANSFER
-from tests.support.platform import EVENT, person, running_platform, strong_key
+from tests.support.platform import EVENT, new_idempotency_key, person, running_platform
 from tests.support.series.bookings import FREE, book, booking, open_dates, paid_dates
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.processes import simulate
@@ -31,7 +31,7 @@ async def free_seats(platform, event):
 
 async def test_booking_confirms_all_dates_across_partitions_and_is_idempotent():
     async with running_platform(partitions=4) as platform:
-        events, key = await open_dates(platform, [3, 3, 3]), strong_key()
+        events, key = await open_dates(platform, [3, 3, 3]), new_idempotency_key()
         created = await book(platform, booking(events), key)
         assert created.status_code == 200, created.text
         assert (created.json()["state"], created.json()["amount_minor"]) == ("confirmed", 0)
@@ -105,13 +105,13 @@ async def test_one_full_date_refuses_the_booking_and_releases_the_others():
 async def test_retry_finishes_a_booking_interrupted_after_its_first_hold():
     async with running_platform() as platform:
         events = await open_dates(platform, [3, 3])
-        await platform.pause()
+        await platform.stop_processing()
         appended = await platform.appended()
-        request = asyncio.create_task(book(platform, booking(events), key := strong_key()))
+        request = asyncio.create_task(book(platform, booking(events), key := new_idempotency_key()))
         await platform.until_appended(appended + 1)
         request.cancel()
         await asyncio.gather(request, return_exceptions=True)
-        await platform.decide()
+        await platform.start_processing()
 
         async def confirmed():
             created = await book(platform, booking(events), key)
@@ -155,7 +155,7 @@ async def test_one_payment_confirms_all_dates():
         registration = (await platform.organizer.get(f"/v1/registrations/{link}")).json()["registration"][
             "id"
         ]
-        key = {"idempotency-key": strong_key()}
+        key = {"idempotency-key": new_idempotency_key()}
         await platform.organizer.post(f"/v1/registrations/{registration}/money-returns", json={}, headers=key)
 
         async def is_refunded():
@@ -276,7 +276,7 @@ async def test_booking_page_shows_the_total_and_starts_one_payment():
         )
         assert "€150" in chosen.text
         assert "Buy now" in chosen.text
-        form = {"key": strong_key(), "ticket": "std", "name": "Ada", "email": "ada@example.org"}
+        form = {"key": new_idempotency_key(), "ticket": "std", "name": "Ada", "email": "ada@example.org"}
         form |= {f"d.{item}": "1" for item in dates}
         wrong = await platform.public.post(page, data=form | {"email": "ada"})
         assert (wrong.status_code, "€150" in wrong.text) == (422, True)
@@ -314,13 +314,18 @@ async def test_booking_form_asks_per_registration_and_per_ticket_questions():
         assert "I accept the terms" in html
         assert html.count("Size of the apron") == 2
         assert "2 × <bdi>Course, 2 dates<" in html
-        form = chosen | {"key": strong_key(), "name": "Ada", "email": "ada@example.org", "s0.q.size": "M"}
+        form = chosen | {
+            "key": new_idempotency_key(),
+            "name": "Ada",
+            "email": "ada@example.org",
+            "s0.q.size": "M",
+        }
         missing = await platform.public.post(page, data=form)
         assert missing.status_code == 422
         assert re.search(r'id="q.terms-error">[^<]', missing.text)
         copied = await platform.public.post(page, data=form | {"redraw": "s1.same"})
         assert re.search(r'name="s1.q.size"[^>]*value="M"', copied.text)
-        form |= {"key": strong_key(), "q.terms": "true", "s1.q.size": "L", "s1.attendee": "Bo"}
+        form |= {"key": new_idempotency_key(), "q.terms": "true", "s1.q.size": "L", "s1.attendee": "Bo"}
         booked = await platform.public.post(page, data=form)
         assert booked.status_code == 303, booked.text
         for date in dates:
@@ -341,7 +346,12 @@ async def test_booking_form_offers_a_choice_of_payment_methods():
         chosen = {"ticket": "std"} | {f"d.{item}": "1" for item in dates}
         html = (await platform.public.get(page, params=chosen)).text
         assert re.findall(r'name="payment" value="(\w+)"', html) == ["online", "at_door"]
-        form = chosen | {"key": strong_key(), "name": "Ada", "email": "ada@example.org", "payment": "at_door"}
+        form = chosen | {
+            "key": new_idempotency_key(),
+            "name": "Ada",
+            "email": "ada@example.org",
+            "payment": "at_door",
+        }
         booked = await platform.public.post(page, data=form)
         assert "to pay at the door" in (await platform.public.get(booked.headers["location"])).text
 
@@ -349,7 +359,7 @@ async def test_booking_form_offers_a_choice_of_payment_methods():
 async def test_booking_is_held_for_bank_transfer_but_confirmed_for_door_payment():
     async with running_platform() as platform:
         events = await open_dates(platform, [3, 3], **(BY_TRANSFER | {"categories": EVENT["categories"]}))
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         created = await book(platform, booking(events, payment="transfer"))
         assert [date["status"] for date in created.json()["dates"]] == ["held", "held"]
         at_the_door = await book(platform, booking(events, "Bo"))

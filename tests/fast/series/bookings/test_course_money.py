@@ -12,7 +12,7 @@ from tests.support.console.browsing import mails, running_console
 from tests.support.invoices.bookings import book_paid_dates, invoices
 from tests.support.invoices.business import SELLER, sheets_of_month
 from tests.support.payments.shop import eventually, online_shop
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 from tests.support.series.course_transfers import book_course_by_transfer, invoicing_platform, reference_on
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.series import advance_clock_to
@@ -38,16 +38,16 @@ async def book_and_pay(platform, euros, rules=HALF_REFUND_TERMS, **form_fields):
 
     Return the page path, the registration ids, the first date's payment desk and the payment reference.
     """
-    page_path, ids, desk = await book_course_by_transfer(platform, rules, **form_fields)
+    page_path, ids, payments = await book_course_by_transfer(platform, rules, **form_fields)
     reference = reference_on((await platform.public.get(page_path)).text)
     if euros:
-        await desk.send(f"{reference};{euros},00")
-    return page_path.partition("?")[0], ids, desk, reference
+        await payments.send(f"{reference};{euros},00")
+    return page_path.partition("?")[0], ids, payments, reference
 
 
 async def cancel_course(platform, page_path):
     """Cancel all dates as the buyer and return the totals on the registration page."""
-    await platform.public.post(f"{page_path}/dates/cancel", data={"key": strong_key()})
+    await platform.public.post(f"{page_path}/dates/cancel", data={"key": new_idempotency_key()})
     return sums((await platform.public.get(page_path)).text)
 
 
@@ -168,9 +168,9 @@ async def test_page_shows_the_due_date_of_the_corrected_invoice():
 
 
 async def test_remaining_date_shows_the_cancelled_dates_and_their_refund():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         page_path, ids, _, _ = await book_and_pay(platform, 150)
-        member, now_ms = await browser(), wall_clock.now_ms()
+        member, now_ms = await sign_in(), wall_clock.now_ms()
         advance_clock_to(platform, "2031-03-20T12:00")
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
         page = (await platform.public.get(f"{page_path}?all=1")).text
@@ -189,9 +189,9 @@ async def test_remaining_date_shows_the_cancelled_dates_and_their_refund():
 
 @pytest.mark.parametrize(("before", "late"), [(0, 100), (60, 40)])
 async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(before, late):
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        page_path, ids, desk, reference = await book_and_pay(platform, before, invoice="true")
+        page_path, ids, payments, reference = await book_and_pay(platform, before, invoice="true")
         await cancel_course(platform, page_path)
 
         async def corrected():
@@ -199,18 +199,18 @@ async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(b
 
         await eventually(corrected)
         await move(platform, ids[-1], "2031-04-23")
-        await desk.send(f"{reference} late;{late},00")
-        (question,) = await desk.questions()
-        assert (await desk.answer(question)).is_success
+        await payments.send(f"{reference} late;{late},00")
+        (question,) = await payments.questions()
+        assert (await payments.answer(question)).is_success
         assert "23 April" not in last_mail(platform), "the date was moved after the cancellation"
         page = (await platform.public.get(page_path)).text
         assert ("For all 6 dates" in page, "not decided yet" in page) == (True, True)
         assert sums(page)["You get back"] == "€25.00"
-        member, mail_count = await browser(), len(mails(platform))
-        series = (await platform.organizer.get(f"/v1/events/{desk.event}")).json()["series"]
+        member, mail_count = await sign_in(), len(mails(platform))
+        series = (await platform.organizer.get(f"/v1/events/{payments.event}")).json()["series"]
         page = await member.open(f"/console/series/{series}/money")
         assert words_on(page).endswith(f"Of which undecided €{75 - before}")
-        page = await member.open(f"/console/events/{desk.event}/people/{ids[0]}")
+        page = await member.open(f"/console/events/{payments.event}/people/{ids[0]}")
         assert "for all dates" in page
         assert keepable_amount(page) == f"{75 - before}.00"
         await member.send({"action": "keep_all", "amount": keepable_amount(page)})
@@ -225,11 +225,11 @@ async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(b
 
 @pytest.mark.parametrize(("keep", "back"), [(True, "€10.00"), (False, "€85.00")])
 async def test_one_refund_decision_covers_all_dates_cancelled_by_the_organizer(keep, back):
-    async with running_console() as (platform, _, browser):
-        page_path, ids, desk, _ = await book_and_pay(platform, 85)
+    async with running_console() as (platform, _, sign_in):
+        page_path, ids, payments, _ = await book_and_pay(platform, 85)
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
-        member = await browser()
-        page = await member.open(f"/console/events/{desk.event}/people/{ids[0]}")
+        member = await sign_in()
+        page = await member.open(f"/console/events/{payments.event}/people/{ids[0]}")
         assert ("Refund €75, or keep it?" in page, "€10 was promised" in page) == (True, True)
         if keep:
             await member.send({"action": "keep_all", "amount": keepable_amount(page)})
@@ -252,12 +252,14 @@ async def test_one_refund_decision_covers_all_dates_cancelled_by_the_organizer(k
 
 @pytest.mark.parametrize(("euros", "back"), [(150, 75), (110, 35)])
 async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, back):
-    async with running_console() as (platform, _, browser):
-        page_path, ids, desk, reference = await book_and_pay(platform, euros)
+    async with running_console() as (platform, _, sign_in):
+        page_path, ids, payments, reference = await book_and_pay(platform, euros)
         await cancel_course(platform, page_path)
-        assert "/payments/refunds" in await (await browser()).open(f"/console/events/{desk.event}/payments")
+        assert "/payments/refunds" in await (await sign_in()).open(
+            f"/console/events/{payments.event}/payments"
+        )
         await platform.public.post(f"{page_path}/refund-account", data=ACCOUNT)
-        first, api = f"/v1/events/{desk.event}", platform.organizer
+        first, api = f"/v1/events/{payments.event}", platform.organizer
         fifth = "/v1/events/" + (await platform.service.base.ports.queries.registration(ids[4])).event
         for path in (first, fifth):
             (row,) = (await api.get(f"{path}/transfer-refunds")).json()["items"]
@@ -279,11 +281,11 @@ async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, bac
 
 
 async def test_series_money_and_cancellation_pages_show_totals():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         _, ids, _, _ = await book_and_pay(platform, 85)
         second = (await platform.service.base.ports.queries.registration(ids[1])).event
         member, series = (
-            await browser(),
+            await sign_in(),
             (await platform.organizer.get("/v1/series")).json()["items"][0]["id"],
         )
         page = await member.open(f"/console/series/{series}/money")
@@ -309,10 +311,10 @@ async def test_one_decision_refunds_a_card_payment_for_all_dates():
 
 
 async def test_dates_that_are_over_are_not_offered_for_cancelling():
-    async with running_console() as (platform, _, browser):
-        _, ids, desk = await book_course_by_transfer(platform)
-        path = f"/console/events/{desk.event}/people/{ids[0]}"
-        assert "Cancel all dates" in await (await browser()).open(path)
+    async with running_console() as (platform, _, sign_in):
+        _, ids, payments = await book_course_by_transfer(platform)
+        path = f"/console/events/{payments.event}/people/{ids[0]}"
+        assert "Cancel all dates" in await (await sign_in()).open(path)
         wall_clock.move_to("2031-06-01T12:00", "UTC")
-        page = await (await browser(Role.MANAGER)).open(path)
+        page = await (await sign_in(Role.MANAGER)).open(path)
         assert ("Ada Lovelace" in page, "Cancel all dates" in page) == (True, False)

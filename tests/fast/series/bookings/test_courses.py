@@ -12,7 +12,7 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.console.browsing import mails
 from tests.support.payments.shop import eventually, online_shop, send_payment_webhook, start_online_payment
-from tests.support.platform import EVENT, notices_of, running_platform, strong_key
+from tests.support.platform import EVENT, new_idempotency_key, notices_of, running_platform
 from tests.support.series.bookings import book, booking
 from tests.support.series.courses import ADA, create_course_series, hidden_inputs
 from tests.support.series.date_changes import registration, submit_date_change
@@ -64,7 +64,7 @@ async def test_added_date_or_raised_price_must_be_reviewed_before_booking():
         review = await platform.public.post(page, data=form)
         assert "Total €180.00" in words_on(review.text)
         booked = await platform.public.post(
-            page, data=hidden_inputs(review.text) | ADA | {"key": strong_key()}
+            page, data=hidden_inputs(review.text) | ADA | {"key": new_idempotency_key()}
         )
         assert booked.status_code == 303, booked.text
 
@@ -135,7 +135,7 @@ async def test_cancelled_course_has_one_provider_refund_and_one_mail():
 
         await eventually(confirmation_mails)
         before = len(mails(platform))
-        cancelled = await platform.public.post(f"/r/{link}/dates/cancel", data={"key": strong_key()})
+        cancelled = await platform.public.post(f"/r/{link}/dates/cancel", data={"key": new_idempotency_key()})
         assert cancelled.status_code == 303, cancelled.text
 
         async def is_refunded():
@@ -180,7 +180,7 @@ async def test_course_refund_survives_a_lost_response_and_fails_as_a_whole(monke
 
         await eventually(partial(all_dates_have, 2500))
         monkeypatch.setattr(provider, "refund", lose_first_response)
-        await platform.public.post(f"/r/{links[0]}/dates/cancel", data={"key": strong_key()})
+        await platform.public.post(f"/r/{links[0]}/dates/cancel", data={"key": new_idempotency_key()})
         await eventually(partial(all_dates_have, 0))
         (name,) = page.refunds
         assert page.refunded_minor == 15000
@@ -228,7 +228,9 @@ async def test_cancelled_date_is_excluded_from_the_course_total():
         assert re.findall(r"€100 ([^<]+)", page) == ["to pay at the door for all dates"]
         paid = (await platform.organizer.post(path, json={"amount_minor": 10000})).json()
         assert [item["due_minor"] for item in paid["dates"]] == [0] * 5
-        cancelled = await platform.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
+        cancelled = await platform.public.post(
+            f"/r/{links[1]}/dates/cancel", data={"key": new_idempotency_key()}
+        )
         assert cancelled.status_code == 303, cancelled.text
 
 
@@ -320,7 +322,7 @@ async def test_pay_at_door_booking_can_be_paid_online_from_any_date():
         for link in (links[0], links[3]):
             assert "Pay €125 now for 5 dates" in (await platform.public.get(f"/r/{link}")).text
             assert (
-                await platform.public.post(f"/r/{link}/pay", data={"key": strong_key()})
+                await platform.public.post(f"/r/{link}/pay", data={"key": new_idempotency_key()})
             ).status_code == 200
         payment, before = await start_online_payment(platform, links[1]), len(mails(platform))
         notices_before = await notices_of(platform)
@@ -340,7 +342,7 @@ async def test_payment_for_a_date_rebooked_during_checkout_is_not_applied_to_oth
         events = [item["event"] for item in await dates_of(platform, series)]
         created = (await book(platform, booking(events[:2], payment="at_door"))).json()
         links = [item["link"] for item in created["dates"]]
-        await platform.public.post(f"/r/{links[0]}/pay", data={"key": strong_key()})
+        await platform.public.post(f"/r/{links[0]}/pay", data={"key": new_idempotency_key()})
         payment, before = await start_online_payment(platform, links[0]), len(mails(platform))
         for link, other in zip(links[:changed], events[2:], strict=False):
             assert (await submit_date_change(platform, link, other)).status_code == 303
@@ -375,7 +377,9 @@ async def test_cancelling_all_dates_skips_a_date_that_has_begun():
     async with running_platform() as platform:
         _, links = await book_three_of_six_dates(platform)
         wall_clock.move_to("2031-03-18T19:30")
-        cancelled = await platform.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
+        cancelled = await platform.public.post(
+            f"/r/{links[1]}/dates/cancel", data={"key": new_idempotency_key()}
+        )
         assert cancelled.status_code == 303, cancelled.text
         statuses = [(await registration(platform, item))["status"] for item in links]
         assert statuses == ["confirmed", "cancelled", "cancelled"]
@@ -408,7 +412,7 @@ async def test_rescheduled_course_date_can_be_cancelled_individually():
         assert (await platform.organizer.patch(f"/v1/events/{events[1]}", json=moved)).is_success
         for date, is_allowed in ((created[2], False), (created[1], True)):
             assert ("Give back this date" in await read(platform, f"/r/{date['link']}/cancel")) == is_allowed
-            path, key = f"/v1/registrations/{date['link']}/cancel", {"idempotency-key": strong_key()}
+            path, key = f"/v1/registrations/{date['link']}/cancel", {"idempotency-key": new_idempotency_key()}
             assert (await platform.public.post(path, json={}, headers=key)).is_success == is_allowed
 
 
@@ -463,7 +467,7 @@ async def test_other_dates_unaffected_notice_is_shown_only_for_a_single_cancella
             id_ = (await platform.public.get(f"/v1/registrations/{item['link']}")).json()["registration"][
                 "id"
             ]
-            path, key = f"/v1/registrations/{id_}/cancel", {"idempotency-key": strong_key()}
+            path, key = f"/v1/registrations/{id_}/cancel", {"idempotency-key": new_idempotency_key()}
             assert (await platform.organizer.post(path, json={}, headers=key)).is_success
             has_notice.append(
                 "Your other dates are not affected." in (await platform.public.get(f"/r/{item['link']}")).text

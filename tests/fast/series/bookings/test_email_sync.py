@@ -11,7 +11,7 @@ from tests.support.console.browsing import mails
 from tests.support.invoices.bookings import invoices
 from tests.support.invoices.business import COMPANY, SELLER
 from tests.support.payments.shop import eventually
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.series.bookings import book, booking, open_dates
 from tests.support.series.passes import book as visit
 from tests.support.series.passes import buy_pass, create_pass_sale
@@ -70,7 +70,7 @@ async def reachable_ids(platform, link):
 async def test_invoice_stays_visible_after_a_correction_but_not_after_a_transfer(rules_version, seen):
     """Rules version 8 also hid the invoice after a correction."""
     async with running_platform(rules_version=rules_version) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         created = await platform.register(
             await platform.open_event(**PRICED), person(payment="at_door", invoice={})
@@ -139,10 +139,12 @@ async def test_self_service_email_change_applies_to_all_dates():
             events[2], person(payment="at_door", contact={"name": "Ada", "email": CORRECT_EMAIL})
         )
         assert "all your dates" in (await platform.public.get(f"/r/{link}/address")).text
-        await platform.public.post(f"/r/{link}/address", data={"key": strong_key(), "email": CORRECT_EMAIL})
+        await platform.public.post(
+            f"/r/{link}/address", data={"key": new_idempotency_key(), "email": CORRECT_EMAIL}
+        )
         path = link_in(mails(platform)[-1][1])
         assert "all your dates" in (await platform.public.get(path)).text
-        assert (await platform.public.post(path, data={"key": strong_key()})).status_code == 303
+        assert (await platform.public.post(path, data={"key": new_idempotency_key()})).status_code == 303
         assert await addresses(platform, ids) == [CORRECT_EMAIL] * 3
 
 

@@ -158,7 +158,7 @@ def test_one_online_payment_replaces_the_transfer():
 async def test_a_free_first_date_neither_waits_for_the_transfer_nor_confirms_the_others():
     """The free date's hold would expire before the money arrives."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         events = await open_dates(platform, [3], "trial") + await open_dates(platform, [3, 3], **PRICED)
         await book(platform, booking(events, payment="transfer"))
         assert await statuses(platform, events) == ["confirmed", "held", "held"]

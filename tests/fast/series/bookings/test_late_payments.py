@@ -102,8 +102,8 @@ def test_late_bank_transfer_confirms_all_dates_or_is_owed_back(full, rules):
         events, link = await held_booking(platform)
         await expire(simulation, events, full)
         first = await platform.ledger.registration(platform.signer.read_link(link).registration)
-        desk = EventPaymentsClient(platform, events[0])
-        await desk.send(f"{payment_reference(first)};75,00")
+        payments = EventPaymentsClient(platform, events[0])
+        await payments.send(f"{payment_reference(first)};75,00")
         await asyncio.sleep(30)
         await check_all_or_nothing(simulation, events, full)
         occurrences = await platform.service.base.booked_occurrences.occurrences_of(

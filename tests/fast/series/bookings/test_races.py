@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 from tests.support.series.bookings import book, booking, open_dates
 from tests.support.series.courses import ADA, create_course_series
 from tests.support.series.processes import simulate
@@ -53,7 +53,7 @@ def test_no_booking_is_sold_out_if_its_seats_are_free_at_the_end(seed):
             wanted, size, key = (
                 random.sample(events, random.randint(1, 4)),
                 random.randint(1, 2),
-                strong_key(),
+                new_idempotency_key(),
             )
             body = booking(wanted, f"P{number}")
             for date in body["dates"]:
@@ -82,12 +82,12 @@ def test_hold_of_a_killed_request_causes_503_instead_of_sold_out():
 
     async def scenario(simulation):
         events = await open_dates(simulation.platform, [1, 1])
-        process, key = await simulation.start_process(), strong_key()
+        process, key = await simulation.start_process(), new_idempotency_key()
         process.writes_left = 3  # the key, the booking and its first hold
         assert await book(process, booking(events), key) is None
         assert (await book(simulation.platform, booking(events, "Bo"))).status_code == 503
         assert (
-            await book_with_retries(simulation.platform, booking(events, "Cy"), strong_key())
+            await book_with_retries(simulation.platform, booking(events, "Cy"), new_idempotency_key())
         ).status_code == 200
         refused = await book(simulation.platform, booking(events), key)
         assert [fault["fault"][-8:] for fault in refused.json()["errors"]] == ["Sold out"] * 2
@@ -98,7 +98,7 @@ def test_hold_of_a_killed_request_causes_503_instead_of_sold_out():
 def test_sold_out_is_replayed_for_the_same_key_after_a_seat_is_freed():
 
     async def scenario(simulation):
-        platform, key = simulation.platform, strong_key()
+        platform, key = simulation.platform, new_idempotency_key()
         events = await open_dates(platform, [1, 1])
         link = (await book(platform, booking(events[:1], "Bo"))).json()["dates"][0]["link"]
         assert (await book(platform, booking(events), key)).status_code == 409
@@ -114,7 +114,7 @@ def test_retry_with_another_body_takes_no_holds():
 
     async def scenario(simulation):
         events = await open_dates(simulation.platform, [1, 1])
-        process, key = await simulation.start_process(), strong_key()
+        process, key = await simulation.start_process(), new_idempotency_key()
         process.writes_left = 3
         await book(process, booking(events), key)
         assert (
@@ -133,7 +133,7 @@ def test_a_repeated_form_finds_the_booking_that_took_the_last_seat():
     async def scenario(simulation):
         platform = simulation.platform
         series, events = await create_course_series(platform, pools=[{"key": "main", "capacity": 1}])
-        form = ADA | {"key": strong_key(), "ticket": "std"} | {f"d.{event}": "1" for event in events}
+        form = ADA | {"key": new_idempotency_key(), "ticket": "std"} | {f"d.{event}": "1" for event in events}
         first = await platform.public.post(f"/e/acme/{series}/dates", data=form)
         await asyncio.sleep(2)
         second = await platform.public.post(f"/e/acme/{series}/dates", data=form)

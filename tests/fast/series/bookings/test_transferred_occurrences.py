@@ -7,7 +7,7 @@ import pytest
 from tests.support.console.browsing import mails
 from tests.support.invoices.business import SELLER
 from tests.support.payments.shop import eventually, online_shop, send_payment_webhook
-from tests.support.platform import person, strong_key
+from tests.support.platform import new_idempotency_key, person
 from tests.support.series.bookings import book, booking
 from tests.support.series.course_transfers import (
     ACCOUNT,
@@ -40,7 +40,7 @@ async def payers(platform, ids):
 @pytest.mark.parametrize(("index", "by_hand"), [(0, False), (2, False), (2, True)])
 async def test_paying_the_invoice_total_also_pays_the_transferred_occurrence(whole, index, by_hand):
     async with invoicing_platform() as platform:
-        page_path, ids, desk = await book_course_by_transfer(platform, invoice="true")
+        page_path, ids, payments = await book_course_by_transfer(platform, invoice="true")
         reference, link = (
             reference_on((await platform.public.get(page_path)).text),
             platform.signer.link(ids[-1], 1),
@@ -55,9 +55,9 @@ async def test_paying_the_invoice_total_also_pays_the_transferred_occurrence(who
             assert (
                 await platform.organizer.post(f"{path}/payments", json={"amount_minor": 15000})
             ).is_success
-            assert (await desk.send(f"{reference};150,00"))["payments"][0]["reason"] == "recorded_before"
+            assert (await payments.send(f"{reference};150,00"))["payments"][0]["reason"] == "recorded_before"
         else:
-            assert (await desk.send(f"{reference};150,00"))["payments"][0]["result"] == "recorded"
+            assert (await payments.send(f"{reference};150,00"))["payments"][0]["result"] == "recorded"
         assert await balances(platform, current_ids) == [2500] * 6
         assert await payers(platform, current_ids) == {
             (await platform.ledger.registration(ids[-1])).account.order
@@ -86,23 +86,23 @@ async def test_a_mistaken_payment_is_reversed_in_the_transferred_occurrence_too(
 async def test_without_an_invoice_the_buyers_reference_pays_for_what_they_kept():
     """The reference belongs to the transferred occurrence, but the new holder owes that one."""
     async with invoicing_platform() as platform:
-        page_path, ids, desk = await book_course_by_transfer(platform)
+        page_path, ids, payments = await book_course_by_transfer(platform)
         reference = reference_on((await platform.public.get(page_path)).text)
         await transfer(platform, ids, 0, whole=True)
         page = (await platform.public.get(f"/r/{platform.signer.link(ids[-1], 1)}")).text
         assert sums(page)["To pay"] == "€125.00"
-        assert (await desk.send(f"{reference};125,00"))["payments"][0]["result"] == "recorded"
+        assert (await payments.send(f"{reference};125,00"))["payments"][0]["result"] == "recorded"
         assert await balances(platform, ids) == [0] + [2500] * 5
 
 
 async def test_the_new_holder_pays_only_for_their_own_occurrence():
     """The payment is recorded as the new holder's, and lowers the buyer's amount due."""
     async with invoicing_platform() as platform:
-        _, ids, desk = await book_course_by_transfer(platform, invoice="true")
+        _, ids, payments = await book_course_by_transfer(platform, invoice="true")
         await transfer(platform, ids, 0, whole=True)
         page = (await platform.public.get(f"/r/{platform.signer.link(ids[0], 2)}")).text
         assert sums(page) == {"To pay": "€25.00"}
-        await desk.send(f"{reference_on(page)};25,00")
+        await payments.send(f"{reference_on(page)};25,00")
         assert await balances(platform, ids) == [2500] + [0] * 5
         assert await payers(platform, ids) == {(await platform.ledger.registration(ids[0])).account.order}
         page = (await platform.public.get(f"/r/{platform.signer.link(ids[-1], 1)}")).text
@@ -127,7 +127,7 @@ async def test_one_online_payment_pays_the_whole_invoice(whole, paid_meanwhile):
         assert invoice.is_success, invoice.text
         current_ids = await transfer(platform, ids, 2, whole=whole)
         assert "Pay €150 now for 6 dates" in (await platform.public.get(f"/r/{link}")).text
-        await platform.public.post(f"/r/{link}/pay", data={"key": strong_key()})
+        await platform.public.post(f"/r/{link}/pay", data={"key": new_idempotency_key()})
         payment = (await platform.ledger.registration(ids[0])).payment.opened.id
         assert not (await platform.ledger.registration(current_ids[2])).payment.opened
         assert provider.pay(payment)

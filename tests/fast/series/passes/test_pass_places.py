@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.seats import THEATRE
 from tests.support.series.changes import change_later_dates
 from tests.support.series.date_changes import registration
@@ -151,7 +151,7 @@ async def test_the_page_asks_for_time_and_seat_only_if_the_date_has_a_choice(cha
     async with running_platform() as platform:
         _, sale, events = await create_pass_sale(platform, **changes)
         link = await paid_order(platform, sale, "Ada", 1, PASS)
-        path, form = f"/r/{link}/visits", {"key": strong_key(), "event": events[1]}
+        path, form = f"/r/{link}/visits", {"key": new_idempotency_key(), "event": events[1]}
         assert 'name="redraw"' in (await platform.public.get(f"/r/{link}")).text
         response = await platform.public.post(path, data=form | {"redraw": "1"})
         if choices:

@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.console.browsing import mails
 from tests.support.payments.shop import eventually, wait_for_status
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.series.date_changes import link_of, registration
 from tests.support.series.passes import book, buy_pass, create_pass_sale, post_as_holder
 from tests.support.series.series import dates, wait_for_series
@@ -40,7 +40,7 @@ async def transfer(platform, ref, name="Bob", *, whole=False):
 
 
 async def rebook(platform, link, event):
-    path, headers = f"/v1/registrations/{link}/other-dates", {"idempotency-key": strong_key()}
+    path, headers = f"/v1/registrations/{link}/other-dates", {"idempotency-key": new_idempotency_key()}
     return await platform.public.post(path, json={"event": event}, headers=headers)
 
 

@@ -15,7 +15,7 @@ from tests.support.console.browsing import mails
 from tests.support.invoices.business import SELLER, request_invoice, text_of_pdf
 from tests.support.payments.shop import eventually, start_online_payment
 from tests.support.payments.transfers import TERMS
-from tests.support.platform import EVENT, notices_of, person, running_platform, strong_key
+from tests.support.platform import EVENT, new_idempotency_key, notices_of, person, running_platform
 from tests.support.series.passes import AT_DOOR, OFFER, book, buy_pass, create_pass_sale, post_as_holder
 from tests.support.series.series import create_weekly_series, wait_for_series
 from tests.support.series.series import dates as dates_of
@@ -33,7 +33,7 @@ async def test_booking_a_date_uses_one_visit_and_is_idempotent():
     async with running_platform(partitions=4) as platform:
         series, sale = await create_pass_sale(platform)
         first, second, *_ = [item["event"] for item in await dates_of(platform, series)]
-        link, key = await buy_pass(platform, sale), strong_key()
+        link, key = await buy_pass(platform, sale), new_idempotency_key()
         created = await book(platform, link, first, key)
         assert created.status_code == 200, created.text
         assert (await book(platform, link, first, key)).json() == created.json()
@@ -164,7 +164,7 @@ async def test_a_repeated_request_finishes_a_visit(step, monkeypatch):
     async with running_platform(partitions=4) as platform:
         series, sale = await create_pass_sale(platform)
         occurrence = (await dates_of(platform, series))[0]["event"]
-        link, key = await buy_pass(platform, sale), strong_key()
+        link, key = await buy_pass(platform, sale), new_idempotency_key()
 
         class Killed(BaseException):
             pass
@@ -259,7 +259,7 @@ async def test_pass_page_books_a_date_and_shows_the_remaining_visits():
         assert "3 of 3 visits left" in page
         assert "18 March 2031" in page
         date = re.search(r'name="event" value="(evt_\w+)"', page)[1]
-        form = {"key": strong_key(), "event": date}
+        form = {"key": new_idempotency_key(), "event": date}
         booked = await platform.public.post(f"/r/{link}/visits?lang=en", data=form)
         assert booked.status_code == 303, booked.text
         page = (await platform.public.get(booked.headers["location"])).text
@@ -269,7 +269,9 @@ async def test_pass_page_books_a_date_and_shows_the_remaining_visits():
         ticket = re.search(r'"row-link" href="/r/(r1\w+)', page)[1]
         text = (await platform.public.get(f"/r/{ticket}?lang=en")).text
         assert ("You’re going" in text, "Paid with a pass" in text) == (True, True)
-        refused = await platform.public.post(f"/r/{link}/visits?lang=en", data=form | {"key": strong_key()})
+        refused = await platform.public.post(
+            f"/r/{link}/visits?lang=en", data=form | {"key": new_idempotency_key()}
+        )
         assert (refused.status_code, "Sold out" in refused.text) == (409, True)
 
 
@@ -326,7 +328,7 @@ async def test_cancelling_all_dates_notifies_holders_and_stops_pass_sales():
         assert sale not in (await platform.public.get(f"/e/acme/{series}")).text
         for page in (f"/r/{link}", f"/e/{sale}"):
             assert "No further dates are planned" in (await platform.public.get(page)).text
-        form = {"key": strong_key(), "name": "Bo", "email": "bo@example.org"}
+        form = {"key": new_idempotency_key(), "name": "Bo", "email": "bo@example.org"}
         assert (await platform.public.post(f"/e/{sale}", data=form)).status_code == 409
         refused = await platform.register(sale, person("Bo", category="visits-3"))
         assert refused.status_code == 409, refused.text
@@ -369,7 +371,7 @@ async def test_pass_shows_availability_only_for_its_ticket_type():
 
 async def test_pass_invoice_shows_the_validity_period():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).status_code == 200
         _, sale = await create_pass_sale(platform)
         link = await buy_pass(platform, sale)
@@ -384,7 +386,7 @@ async def test_pass_invoice_shows_the_validity_period():
 
 async def test_pay_at_door_invoice_for_a_pass_names_no_day():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).status_code == 200
         _, sale = await create_pass_sale(platform)
         for wish in ({"invoice": {}}, {}):
@@ -430,7 +432,7 @@ async def test_withdrawal_has_two_steps_and_is_confirmed_to_the_chosen_address()
 
 async def test_test_mode_pass_says_that_it_cannot_book_dates():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         account = {"provider": "practice"}
         assert (await platform.organizer.put("/v1/payment-account", json=account)).is_success
         _, sale = await create_pass_sale(platform, payment={"online": {}})

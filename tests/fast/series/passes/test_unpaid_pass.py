@@ -7,7 +7,7 @@ from tests.support.series.passes import book, create_pass_sale
 
 async def test_unpaid_pass_refusal_mentions_payment_and_not_check_in():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         series, sale = await create_pass_sale(platform, payment=TERMS["payment"])
         (offer,) = (await platform.organizer.get(f"/v1/events/{sale}")).json()["categories"]
         link = (await platform.register(sale, person(category=offer["key"], payment="transfer"))).json()[

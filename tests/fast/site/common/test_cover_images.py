@@ -20,9 +20,9 @@ def test_cover_is_deterministic_small_varied_and_in_the_brand_colour():
 
 
 async def test_console_serves_the_cover_of_a_draft():
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = (await platform.organizer.post("/v1/events", json=EVENT)).json()["id"]
-        member = await browser()
+        member = await sign_in()
         await member.open(f"/console/events/{event}/cover")
         assert member.page.text == cover_svg(event)
         assert member.page.headers["content-type"] == "image/svg+xml"

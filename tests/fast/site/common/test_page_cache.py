@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.support.clock import wall_clock
-from tests.support.platform import person, quick, running_platform
+from tests.support.platform import fast_settings, person, running_platform
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import ADA, registrations
 from veltrix.adapters.system import SystemClock
@@ -107,7 +107,7 @@ async def test_cache_is_bounded_keeps_popular_pages_and_coalesces_renders():
         async def render():
             rendered.append(path)
             await asyncio.sleep(0)
-            return RenderedPage(HttpResponse(200, b"x" * 10_000))
+            return RenderedPage(HttpResponse(status=200, body=b"x" * 10_000))
 
         await cache.respond(_request(path), render, fresh_s=600)
 
@@ -135,7 +135,9 @@ def test_content_encoding_follows_client_weights_then_best_compression(accepted,
 
 
 async def test_rate_limited_page_reloads_itself_and_assets_are_exempt():
-    async with running_platform(quick(rate_per_address_per_s=0.1, rate_burst_per_address=1)) as platform:
+    async with running_platform(
+        fast_settings(rate_per_address_per_s=0.1, rate_burst_per_address=1)
+    ) as platform:
         await platform.public.get("/")
         page = await platform.public.get("/")
         assert (page.status_code, 'role="alert"' in page.text) == (429, False)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import CONFERENCE, details, fetch_html, order_button, registrations, total
 from veltrix.domain import limits
@@ -29,7 +29,7 @@ async def test_details_step_needs_neither_ledger_nor_processor(monkeypatch):
         code = {"code": "HALF", "discount": {"percent": 50}}
         event = await platform.open_event(access_codes=[code])
         await platform.public.get(f"/e/{event}?code=half")
-        await platform.pause()
+        await platform.stop_processing()
         with monkeypatch.context() as patch:
             patch.setattr(platform.service.base.ports.queries, "event", None)
             assert total(await fetch_html(platform, f"/e/{event}?step=details&n.std=2")) == "€50.00"
@@ -113,7 +113,7 @@ async def test_free_event_has_a_one_step_form_with_and_without_javascript():
             ["name", "email", "n.free"],
             "Register for free",
         )
-        form = Outline(page).values | ADA | {"n.free": "2", "key": strong_key()}
+        form = Outline(page).values | ADA | {"n.free": "2", "key": new_idempotency_key()}
         by_script = await platform.public.post(
             f"/line/{event}?gets=seat&total=0",
             data=form | {"language": "en", "locale": "en"},
@@ -136,7 +136,7 @@ async def test_only_an_order_payable_online_redirects_to_the_payment():
         assert "/practice-payments/" in provider and cookie_name(event) in direct[0].cookies
         assert f'content="0;url={provider}"' in await fetch_html(platform, location)
         platform.public.cookies.clear()
-        at_door = form | {"key": strong_key(), "email": "bob@example.org", "payment": "at_door"}
+        at_door = form | {"key": new_idempotency_key(), "email": "bob@example.org", "payment": "at_door"}
         assert (
             (await platform.public.post(f"/e/{event}", data=at_door)).headers["location"].endswith("register")
         )
@@ -148,9 +148,9 @@ async def test_waiting_page_redirects_to_the_payment_once_decided():
     async with running_platform() as platform:
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(payment={"online": {}})
-        await platform.pause()
+        await platform.stop_processing()
         receipt = (await platform.register(event, prefer="respond-async")).headers["location"]
-        await platform.decide()
+        await platform.start_processing()
         await platform.public.get(receipt, headers={"prefer": "wait=5"})
         assert (
             "/checkout?"

@@ -6,7 +6,7 @@ A draw combines a secret, committed to in advance, with a random value from the 
 import re
 
 from tests.support.draws import open_draw
-from tests.support.platform import quick, running_platform
+from tests.support.platform import fast_settings, running_platform
 from veltrix.site.common.draw_paths import draw_page_path
 from veltrix.texts import STANDARD_LANGUAGES
 
@@ -51,7 +51,7 @@ async def test_entry_page_shows_id_and_place_unless_the_entry_was_late():
 
 
 async def test_page_warns_of_no_beacon_late_closing_or_a_test_beacon():
-    async with running_platform(quick(beacon_public_key="a" * 192)) as platform:
+    async with running_platform(fast_settings(beacon_public_key="a" * 192)) as platform:
         without_beacon = await open_draw(platform, beacon=False)
         announced = (await platform.public.get(draw_page_path(await without_beacon.stored_event()))).text
         without_beacon.advance_clock(without_beacon.closes_ms + 30_000)
@@ -73,7 +73,7 @@ async def test_an_event_without_a_draw_has_no_such_pages():
 
 
 async def test_page_does_not_claim_to_use_an_abandoned_beacon():
-    async with running_platform(quick(beacon_public_key="a" * 192)) as platform:
+    async with running_platform(fast_settings(beacon_public_key="a" * 192)) as platform:
         draw = await open_draw(platform)
         await draw.make_beacon_overdue()
         assert (await platform.organizer.post(f"/v1/events/{draw.event}/draw/give-up-beacon")).is_success

@@ -81,13 +81,13 @@ async def test_preview_image_changes_with_the_title_and_is_hidden_for_drafts():
 
 
 async def test_uploaded_picture_replaces_the_generated_one_until_removed():
-    async with running_console() as (platform, _, browser):
-        event, member = await platform.open_event(), await browser()
+    async with running_console() as (platform, _, sign_in):
+        event, member = await platform.open_event(), await sign_in()
         path = f"/console/events/{event}"
         await member.open(f"{path}/picture")
         files = {"file": ("me.png", photo(2400, 1500), "image/png")}
         response = await member.client.post(
-            f"{path}/picture", data={"csrf": member.hidden()["csrf"]}, files=files
+            f"{path}/picture", data={"csrf": member.hidden_fields()["csrf"]}, files=files
         )
         assert response.status_code == 303
         page = (await platform.public.get(f"/e/{event}")).text
@@ -103,12 +103,12 @@ async def test_uploaded_picture_replaces_the_generated_one_until_removed():
         files = {"file": ("me.txt", b"no picture", "text/plain")}
         await member.open(f"{path}/picture")
         refused = await member.client.post(
-            f"{path}/picture", data={"csrf": member.hidden()["csrf"]}, files=files
+            f"{path}/picture", data={"csrf": member.hidden_fields()["csrf"]}, files=files
         )
         assert 'id="file-error"' in refused.text
         assert picture_url in (await platform.public.get(f"/e/{event}")).text
         files = {"file": ("", b"", "application/octet-stream")}
-        data = {"csrf": member.hidden()["csrf"], "remove": "1"}
+        data = {"csrf": member.hidden_fields()["csrf"], "remove": "1"}
         assert (await member.client.post(f"{path}/picture", data=data, files=files)).status_code == 303
         stored = (await platform.organizer.get(f"/v1/events/{event}/branding")).json()
         assert (stored["picture"], stored["picture_url"]) == ("", None)

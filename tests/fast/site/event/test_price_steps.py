@@ -148,7 +148,7 @@ async def test_under_rules_12_an_early_ticket_moves_only_to_an_early_ticket():
 )
 async def test_repeated_rebooking_keeps_the_discount(seat, percent, price_minor):
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         codes = {"access_codes": [{"code": "FRIENDS", "discount": {"percent": percent}}]}
         _, events = await create_rebookable_series(
             platform, **CHOSEN | codes | ({"categories": [REGULAR]} if seat is None else {})

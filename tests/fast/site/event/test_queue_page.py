@@ -6,13 +6,13 @@ import asyncio
 import json
 import re
 
-from tests.support.platform import person, quick, running_platform, strong_key, until
+from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform, until
 from veltrix.commands.intake import DemandEstimator, Intake, QueueEntry
 from veltrix.site.event import queue_page
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.web.event_streams import StreamClient, event_of
 
-FAST_STREAM_SETTINGS = quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)
+FAST_STREAM_SETTINGS = fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)
 
 
 async def test_intake_admits_in_arrival_order_and_reports_positions():
@@ -70,17 +70,17 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
     )
     async with running_platform(FAST_STREAM_SETTINGS) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
-        await platform.pause()
+        await platform.stop_processing()
         sent = [
             asyncio.create_task(
                 platform.public.post(
-                    f"/line/{event}", json=person(name), headers={"idempotency-key": strong_key()}
+                    f"/line/{event}", json=person(name), headers={"idempotency-key": new_idempotency_key()}
                 )
             )
             for name in ("Ada", "Bob")
         ]
         await until(lambda: all(any(name in item for item in streamed) for name in (b"ada@", b"bob@")))
-        await platform.decide()
+        await platform.start_processing()
         ada, bob = [events_in((await item).text) for item in sent]
         assert ada[0][0] == bob[0][0] == "place"
         stored = [data for name, data in bob if name == "place" and "location" in data]
@@ -93,7 +93,7 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
 async def test_request_is_decided_after_waiting_through_many_heartbeats(monkeypatch):
     beats, beat = [], StreamClient.beat
     monkeypatch.setattr(StreamClient, "beat", lambda client: beats.append(beat(client)))
-    async with running_platform(quick(line_shown_after_s=0.01, stream_heartbeat_s=0.01)) as platform:
+    async with running_platform(fast_settings(line_shown_after_s=0.01, stream_heartbeat_s=0.01)) as platform:
         event, turn = await platform.open_event(), asyncio.Event()
 
         async def wait_until_released(_event, _):
@@ -101,7 +101,9 @@ async def test_request_is_decided_after_waiting_through_many_heartbeats(monkeypa
 
         platform.service.base.submitter.gateway.intake.wait_for_turn = wait_until_released
         sent = asyncio.create_task(
-            platform.public.post(f"/line/{event}", json=person(), headers={"idempotency-key": strong_key()})
+            platform.public.post(
+                f"/line/{event}", json=person(), headers={"idempotency-key": new_idempotency_key()}
+            )
         )
         await until(lambda: len(beats) >= 5)
         turn.set()
@@ -118,7 +120,7 @@ async def test_request_expecting_a_seat_gets_availability_instead_of_the_waitlis
                 f"/line/{event}?gets={gets}", json=body, headers={"idempotency-key": key}
             )
 
-        ada, bob = strong_key(), strong_key()
+        ada, bob = new_idempotency_key(), new_idempotency_key()
         for _ in range(2):
             assert (await send("Ada", "seat", ada)).json()["registration"]["status"] == "confirmed"
         response = await send("Bob", "seat", bob)
@@ -140,7 +142,7 @@ async def test_request_keeps_its_position_during_a_slow_availability_lookup(monk
             await lookup_released.wait()
 
         def send(name):
-            key = {"idempotency-key": strong_key()}
+            key = {"idempotency-key": new_idempotency_key()}
             return platform.public.post(f"/line/{event}?gets=seat", json=person(name), headers=key)
 
         monkeypatch.setattr(QueuedRegistrationOperations, "_free_seats_if_waitlisted", slow_lookup)

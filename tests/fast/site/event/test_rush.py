@@ -6,7 +6,7 @@ import asyncio
 import gc
 from collections import Counter
 
-from tests.support.platform import person, quick, running_platform, strong_key
+from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
 from veltrix.commands.intake import Intake, Stage
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.web.problems import Problem
@@ -14,7 +14,7 @@ from veltrix.web.problems import Problem
 
 def order(platform, event, name):
     return platform.public.post(
-        f"/line/{event}", json=person(name), headers={"idempotency-key": strong_key()}
+        f"/line/{event}", json=person(name), headers={"idempotency-key": new_idempotency_key()}
     )
 
 
@@ -25,7 +25,7 @@ async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeyp
         "_read_order",
         lambda operations, request: parsed_orders.append(request) or read_order(operations, request),
     )
-    async with running_platform(quick(line_shown_after_s=600.0)) as platform:
+    async with running_platform(fast_settings(line_shown_after_s=600.0)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 3}], waitlist=None)
         other, queries = await platform.open_event(), platform.service.base.ports.queries
         query_event, read_meanwhile = queries.event, []
@@ -75,7 +75,7 @@ async def test_new_request_does_not_overtake_those_just_dequeued():
 
 async def test_a_refused_order_is_freed_without_the_garbage_collector():
     """Thousands of reference cycles would cause long collection pauses."""
-    async with running_platform(quick(line_shown_after_s=600.0)) as platform:
+    async with running_platform(fast_settings(line_shown_after_s=600.0)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
         await order(platform, event, "Ada")
         gc.collect()

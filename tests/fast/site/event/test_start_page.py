@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.platform import quick, running_platform
+from tests.support.platform import fast_settings, running_platform
 
 
 async def test_start_page_links_to_the_console_and_organizers_with_public_events():
@@ -17,7 +17,7 @@ async def test_start_page_links_to_the_console_and_organizers_with_public_events
 
 @pytest.mark.parametrize("chosen", ["/e/acme", "https://www.example.org/events"])
 async def test_start_page_redirects_to_the_configured_url(chosen):
-    async with running_platform(quick(start_page=chosen)) as platform:
+    async with running_platform(fast_settings(start_page=chosen)) as platform:
         response = await platform.public.get("/", follow_redirects=False)
         assert (response.status_code, response.headers["location"]) == (302, chosen)
 

@@ -17,7 +17,7 @@ TASTING = {
 
 
 async def create_order(platform, *seats, **settings):
-    await platform.adopted()
+    await platform.wait_for_rules_adoption()
     event = await platform.open_event(**(TASTING | settings))
     body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": seats or [{"category": "std"}]}
     order = (await platform.register(event, body)).raise_for_status().json()
@@ -46,7 +46,7 @@ async def test_an_added_or_swapped_extra_needs_valid_answers(dialog):
         for born in "", "soon", "2025-01-01":
             assert 'aria-invalid="true"' in await buyer.send({"s0.q.born": born})
             assert await seats_of(platform, order) == before
-        form, path = buyer.hidden() | ADULT, buyer.page.url.path
+        form, path = buyer.hidden_fields() | ADULT, buyer.page.url.path
         for _ in range(2):
             assert (await buyer.client.post(path, data=form)).status_code == 303
         assert await seats_of(platform, order) == [("std", {"born": "1990-01-01"}), ("wine", {})]

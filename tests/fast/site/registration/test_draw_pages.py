@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 
 from tests.support import draws
-from tests.support.platform import person, quick, running_platform, strong_key
+from tests.support.platform import fast_settings, new_idempotency_key, person, running_platform
 from tests.support.site.entrants import create_confirmed_entry, create_unverified_entry, open_draw, pass_time
 from tests.support.site.outline import Outline
 from veltrix.domain.draws.protocol import entry_id, short_entry
@@ -53,7 +53,7 @@ async def test_open_draw_shows_neither_availability_nor_payment_options(guests):
             added = await platform.organizer.post(
                 f"/v1/events/{event}/registrations",
                 json=person(f"Guest{number}"),
-                headers={"idempotency-key": strong_key()},
+                headers={"idempotency-key": new_idempotency_key()},
             )
             assert added.status_code == 201, added.text
         for path in (f"/e/{event}", f"/embed/{event}", f"/embed/{event}/seats", "/e/acme"):
@@ -78,7 +78,9 @@ async def test_entry_is_confirmed_only_by_posting_the_mailed_code():
         assert (
             "not in the draw yet" in order_page and code not in order_page and "data-stream" not in order_page
         )
-        assert not (await platform.public.post(f"{path}/confirm", data={"key": strong_key()})).is_redirect
+        assert not (
+            await platform.public.post(f"{path}/confirm", data={"key": new_idempotency_key()})
+        ).is_redirect
         assert (await platform.public.post(f"{path}/confirm", data=form)).status_code == 303
         order_page = await fetch_html(platform, f"{path}?code={code}")
         [row] = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
@@ -92,7 +94,9 @@ async def test_a_mailbox_enters_again_only_after_withdrawing():
         event = await open_draw(platform)
         first = await create_confirmed_entry(platform, event, "Ada")
         second, code = await create_unverified_entry(platform, event, "Ada")
-        refused = await platform.public.post(f"{second}/confirm", data={"key": strong_key(), "code": code})
+        refused = await platform.public.post(
+            f"{second}/confirm", data={"key": new_idempotency_key(), "code": code}
+        )
         for html in (
             refused.text,
             await fetch_html(platform, second),
@@ -101,7 +105,7 @@ async def test_a_mailbox_enters_again_only_after_withdrawing():
             assert visible_text(html).count("already an entry for this mailbox") == 1
             assert "not in the draw" not in html and WORDS["confirm"] not in html
         assert "Withdraw entry" in await fetch_html(platform, f"{first}/cancel")
-        await platform.public.post(f"{first}/cancel", data={"key": strong_key()})
+        await platform.public.post(f"{first}/cancel", data={"key": new_idempotency_key()})
         assert WORDS["withdrawn"] in await fetch_html(platform, first)
         assert WORDS["entered"] in await fetch_html(
             platform, await create_confirmed_entry(platform, event, "Ada")
@@ -151,10 +155,10 @@ async def test_each_entrant_sees_their_own_draw_position(payment):
 
 async def test_an_entrant_without_a_script_is_shown_no_place_in_line():
     """The position in the request queue could be mistaken for the chance of winning."""
-    async with running_platform(quick(line_shown_after_s=0.01)) as platform:
+    async with running_platform(fast_settings(line_shown_after_s=0.01)) as platform:
         event = await open_draw(platform)
         form = Outline(await fetch_html(platform, f"/e/{event}?seats=1&step=details")).hidden
-        await platform.pause()
+        await platform.stop_processing()
         submitted = await platform.public.post(
             f"/e/{event}", data=form | {"name": "Ada", "email": "ada@example.org"}
         )
@@ -186,7 +190,7 @@ async def test_promoted_entrant_is_told_that_they_moved_up():
         paths = [await create_confirmed_entry(platform, event, name) for name in ("Ada", "Bob")]
         await pass_time(platform, event, "finished_ms")
         winner, other = paths if WORDS["won"] in await fetch_html(platform, paths[0]) else reversed(paths)
-        await platform.public.post(f"{winner}/cancel", data={"key": strong_key()})
+        await platform.public.post(f"{winner}/cancel", data={"key": new_idempotency_key()})
         text = await fetch_html(platform, other)
         assert WORDS["moved_up"] in text and WORDS["won"] not in text and "went to place" not in text
 

@@ -8,7 +8,7 @@ import re
 import pytest
 
 from tests.support.console.browsing import mails
-from tests.support.platform import Platform, person, quick, running_platform, strong_key
+from tests.support.platform import Platform, fast_settings, new_idempotency_key, person, running_platform
 from tests.support.site.links import link_in
 from tests.support.site.my_tickets import wait_for_ticket_mails
 from veltrix.domain import limits
@@ -52,18 +52,18 @@ async def register_with_email(platform: Platform, event: str, email: str, name: 
 
 async def admitted(platform: Platform, event: str, ticket: str) -> bool:
     """Return whether a scan of this code checks somebody in."""
-    scan = {"ticket": ticket, "scan_id": strong_key()}
+    scan = {"ticket": ticket, "scan_id": new_idempotency_key()}
     response = await platform.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
     assert response.is_success or "ticket_replaced" in response.text, response.text
     return response.is_success
 
 
 async def test_pages_say_when_the_server_cannot_send_mail():
-    async with running_platform(quick(mail_leaves=False)) as platform:
+    async with running_platform(fast_settings(mail_leaves=False)) as platform:
         event = await platform.open_event()
         link = await register_with_email(platform, event, "ada@example.org")
         for path in (f"/r/{link}/address", "/tickets", f"/tickets/{event}"):
-            form_data = {"key": strong_key(), "email": "ada@example.com"}
+            form_data = {"key": new_idempotency_key(), "email": "ada@example.com"}
             response = await platform.public.post(path, data=form_data)
             assert response.status_code == 303, response.text
             page = (await platform.public.get(response.headers["location"])).text
@@ -76,21 +76,21 @@ async def test_pages_say_when_the_server_cannot_send_mail():
 async def test_email_change_takes_effect_after_confirmation():
     """The old address is notified without learning the new one."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event()
         link = await register_with_email(platform, event, "ada@gmial.com")
         page = (await platform.public.get(f"/r/{link}")).text
         assert "Did you mean ada@gmail.com?" in page
         form = (await platform.public.get(f"/r/{link}/address")).text
         assert 'value="ada@gmail.com"' in form
-        form_data = {"key": strong_key(), "email": "ada@gmail.com"}
+        form_data = {"key": new_idempotency_key(), "email": "ada@gmail.com"}
         assert (await platform.public.post(f"/r/{link}/address", data=form_data)).status_code == 303
         ((recipient, mail),) = mails(platform)
         assert recipient == "ada@gmail.com"
         confirm_link = link_in(mail)
         assert "ada@gmail.com" in (await platform.public.get(confirm_link)).text
         assert "ada@gmial.com" in (await platform.public.get(f"/r/{link}")).text
-        confirmed = await platform.public.post(confirm_link, data={"key": strong_key()})
+        confirmed = await platform.public.post(confirm_link, data={"key": new_idempotency_key()})
         assert confirmed.status_code == 303, confirmed.text
         new = (await platform.public.get(confirmed.headers["location"])).text
         assert "E-mail address changed." in new
@@ -122,7 +122,7 @@ async def test_page_shows_the_delivery_status_of_the_confirmation_mail(status, m
         link, other = [
             await register_with_email(platform, event, f"{name}@example.org") for name in ("ada", "eve")
         ]
-        typed = {"key": strong_key(), "email": "ada@example.com"}
+        typed = {"key": new_idempotency_key(), "email": "ada@example.com"}
         path = (await platform.public.post(f"/r/{link}/address", data=typed)).headers["location"]
         assert "A link is on its way" in (await platform.public.get(path)).text
         (action,) = await platform.notification_settings.actions(0, 9)
@@ -147,7 +147,7 @@ async def test_page_shows_the_delivery_status_of_the_confirmation_mail(status, m
 async def test_email_change_replaces_unclaimed_ticket_links():
     """The owner of the old address may have seen the links."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(attendee_names=True)
         seats = [{"category": "std"}, {"category": "std", "answers_later": True}]
         created = (await platform.register(event, person() | {"seats": seats})).json()
@@ -155,39 +155,44 @@ async def test_email_change_replaces_unclaimed_ticket_links():
         view = (await platform.public.get(f"/v1/registrations/{old}")).json()
         _, seat = view["registration"]["seats"]
         friend = f"/r/{seat['claim_link']}"
-        typed = {"key": strong_key(), "email": "ada@example.com"}
+        typed = {"key": new_idempotency_key(), "email": "ada@example.com"}
         assert (await platform.public.post(f"/r/{old}/address", data=typed)).status_code == 303
-        confirmed = await platform.public.post(link_in(mails(platform)[0][1]), data={"key": strong_key()})
+        confirmed = await platform.public.post(
+            link_in(mails(platform)[0][1]), data={"key": new_idempotency_key()}
+        )
         assert confirmed.status_code == 303, confirmed.text
         page_path = confirmed.headers["location"].partition("?")[0]
-        typed = {"key": strong_key(), "name": "Bob", "email": "bob@example.org"}
+        typed = {"key": new_idempotency_key(), "name": "Bob", "email": "bob@example.org"}
         assert (await platform.public.post(f"{friend}/change", data=typed)).status_code == 410
         path = f"/v1{page_path.replace('/r/', '/registrations/')}"
         _, seat = (await platform.public.get(path)).json()["registration"]["seats"]
         claimed = await platform.public.post(f"/r/{seat['claim_link']}/change", data=typed)
         assert claimed.status_code == 303, claimed.text
         cancelled = await platform.public.post(
-            f"{path}/cancel", json={"seat": seat["number"]}, headers={"idempotency-key": strong_key()}
+            f"{path}/cancel",
+            json={"seat": seat["number"]},
+            headers={"idempotency-key": new_idempotency_key()},
         )
         assert cancelled.status_code == 200, cancelled.text
 
 
 async def test_email_change_invalidates_all_ticket_codes_of_the_order():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
         friends = [{"attendee": {"name": "Bob", "email": "bob@example.org"}}, {"answers_later": True}]
         seats = [{"category": "std"} | item for item in ({}, *friends)]
         created = (await platform.register(event, person() | {"seats": seats})).json()
-        typed = {"key": strong_key(), "email": "ada@example.com"}
+        typed = {"key": new_idempotency_key(), "email": "ada@example.com"}
         await platform.public.post(f"/r/{created['link']}/address", data=typed)
         confirm_link = link_in(mails(platform)[0][1])
         assert "get a new ticket too" in (await platform.public.get(confirm_link)).text
-        await platform.public.post(confirm_link, data={"key": strong_key()})
+        await platform.public.post(confirm_link, data={"key": new_idempotency_key()})
         before = created["registration"]["seats"]
         assert not any([await admitted(platform, event, seat["ticket"]) for seat in before])
         claimed, unclaimed = (
-            f"/v1/registrations/{platform.signer.seat_link(created['registration']['id'], seat['number'], 1)}"
+            f"/v1/registrations/"
+            f"{platform.signer.ticket_link(created['registration']['id'], seat['number'], 1)}"
             for seat in before[1:]
         )
         (current_ticket,) = (await platform.public.get(claimed)).json()["registration"]["seats"]
@@ -197,20 +202,20 @@ async def test_email_change_invalidates_all_ticket_codes_of_the_order():
 
 async def test_attendee_email_change_replaces_their_link_and_code():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event()
         friend = {"name": "Bob", "email": "bob@gmial.com"}
         seats = [{"category": "std"}, {"category": "std", "attendee": friend}]
         created = (await platform.register(event, person("Ada") | {"seats": seats})).json()["registration"]
-        page_path = f"/r/{platform.signer.seat_link(created['id'], created['seats'][1]['number'], 1)}"
+        page_path = f"/r/{platform.signer.ticket_link(created['id'], created['seats'][1]['number'], 1)}"
         assert f"{page_path}/address" in (await platform.public.get(f"{page_path}?all=1")).text
-        form_data = {"key": strong_key(), "email": "bob@gmail.com"}
+        form_data = {"key": new_idempotency_key(), "email": "bob@gmail.com"}
         assert (await platform.public.post(f"{page_path}/address", data=form_data)).status_code == 303
         confirm_link = link_in(mails(platform)[0][1])
         assert "get a new ticket too" not in (await platform.public.get(confirm_link)).text
-        new = f"/r/{platform.signer.seat_link(created['id'], created['seats'][1]['number'], 2)}"
+        new = f"/r/{platform.signer.ticket_link(created['id'], created['seats'][1]['number'], 2)}"
         for _ in range(2):
-            confirmed = await platform.public.post(confirm_link, data={"key": strong_key()})
+            confirmed = await platform.public.post(confirm_link, data={"key": new_idempotency_key()})
             assert (confirmed.status_code, confirmed.headers["location"].partition("?")[0]) == (303, new)
         assert "bob@gmail.com" in (await platform.public.get(f"{new}?all=1")).text
         assert (await platform.public.get(page_path)).status_code == 410
@@ -219,14 +224,16 @@ async def test_attendee_email_change_replaces_their_link_and_code():
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["contact"]["email"] == "ada@example.org"
         assert row["seats"][1]["attendee"]["email"] == "bob@gmail.com"
-        await platform.public.post(f"{new}/address", data=form_data | {"key": strong_key()})
-        same = await platform.public.post(link_in(mails(platform)[-1][1]), data={"key": strong_key()})
+        await platform.public.post(f"{new}/address", data=form_data | {"key": new_idempotency_key()})
+        same = await platform.public.post(
+            link_in(mails(platform)[-1][1]), data={"key": new_idempotency_key()}
+        )
         assert (await platform.public.get(same.headers["location"])).status_code == 200
 
 
 async def test_api_email_change_is_rate_limited_and_rejects_forged_tokens():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event()
         link = await register_with_email(platform, event, "ada@example.org")
         path = f"/v1/registrations/{link}/address"
@@ -252,7 +259,7 @@ async def test_page_warns_when_mail_to_the_address_is_suppressed(reason, message
         link = await register_with_email(platform, event, "ada@example.org")
         address = email_hashes(platform.signer, "acme", "ada@example.org")[0]
         await platform.notification_settings.suppress(
-            [Suppression("acme", address, EVERY_CATEGORY, reason, 1)]
+            [Suppression("acme", address, EVERY_CATEGORY, reason, created_ms=1)]
         )
         page = (await platform.public.get(f"/r/{link}")).text
         assert message in page
@@ -262,7 +269,7 @@ async def test_page_warns_when_mail_to_the_address_is_suppressed(reason, message
 
 async def test_buyer_can_correct_an_attendee_address_only_after_a_bounce():
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         friends = [{"name": name, "email": f"{name}@gmial.com"} for name in ("bob", "eve")]
         seats = [{"category": "std"}, *({"category": "std", "attendee": item} for item in friends)]
@@ -270,21 +277,21 @@ async def test_buyer_can_correct_an_attendee_address_only_after_a_bounce():
         path, numbers = f"/r/{created['link']}", [item["number"] for item in created["registration"]["seats"]]
         assert "did not arrive" not in (await platform.public.get(path)).text
         address = email_hashes(platform.signer, "acme", "bob@gmial.com")[0]
-        bounce = Suppression("acme", address, EVERY_CATEGORY, Reason.BOUNCE, 1)
+        bounce = Suppression("acme", address, EVERY_CATEGORY, Reason.BOUNCE, created_ms=1)
         await platform.notification_settings.suppress([bounce])
         page = (await platform.public.get(path)).text
         assert "The ticket for bob didn’t arrive" in page
         dialog = (await platform.public.get(f"{path}/friend")).text
         assert re.findall(r'value="(\w+@[^"]+)', dialog) == ["bob@gmail.com"]
         for email in ("bob", "Bob@gmial.com"):
-            typed = {"key": strong_key(), "seat": str(numbers[1]), "email": email}
+            typed = {"key": new_idempotency_key(), "seat": str(numbers[1]), "email": email}
             wrong = await platform.public.post(f"{path}/friend", data=typed)
             assert (wrong.status_code, 'aria-invalid="true"' in wrong.text) == (422, True)
-        typed |= {"key": strong_key(), "email": "bob@gmail.com"}
+        typed |= {"key": new_idempotency_key(), "email": "bob@gmail.com"}
         for _ in range(2):
             confirmed = await platform.public.post(f"{path}/friend", data=typed, follow_redirects=True)
             assert "Address saved." in confirmed.text and "didn’t arrive" not in confirmed.text
-        other = {"key": strong_key(), "seat": str(numbers[2]), "email": "mallory@example.org"}
+        other = {"key": new_idempotency_key(), "seat": str(numbers[2]), "email": "mallory@example.org"}
         assert (await platform.public.post(f"{path}/friend", data=other)).status_code != 303
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [seat["attendee"]["email"] for seat in row["seats"][1:]] == ["bob@gmail.com", "eve@gmial.com"]

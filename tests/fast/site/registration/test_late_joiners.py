@@ -41,7 +41,7 @@ async def seated_and_waiting(platform):
 async def test_waitlisted_ticket_shows_the_prorated_price(rules, price, total):
     """Rules 12 charge the full price."""
     async with running_platform(rules_version=rules) as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         seated, page = await seated_and_waiting(platform)
         assert set(re.findall(r"€\d+", await fetch_html(platform, page))) == {price, "€40"}
         await platform.organizer.post(f"/v1/registrations/{seated}/cancel")
@@ -51,7 +51,7 @@ async def test_waitlisted_ticket_shows_the_prorated_price(rules, price, total):
 async def test_an_extra_is_not_due_before_its_reserved_ticket():
     """Applicants have seven days to pay, and the extra cannot expire meanwhile."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         seated, page = await seated_and_waiting(platform)
         await platform.organizer.post(f"/v1/registrations/{seated}/cancel")
         assert set(re.findall(r"by (\d+) May", await fetch_html(platform, page))) == {"17"}

@@ -8,7 +8,7 @@ import pytest
 from tests.support.clock import wall_clock
 from tests.support.invoices.business import ADDRESS
 from tests.support.payments.shop import eventually
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 from tests.support.series.date_changes import create_rebookable_series, submit_date_change
 from tests.support.site.outline import Outline
 from tests.support.site.passing_on import ADA, BO, EVENT, WAYS, link_in, transfer_harness
@@ -166,7 +166,7 @@ async def test_an_order_link_opens_nothing_but_the_order():
         export = await public.get(f"/v1/registrations/{ada_link}/export")
         assert export.json()["events"][0]["registrations"] == []
         assert "bo@" not in export.text
-        headers = {"idempotency-key": strong_key()}
+        headers = {"idempotency-key": new_idempotency_key()}
         assert (await public.post(f"/v1/registrations/{ada_link}/cancel", headers=headers)).status_code == 404
 
 
@@ -175,7 +175,7 @@ async def test_the_buyer_corrects_their_invoice_with_the_order_link():
     async with transfer_harness() as scene:
         registration, _ = await scene.register("std")
         _, ada_link, _ = await scene.pass_on("all", registration)
-        form = ADDRESS | {"name": "Analytical Engines", "key": strong_key()}
+        form = ADDRESS | {"name": "Analytical Engines", "key": new_idempotency_key()}
         assert (await scene.platform.public.post(f"/r/{ada_link}/invoice", data=form)).status_code == 303
         await scene.wait_for_document_mail(ada_link, 3)
         assert len(scene.seen["bo"]) == 1

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.platform import Platform, person, running_platform, strong_key
+from tests.support.platform import Platform, new_idempotency_key, person, running_platform
 from tests.support.site.conference import ACCOUNT, BOB, conference
 from tests.support.site.order_page import sums, words_on
 from tests.support.site.outline import Outline
@@ -25,7 +25,7 @@ async def read(platform: Platform, path: str) -> str:
 
 async def submit_form(platform: Platform, path: str, **fields: Any) -> str:
     """Submit a form and return the resulting page."""
-    response = await platform.public.post(path, data={"key": strong_key()} | fields)
+    response = await platform.public.post(path, data={"key": new_idempotency_key()} | fields)
     assert response.status_code in (200, 303), response.text
     return (
         html.unescape(response.text)
@@ -102,7 +102,7 @@ async def test_ticket_link_shows_and_cancels_only_that_ticket():
     async with running_platform() as platform:
         created, path = await conference(platform, {"category": "conf"}, BOB)
         seat = created["registration"]["seats"][1]["number"]
-        ticket_path = f"/r/{platform.signer.seat_link(created['registration']['id'], seat, 1)}"
+        ticket_path = f"/r/{platform.signer.ticket_link(created['registration']['id'], seat, 1)}"
         text = await read(platform, ticket_path)
         assert "bob@example.org" in text
         assert not re.search(r"\bada\b", text.lower())  # random ids and links can contain these letters
@@ -172,7 +172,7 @@ async def test_an_offer_names_who_made_it():
     async with running_platform() as platform:
         created, path = await conference(platform, {"category": "conf"}, BOB)
         registration, seat = created["registration"]["id"], created["registration"]["seats"][1]["number"]
-        ticket_path = f"/r/{platform.signer.seat_link(registration, seat, 1)}"
+        ticket_path = f"/r/{platform.signer.ticket_link(registration, seat, 1)}"
         for giver, page in (("Ada", path), ("Bob", ticket_path)):
             offered = await submit_form(platform, f"{page}/offer", seat=seat)
             url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
@@ -231,7 +231,7 @@ async def test_an_attendee_changes_their_own_answers():
             platform, {"category": "conf"}, BOB | {"answers": {"diet": ["a"]}}, form=form
         )
         seat = created["registration"]["seats"][1]["number"]
-        ticket_path = f"/r/{platform.signer.seat_link(created['registration']['id'], seat, 1)}"
+        ticket_path = f"/r/{platform.signer.ticket_link(created['registration']['id'], seat, 1)}"
         page = await platform.public.get(f"{ticket_path}/change")
         assert "Secret?" not in page.text
         assert re.search(r'name="s0.q.diet.a"[^>]* checked', page.text)
@@ -262,14 +262,14 @@ async def test_accepting_an_offer_is_idempotent_only_for_the_same_key(waits):
         offer = (await platform.public.post(f"{ref}/offers", json={"seat": seat})).json()["offer"]
         body, key = (
             {"contact": {"name": "Fay", "email": "fay@example.org"}},
-            {"idempotency-key": strong_key()},
+            {"idempotency-key": new_idempotency_key()},
         )
         path = f"/v1/offers/{offer}/accept"
         responses = [await platform.public.post(path, json=body, headers=key) for _ in range(2)]
         assert [item.status_code for item in responses] == [200, 200], responses[1].text
         assert responses[0].json() == responses[1].json()
         assert "Fay" in await read(platform, f"/r/{responses[0].json()['link']}")
-        late = await platform.public.post(path, json=body, headers={"idempotency-key": strong_key()})
+        late = await platform.public.post(path, json=body, headers={"idempotency-key": new_idempotency_key()})
         assert late.status_code == 410
 
 
@@ -282,7 +282,7 @@ async def test_guest_and_offer_recipient_are_not_sent_to_the_decision_url(lost):
     async with running_platform() as platform:
         created, _ = await conference(platform, {"category": "conf"}, BOB)
         registration, seat = created["registration"]["id"], created["registration"]["seats"][1]["number"]
-        guest = platform.signer.seat_link(registration, seat, 1)
+        guest = platform.signer.ticket_link(registration, seat, 1)
         ref = f"/v1/registrations/{created['link']}"
         offer = (await platform.public.post(f"{ref}/offers", json={"seat": seat})).json()["offer"]
         platform.log.fault = OutcomeUnknown("lost") if lost else None
@@ -291,7 +291,7 @@ async def test_guest_and_offer_recipient_are_not_sent_to_the_decision_url(lost):
             (f"/v1/registrations/{guest}/cancel", {"seat": seat}, f"/v1/registrations/{guest}"),
             (f"/v1/offers/{offer}/accept", fay, f"/v1/offers/{offer}"),
         ):
-            await platform.pause()
+            await platform.stop_processing()
             response = await platform.public.post(path, json=body, headers={"prefer": "respond-async"})
             assert response.status_code == (503 if lost else 202)
             assert response.headers.get_list("location") == [response.json()["location"]] == [location]
@@ -329,7 +329,9 @@ async def test_first_person_to_submit_a_claim_link_gets_the_ticket():
         assert "This ticket is for you" in page.text
         assert "Thursday 1 May 2031" in page.text.replace("\u00a0", " ") and "Old Town Hall" in page.text
         attendee = {"name": "Byron", "email": "byron@example.org"}
-        faulty = await platform.public.post(f"{ticket_path}/change", data=attendee | {"key": strong_key()})
+        faulty = await platform.public.post(
+            f"{ticket_path}/change", data=attendee | {"key": new_idempotency_key()}
+        )
         assert 's0.q.diet-error">Please answer this question.' in faulty.text
         text = await submit_form(
             platform, f"{ticket_path}/change?lang=fr", **attendee, **{"s0.q.diet": "vegan"}
@@ -342,7 +344,7 @@ async def test_first_person_to_submit_a_claim_link_gets_the_ticket():
         assert row["seats"][1]["attendee"] == attendee
         assert row["seats"][1]["answers"] == {"diet": "vegan"}
         assert ticket_path not in (await platform.public.get(f"/r/{created['link']}")).text
-        late = {"key": strong_key(), "name": "Eve", "email": "eve@example.org", "s0.q.diet": "all"}
+        late = {"key": new_idempotency_key(), "name": "Eve", "email": "eve@example.org", "s0.q.diet": "all"}
         for overrides in ({}, {"redraw": "de"}):
             second = await platform.public.post(f"{ticket_path}/change?lang=en", data=late | overrides)
             assert (second.status_code, "Someone else has claimed this ticket" in second.text) == (409, True)
@@ -402,7 +404,7 @@ async def test_a_ticket_link_opens_no_dialog_of_the_buyer():
     async with running_platform() as platform:
         created, _ = await conference(platform, {"category": "conf"}, BOB, payment={"transfer": ACCOUNT})
         seat = created["registration"]["seats"][1]["number"]
-        ticket_path = f"/r/{platform.signer.seat_link(created['registration']['id'], seat, 1)}"
+        ticket_path = f"/r/{platform.signer.ticket_link(created['registration']['id'], seat, 1)}"
         for dialog in ("addons", "date", "friend", "invoice", "refund-account"):
             assert (await platform.public.get(f"{ticket_path}/{dialog}")).headers[
                 "location"

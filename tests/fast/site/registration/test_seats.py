@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from tests.support.notification.mails import notice_data, registration, rendered
+from tests.support.notification.mails import notice_data, registration, render_notice
 from tests.support.platform import running_platform
 from tests.support.printing import pages_of, text_of
 from tests.support.seats import THEATRE, party
@@ -10,7 +10,7 @@ from tests.support.site.outline import Outline
 from veltrix.domain.facts import SPOTS_CHANGED
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.seats.hall import parse_hall
-from veltrix.formatting.seat_labels import spots_label
+from veltrix.formatting.seat_labels import reserved_seats_label
 from veltrix.kit.seat_maps import MapTicket, SeatMap
 
 
@@ -34,7 +34,7 @@ async def test_each_order_shows_its_own_seats_and_warnings():
 def test_mail_names_each_seat_and_escapes_the_section_name():
     order = registration()
     tickets = tuple(replace(ticket, spot=f"<Box>/A/{number}") for number, ticket in enumerate(order.seats, 1))
-    mail = rendered(notice_data(NoticeKind.CONFIRMED, about=replace(order, seats=tickets)))
+    mail = render_notice(notice_data(NoticeKind.CONFIRMED, about=replace(order, seats=tickets)))
     assert "<Box> · Row A, seat 1 · " in mail.text
     assert "&lt;Box&gt; · Row A, seat 2" in mail.html
 
@@ -53,7 +53,7 @@ async def test_checkout_stops_before_payment_if_the_requested_seat_was_replaced(
 
 def test_three_consecutive_seat_numbers_are_shown_as_a_range():
     keys = ["/E/11", "/E/10", "/E/9", "/E/2a", "/F/1", "/F/3", "/F/5", "/F/6"]
-    assert spots_label(keys, "en") == "Row E, seats 2a, 9\N{EN DASH}11; Row F, seats 1, 3, 5, 6"
+    assert reserved_seats_label(keys, "en") == "Row E, seats 2a, 9\N{EN DASH}11; Row F, seats 1, 3, 5, 6"
 
 
 def test_the_mail_marks_every_changed_seat():
@@ -65,7 +65,7 @@ def test_the_mail_marks_every_changed_seat():
     )
     data = notice_data(NoticeKind.MOVED, about=after)
     data.fact.reason, data.fact.previous = SPOTS_CHANGED, before
-    assert ["(changed)" in line for line in rendered(data).text.splitlines() if "Row B" in line] == [
+    assert ["(changed)" in line for line in render_notice(data).text.splitlines() if "Row B" in line] == [
         True,
         True,
     ]
@@ -124,4 +124,4 @@ async def test_a_seat_is_written_in_the_direction_of_the_page():
         link = (await platform.register(event, party("Ada", "A/1"))).json()["link"]
         for path in "", "/tickets":
             page = (await platform.public.get(f"/r/{link}{path}?lang=ar")).text
-            assert f'<p class="big">{spots_label(["Stalls/A/1"], "ar")}</p>' in page
+            assert f'<p class="big">{reserved_seats_label(["Stalls/A/1"], "ar")}</p>' in page

@@ -134,7 +134,7 @@ async def change_at_random(platform, rng: random.Random, order: dict) -> bool:
 async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes(sale):
     rng, view = random.Random(sale), RegistrationViewBuilder.view
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await platform.open_event(**SALES[sale])
         orders = [(await platform.register(event, random_order(rng, sale, n))).json() for n in range(16)]

@@ -139,7 +139,7 @@ async def test_page_of_a_rebooked_registration_says_moved_instead_of_cancelled()
 async def test_the_mail_and_the_page_name_the_seats_of_each_date():
     """The seats of the first date may be somebody else's on the second."""
     async with running_platform() as platform:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(**TIMES, **THEATRE, payment={"at_door": True})
         first, second, *_ = await dates(platform, await create_weekly_series(platform, event=event))
         await platform.register(second["event"], party("Bo", *(f"A/{seat}" for seat in range(1, 9))))

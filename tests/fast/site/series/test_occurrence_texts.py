@@ -13,7 +13,7 @@ from tests.support.payments.shop import (
     send_payment_webhook,
     start_online_payment,
 )
-from tests.support.platform import person, running_platform, strong_key
+from tests.support.platform import new_idempotency_key, person, running_platform
 from tests.support.series.bookings import book, booking
 from tests.support.series.course_transfers import book_course_by_transfer
 from tests.support.series.courses import create_course_series
@@ -95,7 +95,7 @@ async def test_attendee_can_claim_a_refund_only_for_a_cancelled_date():
         await platform.organizer.post(
             f"/v1/registrations/{created['registration']['id']}/payments", json=paid
         )
-        await platform.public.post(f"{page_path}/money-back", data={"key": strong_key()})
+        await platform.public.post(f"{page_path}/money-back", data={"key": new_idempotency_key()})
         assert "You get back" not in sums(await fetch_html(platform, page_path))
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         page = await fetch_html(platform, page_path)
@@ -103,7 +103,7 @@ async def test_attendee_can_claim_a_refund_only_for_a_cancelled_date():
         assert "yet to decide" not in page
         for _ in range(2):
             assert (
-                await platform.public.post(f"{page_path}/money-back", data={"key": strong_key()})
+                await platform.public.post(f"{page_path}/money-back", data={"key": new_idempotency_key()})
             ).is_redirect
         page = await fetch_html(platform, page_path)
         assert sums(page)["You get back"] == "€25.00"
@@ -123,7 +123,9 @@ async def test_claimed_refund_of_an_online_payment_is_sent_automatically():
 
         await eventually(lambda: shows("Paid"))
         assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).is_success
-        assert (await platform.public.post(f"/r/{link}/money-back", data={"key": strong_key()})).is_redirect
+        assert (
+            await platform.public.post(f"/r/{link}/money-back", data={"key": new_idempotency_key()})
+        ).is_redirect
         await eventually(lambda: shows("Refunded"))
 
 
@@ -137,7 +139,7 @@ async def test_attendee_cannot_claim_a_refund_for_a_cancelled_standalone_event()
         )
         await platform.organizer.post(path, json={"amount_minor": 2500})
         assert (await platform.organizer.post(f"/v1/events/{event}/cancel")).is_success
-        await platform.public.post(f"{page_path}/money-back", data={"key": strong_key()})
+        await platform.public.post(f"{page_path}/money-back", data={"key": new_idempotency_key()})
         assert "yet to decide" in await fetch_html(platform, page_path)
 
 

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from tests.support.platform import person, quick, running_platform
+from tests.support.platform import fast_settings, person, running_platform
 from tests.support.site.event_times import times
 
 IPHONE = "Mozilla/5.0 (iPhone; CPU iPhone OS 18_0 like Mac OS X) Safari/604.1"
@@ -50,7 +50,7 @@ class FakeWalletPasses:
 
 async def test_phone_is_offered_its_own_wallet_and_other_devices_both():
     async with running_platform(
-        quick(apple_passes=FakeWalletPasses(), google_passes=FakeWalletPasses())
+        fast_settings(apple_passes=FakeWalletPasses(), google_passes=FakeWalletPasses())
     ) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         single_link, double_link = [(await platform.register(event, person(name, count))).json()["link"]

@@ -12,9 +12,9 @@ import pytest
 
 from tests.support.conformance.certificates import Authority
 from tests.support.payments.shop import eventually
-from tests.support.platform import person, quick, running_platform
+from tests.support.platform import fast_settings, person, running_platform
 from tests.support.site.wallet_servers import apple_push_server, google_wallet_server
-from tests.support.site.wallet_settings import configured, wallet_files
+from tests.support.site.wallet_settings import settings_with_wallets, wallet_files
 from tests.support.slots import MUSEUM, visit
 from veltrix.app import service_settings
 from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
@@ -39,14 +39,14 @@ def files(tmp_path_factory):
 @pytest.fixture
 def updating_settings(files, tmp_path, monkeypatch):
     """Return a factory for settings with pass updates enabled."""
-    for cached in (service_settings._pushes, service_settings._objects):
+    for cached in (service_settings._apple_push_client, service_settings._google_wallet_client):
         cached.cache_clear()
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "authority.pem"))
 
     def settings(push_url, google_url):
         account = json.loads((files / "account.json").read_text())
         (tmp_path / "account.json").write_text(json.dumps(account | {"token_uri": f"{google_url}/token"}))
-        wallet_settings = configured(
+        wallet_settings = settings_with_wallets(
             files,
             UPDATES="true",
             APPLE_PUSH_URL=push_url,
@@ -55,7 +55,7 @@ def updating_settings(files, tmp_path, monkeypatch):
         )
         names = ("apple_passes", "google_passes", "pass_pushes", "pass_objects")
         return replace(
-            quick(base_url="http://house"), **{name: getattr(wallet_settings, name) for name in names}
+            fast_settings(base_url="http://house"), **{name: getattr(wallet_settings, name) for name in names}
         )
 
     return settings
@@ -163,9 +163,9 @@ async def test_a_ticket_in_google_wallet_changes_with_its_event(files, updating_
 
 
 async def test_passes_have_no_web_service_when_updates_are_disabled(files):
-    wallet_settings = configured(files)
+    wallet_settings = settings_with_wallets(files)
     assert (wallet_settings.pass_pushes, wallet_settings.pass_objects) == (None, None)
-    async with running_platform(quick(apple_passes=wallet_settings.apple_passes)) as platform:
+    async with running_platform(fast_settings(apple_passes=wallet_settings.apple_passes)) as platform:
         link = (await platform.register(await platform.open_event())).json()["link"]
         wallet_pass = pass_in(await platform.public.get(f"/r/{link}/apple-wallet/1"))
         assert "webServiceURL" not in wallet_pass
@@ -181,7 +181,7 @@ def test_long_texts_are_truncated_to_fit_a_google_wallet_link(files):
         f"reg_{'0' * 32}", 1, 0, f"evt_{'0' * 32}", long, long, long, *times, long, long, url, "T" * 25,
         "#336699", "en",
     )  # fmt: skip
-    token = configured(files).google_passes.link(content, 1_900_000_000).removeprefix(SAVE_URL)
+    token = settings_with_wallets(files).google_passes.link(content, 1_900_000_000).removeprefix(SAVE_URL)
     assert len(token) <= GOOGLE_TOKEN_MAX_CHARS
     payload = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))["payload"]
     assert payload["eventTicketObjects"][0]["ticketHolderName"].startswith("ÜÜÜ")

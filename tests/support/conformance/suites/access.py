@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.conformance.adapters import Subject
+from tests.support.conformance.adapters import AdapterUnderTest
 from veltrix.ports.access import Access, ApiKey, Scope
 from veltrix.ports.errors import Rejected, Unavailable
 
@@ -13,11 +13,11 @@ def api_key(name: str, organizer: str = "org_1", created_ms: int = 1) -> ApiKey:
     return ApiKey(name, organizer, frozenset({Scope.WRITE, Scope.CHECK_IN}), "hash", created_ms, "label")
 
 
-async def test_added_api_key_is_found_with_all_fields(access: Subject[Access]):
+async def test_added_api_key_is_found_with_all_fields(access: AdapterUnderTest[Access]):
     keys = [
         api_key("a"),
-        ApiKey("b", "org_1", frozenset(), "hash-b", 2),
-        ApiKey("c", "org_1", frozenset(Scope), "hash-c", 3, "büro"),
+        ApiKey("b", "org_1", frozenset(), "hash-b", created_ms=2),
+        ApiKey("c", "org_1", frozenset(Scope), "hash-c", created_ms=3, label="büro"),
     ]
     for key in keys:
         await access.adapter.add(key)
@@ -25,7 +25,7 @@ async def test_added_api_key_is_found_with_all_fields(access: Subject[Access]):
     assert await access.adapter.find("none") is None
 
 
-async def test_duplicate_api_key_id_is_rejected(access: Subject[Access]):
+async def test_duplicate_api_key_id_is_rejected(access: AdapterUnderTest[Access]):
     await access.adapter.add(api_key("a"))
     with pytest.raises(Rejected):
         await access.adapter.add(api_key("a", "org_2"))
@@ -33,13 +33,13 @@ async def test_duplicate_api_key_id_is_rejected(access: Subject[Access]):
     assert stored is not None and stored.organizer == "org_1"
 
 
-async def test_api_keys_are_listed_by_organizer_and_creation_time(access: Subject[Access]):
+async def test_api_keys_are_listed_by_organizer_and_creation_time(access: AdapterUnderTest[Access]):
     for key in (api_key("d", "org_2", 1), api_key("c", "org_1", 5), api_key("b", "org_1", 2)):
         await access.adapter.add(key)
     assert [key.id for key in await access.adapter.keys()] == ["b", "c", "d"]
 
 
-async def test_revoked_api_key_is_not_found(access: Subject[Access]):
+async def test_revoked_api_key_is_not_found(access: AdapterUnderTest[Access]):
     await access.adapter.add(api_key("a"))
     await access.adapter.add(api_key("b"))
     assert await access.adapter.revoke("a")
@@ -48,7 +48,7 @@ async def test_revoked_api_key_is_not_found(access: Subject[Access]):
     assert [key.id for key in await access.adapter.keys()] == ["b"]
 
 
-async def test_closed_api_key_store_raises_unavailable(access: Subject[Access]):
+async def test_closed_api_key_store_raises_unavailable(access: AdapterUnderTest[Access]):
     await access.adapter.close()
     await access.adapter.close()
     for call in (
@@ -61,7 +61,7 @@ async def test_closed_api_key_store_raises_unavailable(access: Subject[Access]):
             await call
 
 
-async def test_api_keys_and_revocations_survive_reopening(lasting_access: Subject[Access]):
+async def test_api_keys_and_revocations_survive_reopening(lasting_access: AdapterUnderTest[Access]):
     await lasting_access.adapter.add(api_key("a"))
     await lasting_access.adapter.add(api_key("b"))
     await lasting_access.adapter.revoke("a")
@@ -69,7 +69,9 @@ async def test_api_keys_and_revocations_survive_reopening(lasting_access: Subjec
     assert await access.keys() == [api_key("b")]
 
 
-async def test_api_key_changes_by_another_process_are_visible_immediately(lasting_access: Subject[Access]):
+async def test_api_key_changes_by_another_process_are_visible_immediately(
+    lasting_access: AdapterUnderTest[Access],
+):
     """The command line adds and revokes keys while the platform runs."""
     other_instance = await lasting_access.another()
     await other_instance.add(api_key("a"))

@@ -20,13 +20,12 @@ from hypothesis import strategies as st
 
 from tests.support.conformance.adapters import LEDGERS, WholeLedger
 from tests.support.conformance.any_record import letters
-from tests.support.domain.partition import ORGANIZER, Partition, event_spec, sealed
+from tests.support.domain.partition import ORGANIZER, Partition, dummy_payload, event_spec
 from tests.support.manual_clock import ManualClock
 from tests.support.processing.replaying import Replay
 from tests.support.wire.examples import BODIES
 from veltrix.adapters.memory import MemoryCoordinator, MemoryFeed, MemoryLog, MemoryReplies, MemoryVault
-from veltrix.domain import commands as ask
-from veltrix.domain import limits
+from veltrix.domain import commands, limits
 from veltrix.domain.commands import KINDS, Actor, Command, Envelope
 from veltrix.domain.decider import NEWEST_RULES, RULES
 from veltrix.domain.events.event import Holds, Waitlist
@@ -60,7 +59,7 @@ class SampleLog:
 
     def __init__(self, rules: int) -> None:
         self.partition = Partition()
-        self.partition.ask(ask.AdoptRules(rules), actor=Actor.SYSTEM)
+        self.partition.submit(commands.AdoptRules(rules), actor=Actor.SYSTEM)
         spec = event_spec(2, waitlist=Waitlist(5), holds=Holds(600), one_per_email=True)
         self.event = self.partition.create(spec)
         self.registration = self.partition.registered(self.event, person="ann")
@@ -79,27 +78,27 @@ class SampleLog:
             body = replace(body, registration=self.registration)
         if hasattr(body, "seat"):
             body = replace(body, seat=1)
-        if isinstance(body, ask.ChangeEvent):
+        if isinstance(body, commands.ChangeEvent):
             body = replace(body, spec=self.partition.event(self.event).spec, if_version=2)
         envelope = self.envelope(body, f"{kind}/{number}")
-        if isinstance(body, ask.Register):
-            envelope.body = ask.Register("dan", sealed(envelope.id), ("std",), 1)
+        if isinstance(body, commands.Register):
+            envelope.body = commands.Register("dan", dummy_payload(envelope.id), ("std",), form_version=1)
         value: dict[str, Any] = json.loads(encode_command(envelope))
         return value
 
     def envelope(self, body: Command, name: str, event: str | None = None) -> Envelope:
         """An organizer's command."""
-        event_id = "" if isinstance(body, ask.CreateEvent | ask.AdoptRules) else event or self.event
+        event_id = "" if isinstance(body, commands.CreateEvent | commands.AdoptRules) else event or self.event
         now_ms = self.partition.now_ms
         return Envelope(command_id([name]), ORGANIZER, event_id, body, Actor.ORGANIZER, now_ms, "f")
 
     def final_records(self) -> list[bytes]:
         """Return records that create another event and register for it, which must always succeed."""
-        created = self.envelope(ask.CreateEvent(event_spec(slug="afterwards"), "key_hash"), "created")
+        created = self.envelope(commands.CreateEvent(event_spec(slug="afterwards"), "key_hash"), "created")
         event = entity_id(EVENT, self.partition.now_ms, 0, created.id)
-        registered = self.envelope(ask.OpenEvent(), "registered", event)
-        registered.body = ask.Register("eve", sealed(registered.id), ("std",), 1)
-        opened = self.envelope(ask.OpenEvent(), "opened", event)
+        registered = self.envelope(commands.OpenEvent(), "registered", event)
+        registered.body = commands.Register("eve", dummy_payload(registered.id), ("std",), form_version=1)
+        opened = self.envelope(commands.OpenEvent(), "opened", event)
         return [encode_command(envelope) for envelope in (created, opened, registered)]
 
 
@@ -245,7 +244,7 @@ async def test_extreme_values_in_all_fields_are_decided(
     clock = ManualClock()
     ledger = await open_ledger(tmp_path, clock=clock)
     try:
-        correction = encode_command(scene.envelope(ask.CorrectTime(clock.ms), "right"))
+        correction = encode_command(scene.envelope(commands.CorrectTime(clock.ms), "right"))
         await decide(ledger, clock, [*records, correction, *scene.final_records()])
         decision, _ = await ledger.decision(command_id(["registered"])) or (None, None)
         assert decision is not None
@@ -263,7 +262,7 @@ async def test_skipping_a_record_quarantines_it_and_fences_the_owner(open_ledger
     try:
         with pytest.raises(Rejected, match="never had an owner"):
             await skip_record(log, ledger, 0, 0, "")
-        head = await ledger.take_over(0, Term(1, 1), "owner", log.identity)
+        head = await ledger.take_over(0, Term(epoch=1, revision=1), "owner", log.identity)
         with pytest.raises(Rejected, match="record 1 is not the next one: partition 0 is at record 0"):
             await skip_record(log, ledger, 0, 1, "")
         for offset in range(2):

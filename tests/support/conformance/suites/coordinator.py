@@ -9,7 +9,7 @@ import asyncio
 
 import pytest
 
-from tests.support.conformance.adapters import Subject
+from tests.support.conformance.adapters import AdapterUnderTest
 from veltrix.adapters.memory import MemoryCluster, MemoryCoordinator
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.ports.coordinator import Coordinator
@@ -17,19 +17,21 @@ from veltrix.ports.errors import TermsBehind, Unavailable
 from veltrix.ports.ledger import Term
 
 
-async def test_free_resource_is_granted_immediately(coordinator: Subject[Coordinator]):
+async def test_free_resource_is_granted_immediately(coordinator: AdapterUnderTest[Coordinator]):
     grant = await coordinator.adapter.acquire("partition/3")
     assert (grant.resource, grant.owner) == ("partition/3", coordinator.adapter.member)
     assert not grant.lost.is_set()
     assert (await coordinator.another()).member != coordinator.adapter.member
 
 
-async def test_members_of_this_release_report_the_newest_rules_version(coordinator: Subject[Coordinator]):
+async def test_members_of_this_release_report_the_newest_rules_version(
+    coordinator: AdapterUnderTest[Coordinator],
+):
     await coordinator.another()
     assert await coordinator.adapter.rules_known() == NEWEST_RULES
 
 
-async def test_terms_increase_across_all_resources(coordinator: Subject[Coordinator]):
+async def test_terms_increase_across_all_resources(coordinator: AdapterUnderTest[Coordinator]):
     terms = []
     for number in range(6):
         grant = await coordinator.adapter.acquire(f"partition/{number % 3}")
@@ -42,7 +44,7 @@ async def test_terms_increase_across_all_resources(coordinator: Subject[Coordina
     assert terms == sorted(set(terms))
 
 
-async def test_waiters_acquire_a_released_resource_in_order(coordinator: Subject[Coordinator]):
+async def test_waiters_acquire_a_released_resource_in_order(coordinator: AdapterUnderTest[Coordinator]):
     first = await coordinator.adapter.acquire("ticker")
     waiting = [asyncio.create_task(coordinator.adapter.acquire("ticker")) for _ in range(2)]
     await asyncio.sleep(0)
@@ -59,7 +61,7 @@ async def test_waiters_acquire_a_released_resource_in_order(coordinator: Subject
     assert (await waiting[1]).term > second.term
 
 
-async def test_cancelled_waiter_does_not_block_other_waiters(coordinator: Subject[Coordinator]):
+async def test_cancelled_waiter_does_not_block_other_waiters(coordinator: AdapterUnderTest[Coordinator]):
     first = await coordinator.adapter.acquire("ticker")
     waiting = [asyncio.create_task(coordinator.adapter.acquire("ticker")) for _ in range(3)]
     await asyncio.sleep(0)
@@ -71,7 +73,7 @@ async def test_cancelled_waiter_does_not_block_other_waiters(coordinator: Subjec
     assert not grant.lost.is_set()
 
 
-async def test_acquire_any_grants_the_first_free_resource(coordinator: Subject[Coordinator]):
+async def test_acquire_any_grants_the_first_free_resource(coordinator: AdapterUnderTest[Coordinator]):
     slots = [f"reply/{number}" for number in range(3)]
     grants = [await coordinator.adapter.acquire_any(slots) for _ in slots]
     assert [grant.resource for grant in grants] == slots
@@ -86,11 +88,11 @@ async def test_acquire_any_grants_the_first_free_resource(coordinator: Subject[C
     assert (await coordinator.adapter.acquire("reply/2")).term > grants[2].term
 
 
-async def test_term_that_was_never_granted_is_refused_or_exceeded(coordinator: Subject[Coordinator]):
+async def test_term_that_was_never_granted_is_refused_or_exceeded(coordinator: AdapterUnderTest[Coordinator]):
     """An unknown higher term means that the coordinator's state was rolled back."""
     grant = await coordinator.adapter.acquire("partition/0")
     await coordinator.adapter.verify(grant.term)
-    for number, term in enumerate((Term(grant.term.epoch, 2**60), Term(grant.term.epoch + 1, 1))):
+    for number, term in enumerate((Term(grant.term.epoch, 2**60), Term(grant.term.epoch + 1, revision=1))):
         try:
             await coordinator.adapter.verify(term)
         except TermsBehind:
@@ -98,7 +100,7 @@ async def test_term_that_was_never_granted_is_refused_or_exceeded(coordinator: S
         assert (await coordinator.adapter.acquire(f"slot/{number}")).term > term
 
 
-async def test_closing_coordinator_loses_grants_and_fails_waiters(coordinator: Subject[Coordinator]):
+async def test_closing_coordinator_loses_grants_and_fails_waiters(coordinator: AdapterUnderTest[Coordinator]):
     grant = await coordinator.adapter.acquire("ticker")
     waiting = asyncio.create_task(coordinator.adapter.acquire("ticker"))
     await asyncio.sleep(0)
@@ -111,7 +113,7 @@ async def test_closing_coordinator_loses_grants_and_fails_waiters(coordinator: S
         await coordinator.adapter.acquire("partition/0")
 
 
-async def test_terms_increase_across_restarts(lasting_coordinator: Subject[Coordinator]):
+async def test_terms_increase_across_restarts(lasting_coordinator: AdapterUnderTest[Coordinator]):
     terms = [(await lasting_coordinator.adapter.acquire(f"partition/{number}")).term for number in range(3)]
     successor = await lasting_coordinator.another()
     terms.append((await successor.acquire("partition/3")).term)

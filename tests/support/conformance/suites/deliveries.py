@@ -12,7 +12,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.conformance.adapters import Subject, WholeNotices
+from tests.support.conformance.adapters import AdapterUnderTest, WholeNotices
 from tests.support.conformance.delivery_examples import AMPLE_LIMITS, LEASE_MS, hook, mail, plan, result
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
@@ -58,7 +58,7 @@ async def claim_and_finish(
 
 
 async def test_attempts_are_recorded_unless_the_notice_was_requeued_untried(
-    deliveries: Subject[WholeNotices],
+    deliveries: AdapterUnderTest[WholeNotices],
 ):
     await plan(deliveries.adapter, mail(1))
     (first,) = await claim(deliveries.adapter)
@@ -70,19 +70,35 @@ async def test_attempts_are_recorded_unless_the_notice_was_requeued_untried(
     assert [lease.attempt for lease in (first, second, third)] == [1, 2, 2]
     rows = await deliveries.adapter.attempts(mail(1).id)
     assert rows == [
-        AttemptRow(1, 1_010, 1_030, "not_sent", 200, "said so", "hello"),
-        AttemptRow(2, 3_020, 3_040, "accepted", 200, "said so", "hello"),
+        AttemptRow(
+            number=1,
+            started_ms=1_010,
+            ended_ms=1_030,
+            outcome="not_sent",
+            code=200,
+            detail="said so",
+            excerpt="hello",
+        ),
+        AttemptRow(
+            number=2,
+            started_ms=3_020,
+            ended_ms=3_040,
+            outcome="accepted",
+            code=200,
+            detail="said so",
+            excerpt="hello",
+        ),
     ]
     assert rows[0].latency_ms == 20
     (stored,) = await deliveries.adapter.search(Wanted(ids=(mail(1).id,)), None, 5)
     assert (stored.attempts, stored.status, stored.tried_ms) == (2, NoticeStatus.ACCEPTED, 3_040)
 
 
-async def test_notices_of_a_message_or_fact_are_counted_by_status(deliveries: Subject[WholeNotices]):
+async def test_notices_of_a_message_or_fact_are_counted_by_status(deliveries: AdapterUnderTest[WholeNotices]):
     people = [
         replace(mail(7), id=f"ntc_{name}", partition=MESSAGE_PARTITION, recipient=name) for name in "abc"
     ]
-    action = AdminAction(AdminActionKind.MESSAGE, "org", 100, seq=1)
+    action = AdminAction(AdminActionKind.MESSAGE, "org", created_ms=100, seq=1)
     await deliveries.adapter.carry_out(action, Progress(), 100, [*people, people[0]])
     await plan(deliveries.adapter, mail(1))
     claimed = await deliveries.adapter.claim(1_000, 2, LEASE_MS, AMPLE_LIMITS)
@@ -93,7 +109,9 @@ async def test_notices_of_a_message_or_fact_are_counted_by_status(deliveries: Su
     assert await deliveries.adapter.statuses(0, 7) == {}
 
 
-async def test_held_and_pending_notices_record_when_they_were_planned(deliveries: Subject[WholeNotices]):
+async def test_held_and_pending_notices_record_when_they_were_planned(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
     await deliveries.adapter.hold(0, 1)
     before_ms = time.time() * 1000
     await plan(deliveries.adapter, mail(1), mail(2))
@@ -106,7 +124,7 @@ async def test_held_and_pending_notices_record_when_they_were_planned(deliveries
 
 
 async def test_expired_lease_counts_as_unknown_attempt_and_is_retried_or_held(
-    deliveries: Subject[WholeNotices],
+    deliveries: AdapterUnderTest[WholeNotices],
 ):
     await plan(deliveries.adapter, mail(1), hook(2))
     first, other = await claim(deliveries.adapter)
@@ -125,7 +143,9 @@ async def test_expired_lease_counts_as_unknown_attempt_and_is_retried_or_held(
     )
 
 
-async def test_unknown_attempts_stay_searchable_after_a_successful_retry(deliveries: Subject[WholeNotices]):
+async def test_unknown_attempts_stay_searchable_after_a_successful_retry(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
     await plan(deliveries.adapter, mail(1), mail(2), hook(3), hook(4))
     assert await deliveries.adapter.unknown_attempts() == 0
     lost = await claim(deliveries.adapter)
@@ -141,7 +161,7 @@ async def test_unknown_attempts_stay_searchable_after_a_successful_retry(deliver
     assert len(await deliveries.adapter.search(Wanted(outcome=Sent.ACCEPTED), None, 10)) == 4
 
 
-async def test_only_the_latest_attempts_are_kept(deliveries: Subject[WholeNotices]):
+async def test_only_the_latest_attempts_are_kept(deliveries: AdapterUnderTest[WholeNotices]):
     await plan(deliveries.adapter, hook(1))
     for number in range(limits.ATTEMPTS_KEPT_MAX + 3):
         (claimed,) = await claim(deliveries.adapter, 1_000 + number)
@@ -152,7 +172,7 @@ async def test_only_the_latest_attempts_are_kept(deliveries: Subject[WholeNotice
     assert numbers == list(range(4, limits.ATTEMPTS_KEPT_MAX + 4))
 
 
-async def test_expired_notice_is_not_claimed(deliveries: Subject[WholeNotices]):
+async def test_expired_notice_is_not_claimed(deliveries: AdapterUnderTest[WholeNotices]):
     await plan(deliveries.adapter, mail(1, expires_ms=900), mail(2, expires_ms=1_001), mail(3))
     assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [2, 3]
     counts = await deliveries.adapter.counts()
@@ -161,7 +181,9 @@ async def test_expired_notice_is_not_claimed(deliveries: Subject[WholeNotices]):
     assert (stored.notice, stored.attempts, stored.due_ms) == (mail(1, expires_ms=900), 0, None)
 
 
-async def test_claim_respects_the_concurrency_limit_of_each_target(deliveries: Subject[WholeNotices]):
+async def test_claim_respects_the_concurrency_limit_of_each_target(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
     await plan(
         deliveries.adapter, *(hook(seq, "ep_1") for seq in range(1, 9)), *(hook(9, "ep_2"), mail(10, 300))
     )
@@ -174,9 +196,11 @@ async def test_claim_respects_the_concurrency_limit_of_each_target(deliveries: S
     assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [4, 5, 6, 7, 8, 9]
 
 
-async def test_rate_limit_applies_across_claims_and_restarts(lasting_deliveries: Subject[WholeNotices]):
+async def test_rate_limit_applies_across_claims_and_restarts(
+    lasting_deliveries: AdapterUnderTest[WholeNotices],
+):
     await plan(lasting_deliveries.adapter, *(hook(seq) for seq in range(1, 12)))
-    allowed = ConcurrencyLimits(ConcurrencyLimit(100, 2.0, 3))
+    allowed = ConcurrencyLimits(ConcurrencyLimit(most=100, rate_per_s=2.0, burst=3))
     assert len(await claim(lasting_deliveries.adapter, 10_000, allowed)) == 3
     assert await claim(lasting_deliveries.adapter, 10_000, allowed) == []
     reopened = await lasting_deliveries.reopen()
@@ -187,10 +211,18 @@ async def test_rate_limit_applies_across_claims_and_restarts(lasting_deliveries:
 
 
 async def test_open_circuit_breaker_allows_one_probe_after_its_pause(
-    lasting_deliveries: Subject[WholeNotices],
+    lasting_deliveries: AdapterUnderTest[WholeNotices],
 ):
     await plan(lasting_deliveries.adapter, hook(1), hook(2), hook(3, "ep_2"))
-    down = Target("ep_1", TargetState.OPEN, 900, "connection refused", 5, 1, 5_000)
+    down = Target(
+        "ep_1",
+        TargetState.OPEN,
+        since_ms=900,
+        why="connection refused",
+        failures=5,
+        opened=1,
+        blocked_until_ms=5_000,
+    )
     assert await lasting_deliveries.adapter.change_target(down)
     reopened = await lasting_deliveries.reopen()
     assert [lease.notice.seq for lease in await claim(reopened)] == [3]
@@ -205,7 +237,7 @@ async def test_open_circuit_breaker_allows_one_probe_after_its_pause(
     assert [stored.name for stored in await reopened.targets()] == ["ep_1"]
 
 
-async def test_only_one_concurrent_target_update_succeeds(deliveries: Subject[WholeNotices]):
+async def test_only_one_concurrent_target_update_succeeds(deliveries: AdapterUnderTest[WholeNotices]):
     changes = [deliveries.adapter.change_target(Target("ep_1", failures=n)) for n in range(1, 6)]
     assert sum(await asyncio.gather(*changes)) == 1
     (target,) = await deliveries.adapter.targets()
@@ -213,10 +245,10 @@ async def test_only_one_concurrent_target_update_succeeds(deliveries: Subject[Wh
 
 
 async def test_notices_to_disabled_target_are_dead_until_enabled_and_replayed(
-    deliveries: Subject[WholeNotices],
+    deliveries: AdapterUnderTest[WholeNotices],
 ):
     await plan(deliveries.adapter, hook(1), hook(2), mail(3))
-    disabled = Target("ep_1", TargetState.DISABLED, 900, "410 Gone")
+    disabled = Target("ep_1", TargetState.DISABLED, since_ms=900, why="410 Gone")
     await deliveries.adapter.change_target(disabled)
     assert [lease.notice.seq for lease in await claim(deliveries.adapter)] == [3]
     dead = await deliveries.adapter.search(Wanted(statuses=frozenset({NoticeStatus.DEAD})), None, 5)
@@ -224,15 +256,15 @@ async def test_notices_to_disabled_target_are_dead_until_enabled_and_replayed(
         (2, "the endpoint is disabled: 410 Gone", 0),
         (1, "the endpoint is disabled: 410 Gone", 0),
     ]
-    enable = AdminAction(AdminActionKind.ENABLE, "org", 2_000, target="ep_1", seq=1)
-    replay = AdminAction(AdminActionKind.REPLAY, "org", 2_000, Wanted(target="ep_1"), seq=2)
+    enable = AdminAction(AdminActionKind.ENABLE, "org", created_ms=2_000, target="ep_1", seq=1)
+    replay = AdminAction(AdminActionKind.REPLAY, "org", created_ms=2_000, wanted=Wanted(target="ep_1"), seq=2)
     await deliveries.adapter.carry_out(enable, Progress(), 2_000)
     await deliveries.adapter.carry_out(replay, Progress(1), 2_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=2_000) == [1, 2]
 
 
 async def test_ordered_notices_are_claimed_one_at_a_time_per_event_and_endpoint(
-    deliveries: Subject[WholeNotices],
+    deliveries: AdapterUnderTest[WholeNotices],
 ):
     await plan(deliveries.adapter, *(hook(seq, ordered=True) for seq in (1, 2, 3)))
     await plan(deliveries.adapter, hook(4, event="other", ordered=True), hook(2, "ep_2"))
@@ -254,12 +286,12 @@ async def test_ordered_notices_are_claimed_one_at_a_time_per_event_and_endpoint(
 
 @pytest.mark.parametrize("by_action", [False, True])
 async def test_ordered_notices_released_together_keep_their_order(
-    deliveries: Subject[WholeNotices], by_action: bool
+    deliveries: AdapterUnderTest[WholeNotices], by_action: bool
 ):
     await plan(deliveries.adapter, *(hook(seq, ordered=True) for seq in (1, 2, 3)), hook(4))
     assert await deliveries.adapter.hold(0, 4) == 4
     if by_action:
-        release = AdminAction(AdminActionKind.RELEASE, "org", 1_000, Wanted(), seq=1)
+        release = AdminAction(AdminActionKind.RELEASE, "org", created_ms=1_000, wanted=Wanted(), seq=1)
         await deliveries.adapter.carry_out(release, Progress(), 1_000)
     else:
         assert await deliveries.adapter.release(send=True) == 4
@@ -270,17 +302,21 @@ async def test_ordered_notices_released_together_keep_their_order(
         assert await claim_and_finish(deliveries.adapter, now_ms=1_000) == [seq]
 
 
-async def test_held_ordered_notice_blocks_later_ones_until_dropped(deliveries: Subject[WholeNotices]):
+async def test_held_ordered_notice_blocks_later_ones_until_dropped(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
     await plan(deliveries.adapter, hook(1, ordered=True), hook(2, ordered=True))
     (first,) = await claim(deliveries.adapter)
     await deliveries.adapter.finish([result(first, NoticeStatus.UNKNOWN, 1_000, None, Sent.UNKNOWN)])
     assert await claim(deliveries.adapter, 2_000) == []
-    drop = AdminAction(AdminActionKind.DROP, "org", 3_000, Wanted(ids=(hook(1).id,)), seq=1)
+    drop = AdminAction(AdminActionKind.DROP, "org", created_ms=3_000, wanted=Wanted(ids=(hook(1).id,)), seq=1)
     await deliveries.adapter.carry_out(drop, Progress(), 3_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=3_000) == [2]
 
 
-async def test_concurrent_workers_deliver_ordered_notices_in_order(deliveries: Subject[WholeNotices]):
+async def test_concurrent_workers_deliver_ordered_notices_in_order(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
     events, per_event = 4, 6
     for seq in range(1, events * per_event + 1):
         await plan(deliveries.adapter, hook(seq, event=f"evt{seq % events}", ordered=True))
@@ -302,7 +338,7 @@ async def test_concurrent_workers_deliver_ordered_notices_in_order(deliveries: S
     assert sum(map(len, by_event)) == events * per_event
 
 
-async def test_search_filters_and_pages_newest_first(deliveries: Subject[WholeNotices]):
+async def test_search_filters_and_pages_newest_first(deliveries: AdapterUnderTest[WholeNotices]):
     await plan(deliveries.adapter, mail(1), mail(2, 200), hook(3), hook(4, "ep_2", "other"))
     store = deliveries.adapter
 
@@ -326,7 +362,7 @@ async def test_search_filters_and_pages_newest_first(deliveries: Subject[WholeNo
 
 
 async def test_replay_requeues_the_organizers_finished_notices_except_suppressed(
-    deliveries: Subject[WholeNotices],
+    deliveries: AdapterUnderTest[WholeNotices],
 ):
     await plan(deliveries.adapter, hook(1), hook(2), hook(3))
     claimed = await claim(deliveries.adapter)
@@ -338,22 +374,32 @@ async def test_replay_requeues_the_organizers_finished_notices_except_suppressed
         ]
     )
     dead = AdminAction(
-        AdminActionKind.REPLAY, "org", 2_000, Wanted(statuses=frozenset({NoticeStatus.DEAD})), seq=1
+        AdminActionKind.REPLAY,
+        "org",
+        created_ms=2_000,
+        wanted=Wanted(statuses=frozenset({NoticeStatus.DEAD})),
+        seq=1,
     )
     assert await deliveries.adapter.carry_out(dead, Progress(), 2_000) == Progress(1)
     (retry,) = await claim(deliveries.adapter, 2_000)
     assert (retry.notice, retry.attempt) == (hook(1), 1)
     await deliveries.adapter.finish([result(retry, NoticeStatus.ACCEPTED, 2_000, None, Sent.ACCEPTED)])
     assert [row.number for row in await deliveries.adapter.attempts(hook(1).id)] == [1, 2]
-    everything = AdminAction(AdminActionKind.REPLAY, "org", 3_000, Wanted(since_ms=0), seq=2)
+    everything = AdminAction(
+        AdminActionKind.REPLAY, "org", created_ms=3_000, wanted=Wanted(since_ms=0), seq=2
+    )
     await deliveries.adapter.carry_out(everything, Progress(1), 3_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=3_000) == [1, 2]
-    others = AdminAction(AdminActionKind.REPLAY, "another", 4_000, Wanted(organizer="org"), seq=3)
+    others = AdminAction(
+        AdminActionKind.REPLAY, "another", created_ms=4_000, wanted=Wanted(organizer="org"), seq=3
+    )
     await deliveries.adapter.carry_out(others, Progress(2), 4_000)
     assert await claim_and_finish(deliveries.adapter, now_ms=4_000) == []
     suppressed = frozenset({NoticeStatus.SUPPRESSED})
     await deliveries.adapter.carry_out(
-        AdminAction(AdminActionKind.REPLAY, "org", 5_000, Wanted(statuses=suppressed), seq=4),
+        AdminAction(
+            AdminActionKind.REPLAY, "org", created_ms=5_000, wanted=Wanted(statuses=suppressed), seq=4
+        ),
         Progress(3),
         5_000,
     )
@@ -362,7 +408,9 @@ async def test_replay_requeues_the_organizers_finished_notices_except_suppressed
     assert (counts[NoticeStatus.ACCEPTED], counts[NoticeStatus.SUPPRESSED]) == (2, 1)
 
 
-async def test_each_page_of_an_admin_action_is_executed_once(lasting_deliveries: Subject[WholeNotices]):
+async def test_each_page_of_an_admin_action_is_executed_once(
+    lasting_deliveries: AdapterUnderTest[WholeNotices],
+):
     count = limits.ACTION_PAGE + 20
     await plan(lasting_deliveries.adapter, *(hook(seq) for seq in range(1, count + 1)))
     while claimed := await lasting_deliveries.adapter.claim(
@@ -371,7 +419,7 @@ async def test_each_page_of_an_admin_action_is_executed_once(lasting_deliveries:
         await lasting_deliveries.adapter.finish(
             [result(lease, NoticeStatus.DEAD, 1_000, None, Sent.NOT_SENT) for lease in claimed]
         )
-    action = AdminAction(AdminActionKind.REPLAY, "org", 2_000, Wanted(), seq=1)
+    action = AdminAction(AdminActionKind.REPLAY, "org", created_ms=2_000, wanted=Wanted(), seq=1)
     tries = [lasting_deliveries.adapter.carry_out(action, Progress(), 2_000) for _ in range(4)]
     results = await asyncio.gather(*tries, return_exceptions=True)
     (progress,) = [outcome for outcome in results if isinstance(outcome, Progress)]
@@ -388,35 +436,41 @@ async def test_each_page_of_an_admin_action_is_executed_once(lasting_deliveries:
         await reopened.carry_out(action, progress, 2_000)
 
 
-async def test_admin_action_progress_rewinds_only_from_its_current_value(deliveries: Subject[WholeNotices]):
-    ping = AdminAction(AdminActionKind.PING, "org", 100, target="ep_1", seq=1)
+async def test_admin_action_progress_rewinds_only_from_its_current_value(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
+    ping = AdminAction(AdminActionKind.PING, "org", created_ms=100, target="ep_1", seq=1)
     await deliveries.adapter.carry_out(ping, Progress(), 200)
     assert not await deliveries.adapter.rewind(Progress(), 0)
     assert await deliveries.adapter.rewind(Progress(1), 0)
     assert await deliveries.adapter.carry_out(ping, Progress(), 200) == Progress(1)
 
 
-async def test_admin_action_ignores_notices_created_after_it(deliveries: Subject[WholeNotices]):
+async def test_admin_action_ignores_notices_created_after_it(deliveries: AdapterUnderTest[WholeNotices]):
     await plan(deliveries.adapter, mail(1), mail(2), mail(3, 5_000))
     await deliveries.adapter.hold(0, 3)
-    action = AdminAction(AdminActionKind.RELEASE, "org", 2_000, Wanted(ids=(mail(1).id, mail(3).id)), seq=1)
+    action = AdminAction(
+        AdminActionKind.RELEASE, "org", created_ms=2_000, wanted=Wanted(ids=(mail(1).id, mail(3).id)), seq=1
+    )
     await deliveries.adapter.carry_out(action, Progress(), 2_000)
     assert await deliveries.adapter.held() == 2
     assert await claim_and_finish(deliveries.adapter, now_ms=9_000) == [1]
-    drop = AdminAction(AdminActionKind.DROP, "org", 6_000, Wanted(event="evt"), seq=2)
+    drop = AdminAction(AdminActionKind.DROP, "org", created_ms=6_000, wanted=Wanted(event="evt"), seq=2)
     await deliveries.adapter.carry_out(drop, Progress(1), 6_000)
     counts = await deliveries.adapter.counts()
     assert (counts[NoticeStatus.SUPPRESSED], counts[NoticeStatus.ACCEPTED]) == (2, 1)
 
 
-async def test_ping_action_stores_its_notice(deliveries: Subject[WholeNotices]):
+async def test_ping_action_stores_its_notice(deliveries: AdapterUnderTest[WholeNotices]):
     ping = replace(hook(1), id="ntc_ping", partition=ACTION_PARTITION, kind="ping", event="", registration="")
-    action = AdminAction(AdminActionKind.PING, "org", 100, target="ep_1", seq=1)
+    action = AdminAction(AdminActionKind.PING, "org", created_ms=100, target="ep_1", seq=1)
     assert await deliveries.adapter.carry_out(action, Progress(), 200, [ping]) == Progress(1)
     assert [lease.notice for lease in await claim(deliveries.adapter)] == [ping]
 
 
-async def test_bounces_are_kept_by_organizer_and_address_until_cleared(deliveries: Subject[WholeNotices]):
+async def test_bounces_are_kept_by_organizer_and_address_until_cleared(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
     await plan(deliveries.adapter, mail(1), mail(2))
     first, second = await claim(deliveries.adapter)
     await deliveries.adapter.finish(
@@ -427,20 +481,22 @@ async def test_bounces_are_kept_by_organizer_and_address_until_cleared(deliverie
     )
     addresses = [("org", "a1"), ("org", "c3"), ("other", "a1")]
     assert await deliveries.adapter.bounced(addresses) == {("org", "a1")}
-    assert await deliveries.adapter.bounces("org", "a1", 5) == [Bounce("org", "b2", 800, "said so")]
-    action = AdminAction(AdminActionKind.UNBOUNCE, "org", 900, addresses=("a1",), seq=1)
+    assert await deliveries.adapter.bounces("org", "a1", 5) == [
+        Bounce("org", "b2", created_ms=800, detail="said so")
+    ]
+    action = AdminAction(AdminActionKind.UNBOUNCE, "org", created_ms=900, addresses=("a1",), seq=1)
     await deliveries.adapter.carry_out(action, Progress(), 900)
     assert await deliveries.adapter.bounced(addresses) == set()
     assert [bounce.address for bounce in await deliveries.adapter.bounces("org", "", 5)] == ["b2"]
 
 
-async def test_backlog_is_reported_per_target(deliveries: Subject[WholeNotices]):
+async def test_backlog_is_reported_per_target(deliveries: AdapterUnderTest[WholeNotices]):
     await plan(deliveries.adapter, mail(1), mail(2, 200), hook(3), hook(4))
     first, *_ = await deliveries.adapter.claim(150, 1, LEASE_MS, AMPLE_LIMITS)
     await deliveries.adapter.finish([result(first, NoticeStatus.PENDING, 160, 900, Sent.NOT_SENT)])
     assert await deliveries.adapter.backlog() == [
-        Backlog("email", "email", 2, 100, 200),
-        Backlog("ep_1", "webhook", 2, 103, 103),
+        Backlog("email", "email", waiting=2, oldest_created_ms=100, oldest_due_ms=200),
+        Backlog("ep_1", "webhook", waiting=2, oldest_created_ms=103, oldest_due_ms=103),
     ]
     await deliveries.adapter.hold(0, 9)
     assert [queue.oldest_created_ms for queue in await deliveries.adapter.backlog()] == [None, None]
@@ -448,7 +504,7 @@ async def test_backlog_is_reported_per_target(deliveries: Subject[WholeNotices])
 
 
 async def test_reroute_moves_mails_to_organizers_account_except_sign_in_links(
-    deliveries: Subject[WholeNotices],
+    deliveries: AdapterUnderTest[WholeNotices],
 ):
     store, organizer = deliveries.adapter, mail(1).organizer
     account = account_target(organizer)
@@ -473,7 +529,7 @@ async def test_reroute_moves_mails_to_organizers_account_except_sign_in_links(
     assert await store.reroute(organizer, own_account=False) == 3
 
 
-async def test_mails_only_written_to_files_are_listed_as_unsent(deliveries: Subject[WholeNotices]):
+async def test_mails_only_written_to_files_are_listed_as_unsent(deliveries: AdapterUnderTest[WholeNotices]):
     store, organizer = deliveries.adapter, mail(1).organizer
     await plan(store, mail(1), mail(2), mail(3), replace(mail(4), kind="message"))
     results = [
@@ -488,7 +544,9 @@ async def test_mails_only_written_to_files_are_listed_as_unsent(deliveries: Subj
     assert [await store.unsent_count(0, seq) for seq in (1, 2)] == [0, 1]
 
 
-async def test_attempts_and_notice_fields_survive_reopening(lasting_deliveries: Subject[WholeNotices]):
+async def test_attempts_and_notice_fields_survive_reopening(
+    lasting_deliveries: AdapterUnderTest[WholeNotices],
+):
     await plan(lasting_deliveries.adapter, mail(1, expires_ms=5_000), hook(2, ordered=True))
     claimed = await claim(lasting_deliveries.adapter)
     await lasting_deliveries.adapter.finish(
@@ -502,7 +560,7 @@ async def test_attempts_and_notice_fields_survive_reopening(lasting_deliveries: 
     ]
 
 
-async def test_correct_times_resets_deadlines_set_by_a_fast_clock(deliveries: Subject[WholeNotices]):
+async def test_correct_times_resets_deadlines_set_by_a_fast_clock(deliveries: AdapterUnderTest[WholeNotices]):
     """The clock was a day ahead. Untried notices become due now, and retry delays and leases restart now.
 
     Times that were written with the correct clock do not change.
@@ -516,7 +574,9 @@ async def test_correct_times_resets_deadlines_set_by_a_fast_clock(deliveries: Su
     assert [lease.notice.seq for lease in (first, second, third)] == [3, 1, 2]
     await store.finish([result(first, NoticeStatus.PENDING, 900, 5_000, Sent.NOT_SENT)])
     await store.finish([result(second, NoticeStatus.PENDING, day_ms, day_ms + 30_000, Sent.NOT_SENT)])
-    paused = Target("ep_1", TargetState.OPEN, day_ms, "no answer", 5, 1, day_ms + 60_000)
+    paused = Target(
+        "ep_1", TargetState.OPEN, day_ms, "no answer", failures=5, opened=1, blocked_until_ms=day_ms + 60_000
+    )
     throttled = Target("ep_2", blocked_until_ms=now_ms + 600_000)
     assert await store.change_target(paused) and await store.change_target(throttled)
     assert await store.correct_times(now_ms) == 3

@@ -7,11 +7,19 @@ import pytest
 from veltrix.ports.documents import Document, Selection
 from veltrix.ports.errors import Unavailable
 
-FIRST = Document("acme", "note", "n1", b"\x00one", 10, "evt_1", "reg_1", 0, 500)
-SECOND = Document("acme", "note", "n2", b"two", 20, "evt_1", "reg_2", 30, 0)
-THIRD = Document("acme", "note", "n3", b"three", 20, "evt_2", "reg_1", 25, 600)
-OTHER = Document("other", "note", "n1", b"theirs", 15, "evt_1", "reg_1", 40, 0)
-JOB = Document("acme", "job", "n1", b"job", 15, due_ms=5)
+FIRST = Document(
+    "acme", "note", "n1", b"\x00one", created_ms=10, event="evt_1", about="reg_1", due_ms=0, expires_ms=500
+)
+SECOND = Document(
+    "acme", "note", "n2", b"two", created_ms=20, event="evt_1", about="reg_2", due_ms=30, expires_ms=0
+)
+THIRD = Document(
+    "acme", "note", "n3", b"three", created_ms=20, event="evt_2", about="reg_1", due_ms=25, expires_ms=600
+)
+OTHER = Document(
+    "other", "note", "n1", b"theirs", created_ms=15, event="evt_1", about="reg_1", due_ms=40, expires_ms=0
+)
+JOB = Document("acme", "job", "n1", b"job", created_ms=15, due_ms=5)
 
 
 @pytest.fixture

@@ -36,7 +36,7 @@ def random_partition(random: Random, length: int) -> Partition:
     """Return a partition with two open events and up to `length` random commands."""
     partition = Partition()
     generator = CommandGenerator(partition, [])
-    partition.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+    partition.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     for slug in ("first", "second"):
         judgement = partition.judge(
             partition.envelope(CreateEvent(any_spec(random, slug, partition.state.rules_version), "key_hash"))

@@ -18,23 +18,66 @@ ACME = RowFilter("acme")
 
 
 def charge(order, day):
-    return Charge(order, 1, "std", Pot.PRICE, 1900, 2**40, day)
+    return Charge(order, seat=1, category="std", pot=Pot.PRICE, tax_bp=1900, amount_minor=2**40, day=day)
 
 
 def entry(order, payer, day):
     return Entry(
-        order, EntryKind.PAYMENT, "pay_1", payer, MoneySource.TRANSFER, 5, Pot.OUTSIDE, 0, Pot.PRICE, 1, day
+        order,
+        EntryKind.PAYMENT,
+        "pay_1",
+        payer,
+        MoneySource.TRANSFER,
+        amount_minor=5,
+        from_pot=Pot.OUTSIDE,
+        from_seat=0,
+        to_pot=Pot.PRICE,
+        to_seat=1,
+        day=day,
     )
 
 
-CHARGED = JournalRow("acme", "evt_1", "reg_9", "EUR", 0, 1, 0, 100, charge("ord_a", "2031-01-31"))
-PAID = JournalRow(
-    "acme", "evt_1", "reg_9", "EUR", 0, 1, 1, 100, entry("ord_a", "ord_a", "2031-01-02"), "dev_1"
+CHARGED = JournalRow(
+    "acme", "evt_1", "reg_9", "EUR", partition=0, seq=1, index=0, at_ms=100, row=charge("ord_a", "2031-01-31")
 )
-FOREIGN = JournalRow("other", "evt_3", "reg_3", "CHF", 0, 2, 0, 150, charge("ord_a", "2031-02-01"))
-PAID_FOR = JournalRow("acme", "evt_1", "reg_1", "EUR", 0, 3, 0, 300, entry("ord_b", "ord_a", "2031-02-03"))
-ELSEWHERE = JournalRow("acme", "evt_2", "reg_5", "EUR", 1, 7, 0, 200, charge("ord_a", "2031-02-01"))
-CURSORS = {0: Cursor(3, "c"), 1: Cursor(7, "g")}
+PAID = JournalRow(
+    "acme",
+    "evt_1",
+    "reg_9",
+    "EUR",
+    partition=0,
+    seq=1,
+    index=1,
+    at_ms=100,
+    row=entry("ord_a", "ord_a", "2031-01-02"),
+    device="dev_1",
+)
+FOREIGN = JournalRow(
+    "other",
+    "evt_3",
+    "reg_3",
+    "CHF",
+    partition=0,
+    seq=2,
+    index=0,
+    at_ms=150,
+    row=charge("ord_a", "2031-02-01"),
+)
+PAID_FOR = JournalRow(
+    "acme",
+    "evt_1",
+    "reg_1",
+    "EUR",
+    partition=0,
+    seq=3,
+    index=0,
+    at_ms=300,
+    row=entry("ord_b", "ord_a", "2031-02-03"),
+)
+ELSEWHERE = JournalRow(
+    "acme", "evt_2", "reg_5", "EUR", partition=1, seq=7, index=0, at_ms=200, row=charge("ord_a", "2031-02-01")
+)
+CURSORS = {0: Cursor(seq=3, mark="c"), 1: Cursor(seq=7, mark="g")}
 
 
 @pytest.fixture
@@ -69,7 +112,7 @@ async def test_row_filters_combine_and_day_ranges_are_inclusive(filled, conditio
 async def test_cash_rows_are_listed_newest_day_first_without_charges_or_allocations(filled):
     late = replace(PAID, seq=4, at_ms=400, row=entry("ord_a", "ord_a", "2031-01-31"))
     allocated = replace(late, index=2, row=structs.replace(late.row, kind=EntryKind.ALLOCATION))
-    assert await filled.append(0, CURSORS[0], Cursor(4, "d"), JournalBatch([late, allocated]))
+    assert await filled.append(0, CURSORS[0], Cursor(seq=4, mark="d"), JournalBatch([late, allocated]))
     assert await filled.cash_rows(MonthFilter("acme"), None, 10) == [PAID_FOR, late, PAID]
     assert await filled.cash_rows(MonthFilter("acme"), PAID_FOR.cash_position, 1) == [late]
     assert await filled.cash_rows(MonthFilter("acme", month="2031-01"), None, 10) == [late, PAID]
@@ -78,13 +121,13 @@ async def test_cash_rows_are_listed_newest_day_first_without_charges_or_allocati
 
 async def test_totals_reflect_appended_rows_and_resets(filled):
     """The month filter applies only to money received and returned, not to the amount due."""
-    assert await filled.append(0, CURSORS[0], Cursor(4, "d"), JournalBatch([replace(PAID, seq=4)]))
+    assert await filled.append(0, CURSORS[0], Cursor(seq=4, mark="d"), JournalBatch([replace(PAID, seq=4)]))
     elsewhere = {("evt_2", "EUR"): Totals(due_minor=2**40)}
     for month, received_minor in (("", 15), ("2031-01", 10), ("2031-03", 0)):
         expected = {("evt_1", "EUR"): Totals(received_minor, due_minor=2**40 - 15)} | elsewhere
         assert await filled.totals(MonthFilter("acme", month=month)) == expected
     assert await filled.totals(MonthFilter("acme", frozenset({"evt_2", "evt_3"}))) == elsewhere
-    assert await filled.reset(0, Cursor(4, "d"))
+    assert await filled.reset(0, Cursor(seq=4, mark="d"))
     assert await filled.totals(MonthFilter("acme")) == elsewhere
 
 
@@ -95,10 +138,10 @@ async def test_registrations_of_an_order_include_those_it_paid_for(filled):
     assert await filled.registrations_of("acme", "ord_c", 10) == []
 
 
-@pytest.mark.parametrize("stale", [Cursor(), Cursor(2, "c"), Cursor(3, "another fact")])
+@pytest.mark.parametrize("stale", [Cursor(), Cursor(seq=2, mark="c"), Cursor(seq=3, mark="another fact")])
 async def test_append_and_reset_with_a_stale_cursor_change_nothing(filled, stale):
     batch = JournalBatch([replace(CHARGED, seq=4)], {"reg_9": None})
-    assert not await filled.append(0, stale, Cursor(4, "d"), batch)
+    assert not await filled.append(0, stale, Cursor(seq=4, mark="d"), batch)
     assert not await filled.reset(0, stale)
     assert await filled.cursors() == CURSORS
     assert len(await filled.rows(ACME, None, 10)) == 4
@@ -107,7 +150,10 @@ async def test_append_and_reset_with_a_stale_cursor_change_nothing(filled, stale
 
 async def test_only_one_concurrent_journal_append_succeeds(journal_store):
     store = journal_store.adapter
-    for before, after in ((Cursor(), Cursor(1, "a")), (Cursor(1, "a"), Cursor(2, "b"))):
+    for before, after in (
+        (Cursor(), Cursor(seq=1, mark="a")),
+        (Cursor(seq=1, mark="a"), Cursor(seq=2, mark="b")),
+    ):
         batch = JournalBatch([replace(CHARGED, seq=after.seq)])
         results = await asyncio.gather(*(store.append(0, before, after, batch) for _ in range(3)))
         assert sorted(results) == [False, False, True]
@@ -118,7 +164,7 @@ async def test_large_batch_replaces_and_deletes_states(filled):
     many = {f"reg_{number}0": b"new" for number in range(120)}
     rows = [replace(CHARGED, seq=4, index=index) for index in range(120)]
     batch = JournalBatch(rows, many | {"evt_1": b"changed", "reg_9": None, "reg_8": None})
-    assert await filled.append(0, CURSORS[0], Cursor(4, "d"), batch)
+    assert await filled.append(0, CURSORS[0], Cursor(seq=4, mark="d"), batch)
     assert await filled.states(0, [*many, "evt_1", "evt_2", "reg_9"]) == many | {"evt_1": b"changed"}
     assert await filled.states(0, []) == {}
     assert len(await filled.rows(ACME, None, 500)) == 124
@@ -129,7 +175,7 @@ async def test_a_reset_empties_one_partition(filled):
     assert await filled.cursors() == {1: CURSORS[1]}
     assert await filled.rows(ACME, None, 10) == [ELSEWHERE]
     assert (await filled.states(0, ["evt_1"]), await filled.states(1, ["evt_2"])) == ({}, {"evt_2": b"other"})
-    assert await filled.append(0, Cursor(), Cursor(1, "a"), JournalBatch([CHARGED]))
+    assert await filled.append(0, Cursor(), Cursor(seq=1, mark="a"), JournalBatch([CHARGED]))
 
 
 async def test_closed_journal_store_raises_unavailable(journal_store):

@@ -12,10 +12,10 @@ from itertools import product
 
 import pytest
 
-from tests.support.conformance.adapters import Subject, WholeLedger
+from tests.support.conformance.adapters import AdapterUnderTest, WholeLedger
 from tests.support.conformance.batches import LOG, TERM, CommandGateway, build_changes, gateway, rows
 from tests.support.conformance.ledger_examples import decision
-from tests.support.domain.partition import ORGANIZER, category, event_spec, sealed, with_capacity
+from tests.support.domain.partition import ORGANIZER, category, dummy_payload, event_spec, with_capacity
 from tests.support.draws import OPEN_FOR_MS, SECRET, draw_spec
 from tests.support.manual_clock import ManualClock
 from tests.support.processing.keys import swept_keys
@@ -66,7 +66,7 @@ from veltrix.ports.queries import Filter
 FAR_MS = 10**15
 
 
-async def test_new_partition_starts_at_offset_zero(ledger: Subject[WholeLedger]):
+async def test_new_partition_starts_at_offset_zero(ledger: AdapterUnderTest[WholeLedger]):
     assert await ledger.adapter.head(0) is None
     head = await ledger.adapter.take_over(0, TERM, "me", LOG)
     assert (head.next_offset, head.next_seq, head.relayed_seq, head.last_hash) == (0, 1, 0, "")
@@ -75,28 +75,36 @@ async def test_new_partition_starts_at_offset_zero(ledger: Subject[WholeLedger])
     assert await ledger.adapter.head(1) is None
 
 
-async def test_only_the_same_owner_can_repeat_a_takeover(ledger: Subject[WholeLedger]):
+async def test_only_the_same_owner_can_repeat_a_takeover(ledger: AdapterUnderTest[WholeLedger]):
     """The owner must be able to retry after a lost response."""
-    await ledger.adapter.take_over(0, Term(1, 5), "me", LOG)
-    await ledger.adapter.take_over(0, Term(1, 5), "me", LOG)
-    for term, owner in ((Term(1, 5), "you"), (Term(1, 4), "me"), (Term(0, 9), "me")):
+    await ledger.adapter.take_over(0, Term(epoch=1, revision=5), "me", LOG)
+    await ledger.adapter.take_over(0, Term(epoch=1, revision=5), "me", LOG)
+    for term, owner in (
+        (Term(epoch=1, revision=5), "you"),
+        (Term(epoch=1, revision=4), "me"),
+        (Term(epoch=0, revision=9), "me"),
+    ):
         with pytest.raises(Fenced):
             await ledger.adapter.take_over(0, term, owner, LOG)
-    assert (await ledger.adapter.take_over(0, Term(2, 1), "you", LOG)).term == Term(2, 1)
+    assert (await ledger.adapter.take_over(0, Term(epoch=2, revision=1), "you", LOG)).term == Term(
+        epoch=2, revision=1
+    )
 
 
-async def test_takeover_with_another_log_or_fewer_partitions_is_a_mismatch(ledger: Subject[WholeLedger]):
+async def test_takeover_with_another_log_or_fewer_partitions_is_a_mismatch(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     await ledger.adapter.take_over(3, TERM, "me", LOG)
     with pytest.raises(Mismatch, match="log-1"):
-        await ledger.adapter.take_over(3, TERM, "me", LogIdentity("log-2", 4, 0))
+        await ledger.adapter.take_over(3, TERM, "me", LogIdentity("log-2", partitions=4, generation=0))
     with pytest.raises(Mismatch, match="partitions"):
-        await ledger.adapter.take_over(0, TERM, "me", LogIdentity("log-1", 3, 0))
-    await ledger.adapter.take_over(0, TERM, "me", LogIdentity("log-1", 5, 0))
+        await ledger.adapter.take_over(0, TERM, "me", LogIdentity("log-1", partitions=3, generation=0))
+    await ledger.adapter.take_over(0, TERM, "me", LogIdentity("log-1", partitions=5, generation=0))
     with pytest.raises(Mismatch, match="5 partitions"):
         await ledger.adapter.take_over(0, TERM, "me", LOG)
 
 
-async def test_commit_advances_the_head_and_stores_facts_and_decisions(ledger: Subject[WholeLedger]):
+async def test_commit_advances_the_head_and_stores_facts_and_decisions(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     changes = await owner.decide(owner.envelope(CreateEvent(event_spec(), "key_hash")), b"garbage")
     head = await ledger.adapter.head(0)
@@ -107,11 +115,11 @@ async def test_commit_advances_the_head_and_stores_facts_and_decisions(ledger: S
     assert [row[1][:2] for row in await rows(ledger.adapter, "decisions")] == [(0, 0), (0, 1)]
 
 
-async def test_an_organizers_facts_are_read_from_any_position(ledger: Subject[WholeLedger]):
+async def test_an_organizers_facts_are_read_from_any_position(ledger: AdapterUnderTest[WholeLedger]):
     await (await gateway(ledger.adapter)).create()
     owner = await gateway(ledger.adapter, 1)
     event = await owner.create(
-        replace(event_spec(), slug="full", pools=(PoolSpec("main", 1),), waitlist=Waitlist(5))
+        replace(event_spec(), slug="full", pools=(PoolSpec("main", capacity=1),), waitlist=Waitlist(5))
     )
     first = await owner.create_registration(event)
     await owner.decide(
@@ -125,11 +133,11 @@ async def test_an_organizers_facts_are_read_from_any_position(ledger: Subject[Wh
         assert await ledger.adapter.facts_of(organizer, 1, after_seq, limit) == expected[:limit]
 
 
-async def test_writes_under_an_older_term_are_fenced(ledger: Subject[WholeLedger]):
+async def test_writes_under_an_older_term_are_fenced(ledger: AdapterUnderTest[WholeLedger]):
     old = await gateway(ledger.adapter)
     event = await old.create()
     late = await old.prepare(old.register(event))
-    await ledger.adapter.take_over(0, Term(1, 2), "you", LOG)
+    await ledger.adapter.take_over(0, Term(epoch=1, revision=2), "you", LOG)
     before = await rows(ledger.adapter)
     with pytest.raises(Fenced):
         await ledger.adapter.commit(late)
@@ -140,7 +148,7 @@ async def test_writes_under_an_older_term_are_fenced(ledger: Subject[WholeLedger
     assert head is not None and head.relayed_seq == 0
 
 
-async def test_repeated_or_misplaced_batch_is_fenced(ledger: Subject[WholeLedger]):
+async def test_repeated_or_misplaced_batch_is_fenced(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     changes = await owner.decide(b"garbage", b"more")
     before = await rows(ledger.adapter)
@@ -154,24 +162,24 @@ async def test_repeated_or_misplaced_batch_is_fenced(ledger: Subject[WholeLedger
     assert await rows(ledger.adapter) == before
 
 
-async def test_batch_that_oversells_a_pool_is_rejected(ledger: Subject[WholeLedger]):
+async def test_batch_that_oversells_a_pool_is_rejected(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(2))
     before = await rows(ledger.adapter)
     for taken in (3, -1, 10**6):
         changes = await owner.prepare(owner.register(event))
-        changes.pools = [PoolRow(event, "main", 2, taken)]
+        changes.pools = [PoolRow(event, "main", capacity=2, taken=taken)]
         with pytest.raises(Rejected):
             await ledger.adapter.commit(changes)
         assert await rows(ledger.adapter) == before
         await owner.take_over()
-    for pools in ([PoolRow(event, "main", -1, 0)], [PoolRow(event, "other", 2, 3)]):
+    for pools in ([PoolRow(event, "main", -1, taken=0)], [PoolRow(event, "other", capacity=2, taken=3)]):
         with pytest.raises(Rejected):
             await ledger.adapter.commit(build_changes(owner, decision(owner), pools=pools))
     assert await rows(ledger.adapter) == before
 
 
-async def test_lowering_capacity_keeps_taken_seats(ledger: Subject[WholeLedger]):
+async def test_lowering_capacity_keeps_taken_seats(ledger: AdapterUnderTest[WholeLedger]):
     """Rows are (capacity, taken, ceiling). The ceiling falls with each freed seat, down to the capacity."""
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(5))
@@ -182,32 +190,32 @@ async def test_lowering_capacity_keeps_taken_seats(ledger: Subject[WholeLedger])
 
     assert await pool() == (5, 4, 5)
     spec = with_capacity(event_spec(5), main=2)
-    await owner.decide(owner.envelope(ChangeEvent(spec, 2), event))
+    await owner.decide(owner.envelope(ChangeEvent(spec, if_version=2), event))
     assert await pool() == (2, 4, 4)
     await owner.decide(owner.envelope(Cancel(registrations[0].id), event))
     assert await pool() == (2, 3, 3)
     with pytest.raises(Rejected):
         await ledger.adapter.commit(
-            build_changes(owner, decision(owner), pools=[PoolRow(event, "main", 2, 4)])
+            build_changes(owner, decision(owner), pools=[PoolRow(event, "main", capacity=2, taken=4)])
         )
     await owner.decide(
         *(owner.envelope(Cancel(registration.id), event) for registration in registrations[1:])
     )
     assert await pool() == (2, 0, 2)
-    await owner.decide(owner.envelope(ChangeEvent(with_capacity(spec, main=7), 3), event))
+    await owner.decide(owner.envelope(ChangeEvent(with_capacity(spec, main=7), if_version=3), event))
     assert await pool() == (7, 0, 7)
 
 
-async def test_only_an_unused_pool_can_be_removed(ledger: Subject[WholeLedger]):
+async def test_only_an_unused_pool_can_be_removed(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     two_pools = event_spec(
-        pools=(PoolSpec("main", 5), PoolSpec("side", 5)),
+        pools=(PoolSpec("main", capacity=5), PoolSpec("side", capacity=5)),
         categories=(category("std"), category("extra", "side")),
     )
     created = await owner.decide(owner.envelope(CreateEvent(two_pools, "key_hash")))
     event = created.decisions[0].event
     assert len(await rows(ledger.adapter, "pools")) == 2
-    await owner.decide(owner.envelope(ChangeEvent(event_spec(5), 1), event))
+    await owner.decide(owner.envelope(ChangeEvent(event_spec(5), if_version=1), event))
     assert [row[1][1] for row in await rows(ledger.adapter, "pools")] == ["main"]
     await owner.decide(owner.envelope(OpenEvent(), event))
     await owner.create_registration(event)
@@ -217,10 +225,16 @@ async def test_only_an_unused_pool_can_be_removed(ledger: Subject[WholeLedger]):
     assert await rows(ledger.adapter) == before
 
 
-async def test_time_slots_load_as_pools_but_are_listed_separately_in_views(ledger: Subject[WholeLedger]):
+async def test_time_slots_load_as_pools_but_are_listed_separately_in_views(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner, spec = await gateway(ledger.adapter), event_spec(5)
     await owner.decide(owner.envelope(AdoptRules(NEWEST_RULES)))
-    item = ProgrammeItem("10:00", spec.title, slots=SlotRow("entry", 20, 2, 1, ("std",), closed=(2,)))
+    item = ProgrammeItem(
+        "10:00",
+        spec.title,
+        slots=SlotRow("entry", minutes=20, count=2, capacity=1, categories=("std",), closed=(2,)),
+    )
     created = await owner.decide(owner.envelope(CreateEvent(replace(spec, programme=(item,)), "key_hash")))
     event = created.decisions[0].event
     await owner.decide(owner.envelope(OpenEvent(), event))
@@ -233,7 +247,7 @@ async def test_time_slots_load_as_pools_but_are_listed_separately_in_views(ledge
     assert {key: pool.free for key, pool in state.pools.items()} == {"main": 4, "entry/1": 0, "entry/2": 0}
 
 
-async def test_second_original_decision_for_a_command_is_rejected(ledger: Subject[WholeLedger]):
+async def test_second_original_decision_for_a_command_is_rejected(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     command = owner.envelope(CreateEvent(event_spec(), "key_hash"))
     await owner.decide(command)
@@ -252,7 +266,9 @@ async def test_second_original_decision_for_a_command_is_rejected(ledger: Subjec
     ]
 
 
-async def test_batch_without_exactly_one_decision_per_offset_is_rejected(ledger: Subject[WholeLedger]):
+async def test_batch_without_exactly_one_decision_per_offset_is_rejected(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner = await gateway(ledger.adapter)
     for decisions in ([decision(owner, 1)], [decision(owner), decision(owner)], []):
         changes = build_changes(owner, *decisions)
@@ -262,7 +278,7 @@ async def test_batch_without_exactly_one_decision_per_offset_is_rejected(ledger:
     assert await rows(ledger.adapter, "decisions") == []
 
 
-async def test_batch_with_a_gap_in_fact_numbers_is_rejected(ledger: Subject[WholeLedger]):
+async def test_batch_with_a_gap_in_fact_numbers_is_rejected(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     changes = await owner.prepare(owner.envelope(CreateEvent(event_spec(), "key_hash")))
     gap = replace(changes, facts=[replace(changes.facts[0], seq=2)], next_seq=3)
@@ -275,7 +291,7 @@ async def test_batch_with_a_gap_in_fact_numbers_is_rejected(ledger: Subject[Whol
     await ledger.adapter.commit(changes)
 
 
-async def test_duplicate_ticket_number_is_rejected(ledger: Subject[WholeLedger]):
+async def test_duplicate_ticket_number_is_rejected(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     first = await owner.create_registration(event)
@@ -293,7 +309,9 @@ async def test_duplicate_ticket_number_is_rejected(ledger: Subject[WholeLedger])
     await ledger.adapter.commit(changes)
 
 
-async def test_changing_event_or_arrival_number_of_a_registration_is_rejected(ledger: Subject[WholeLedger]):
+async def test_changing_event_or_arrival_number_of_a_registration_is_rejected(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     other = await owner.create(event_spec(slug="other"))
@@ -309,7 +327,7 @@ async def test_changing_event_or_arrival_number_of_a_registration_is_rejected(le
     assert await rows(ledger.adapter) == before
 
 
-async def test_duplicate_slug_is_rejected_across_partitions(ledger: Subject[WholeLedger]):
+async def test_duplicate_slug_is_rejected_across_partitions(ledger: AdapterUnderTest[WholeLedger]):
     owner, other_owner = await gateway(ledger.adapter), await gateway(ledger.adapter, 1)
     first_batch = await owner.prepare(owner.envelope(CreateEvent(event_spec(), "key_hash")))
     second_batch = await other_owner.prepare(other_owner.envelope(CreateEvent(event_spec(), "key_hash")))
@@ -320,7 +338,9 @@ async def test_duplicate_slug_is_rejected_across_partitions(ledger: Subject[Whol
     assert await rows(ledger.adapter) == before
 
 
-async def test_deleted_event_frees_its_slug_and_keeps_its_row_for_the_audit(ledger: Subject[WholeLedger]):
+async def test_deleted_event_frees_its_slug_and_keeps_its_row_for_the_audit(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(VERSION_7)))
     created = CreateEvent(event_spec(), "key_hash")
@@ -338,13 +358,15 @@ async def test_deleted_event_frees_its_slug_and_keeps_its_row_for_the_audit(ledg
     assert third.refusal is None
 
 
-async def test_deleted_registration_is_hidden_but_keeps_its_row_for_the_audit(ledger: Subject[WholeLedger]):
+async def test_deleted_registration_is_hidden_but_keeps_its_row_for_the_audit(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(VERSION_7)))
     priced = (replace(category("std"), price_minor=500),)
     event = await owner.create(event_spec(categories=priced, payment=PaymentTerms(online=OnlinePayment())))
     first, second = await owner.create_registration(event), await owner.create_registration(event)
-    body = RecordPayment(first.id, first.person, 500, practice=True)
+    body = RecordPayment(first.id, first.person, amount_minor=500, practice=True)
     await owner.decide(owner.envelope(body, event), owner.envelope(EndTestMode(first.id), event))
     assert await ledger.adapter.registration(first.id) is None
     stored = await ledger.adapter.registration(first.id, deleted=True)
@@ -358,7 +380,9 @@ async def test_deleted_registration_is_hidden_but_keeps_its_row_for_the_audit(le
     assert len(await rows(ledger.adapter, "registrations")) == 2
 
 
-async def test_one_per_email_constraint_rejects_a_second_active_registration(ledger: Subject[WholeLedger]):
+async def test_one_per_email_constraint_rejects_a_second_active_registration(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(one_per_email=True))
     first = await owner.create_registration(event, "anna")
@@ -372,7 +396,7 @@ async def test_one_per_email_constraint_rejects_a_second_active_registration(led
     await ledger.adapter.commit(replace(changes, registrations=[*forged, cancelled]))
 
 
-async def test_registrations_can_swap_persons_within_a_batch(ledger: Subject[WholeLedger]):
+async def test_registrations_can_swap_persons_within_a_batch(ledger: AdapterUnderTest[WholeLedger]):
     """The one-per-email constraint is checked only at the end of a batch."""
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(one_per_email=True))
@@ -389,16 +413,16 @@ async def test_registrations_can_swap_persons_within_a_batch(ledger: Subject[Who
         await ledger.adapter.commit(build_changes(owner, decision(owner), registrations=forged))
 
 
-async def test_one_per_email_does_not_apply_to_earlier_registrations(ledger: Subject[WholeLedger]):
+async def test_one_per_email_does_not_apply_to_earlier_registrations(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     first, second = (
         await owner.create_registration(event, "anna"),
         await owner.create_registration(event, "anna"),
     )
-    await owner.decide(owner.envelope(ChangeEvent(event_spec(one_per_email=True), 2), event))
+    await owner.decide(owner.envelope(ChangeEvent(event_spec(one_per_email=True), if_version=2), event))
     commands = [
-        owner.envelope(ChangeAnswers(registration.id, "anna", sealed("cmd_a"), 1), event)
+        owner.envelope(ChangeAnswers(registration.id, "anna", dummy_payload("cmd_a"), form_version=1), event)
         for registration in (first, second)
     ]
     changes = await owner.decide(*commands)
@@ -406,21 +430,21 @@ async def test_one_per_email_does_not_apply_to_earlier_registrations(ledger: Sub
     await owner.decide(owner.envelope(Cancel(second.id), event))
     refused = await owner.decide(owner.register(event, "anna"))
     assert refused.decisions[0].outcome is Outcome.REFUSED
-    await owner.decide(owner.envelope(ChangeEvent(event_spec(), 3), event))
+    await owner.decide(owner.envelope(ChangeEvent(event_spec(), if_version=3), event))
     assert (await owner.create_registration(event, "anna")).status is RegistrationStatus.CONFIRMED
 
 
-async def test_a_rejected_batch_leaves_the_partition_usable(ledger: Subject[WholeLedger]):
+async def test_a_rejected_batch_leaves_the_partition_usable(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(1))
     with pytest.raises(Rejected):
         await ledger.adapter.commit(
-            build_changes(owner, decision(owner), pools=[PoolRow(event, "main", 1, 2)])
+            build_changes(owner, decision(owner), pools=[PoolRow(event, "main", capacity=1, taken=2)])
         )
     assert (await owner.create_registration(event)).status is RegistrationStatus.CONFIRMED
 
 
-async def test_load_returns_event_with_pools_counters_and_waitlist(ledger: Subject[WholeLedger]):
+async def test_load_returns_event_with_pools_counters_and_waitlist(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(1, waitlist=Waitlist(5)))
     await owner.create_registration(event)
@@ -443,7 +467,7 @@ async def test_load_returns_event_with_pools_counters_and_waitlist(ledger: Subje
     assert len(state.registrations) == 2, "disabling the waitlist keeps its registrations"
 
 
-async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: Subject[WholeLedger]):
+async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: AdapterUnderTest[WholeLedger]):
     """Waitlisted tickets count as unpaid; cancelled tickets do not."""
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(11)))
@@ -454,7 +478,7 @@ async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: Subject[Who
         order.body = replace(order.body, origin=Origin("network", f"mailbox {index}"))
     paid, _, cancelled, _ = (await owner.decide(*orders)).registrations
     await owner.decide(
-        owner.envelope(RecordPayment(paid.id, paid.person, 100), event),
+        owner.envelope(RecordPayment(paid.id, paid.person, amount_minor=100), event),
         owner.envelope(Cancel(cancelled.id), event),
     )
     state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
@@ -462,7 +486,7 @@ async def test_load_counts_the_unpaid_tickets_of_each_origin(ledger: Subject[Who
     assert state.unpaid == {"network": 2, "mailbox 1": 1, "mailbox 3": 1}
 
 
-async def test_approved_application_joins_the_end_of_the_waitlist(ledger: Subject[WholeLedger]):
+async def test_approved_application_joins_the_end_of_the_waitlist(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(event_spec(1, waitlist=Waitlist(5), needs_approval=True))
@@ -478,7 +502,9 @@ async def test_approved_application_joins_the_end_of_the_waitlist(ledger: Subjec
     assert loaded.people[event, "bob"].registrations == 1
 
 
-async def test_declined_then_approved_application_joins_the_end_of_the_waitlist(ledger: Subject[WholeLedger]):
+async def test_declined_then_approved_application_joins_the_end_of_the_waitlist(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(Since.ERASURE_WITHDRAWS_APPLICATIONS)))
     event = await owner.create(event_spec(1, waitlist=Waitlist(5), needs_approval=True))
@@ -491,7 +517,7 @@ async def test_declined_then_approved_application_joins_the_end_of_the_waitlist(
     assert [identity for _, line in state.waiting.lines() for _, identity in line] == [added.id, ada.id]
 
 
-async def test_open_events_are_listed_by_their_end(ledger: Subject[WholeLedger]):
+async def test_open_events_are_listed_by_their_end(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     late = await owner.create(replace(event_spec(slug="late"), ends_local="2040-01-01T00:00"))
     soon, closed = await owner.create(event_spec(slug="soon")), await owner.create(event_spec(slug="closed"))
@@ -501,7 +527,7 @@ async def test_open_events_are_listed_by_their_end(ledger: Subject[WholeLedger])
 
 
 async def test_draw_resumes_from_the_ledger_after_each_takeover(
-    ledger: Subject[WholeLedger], monkeypatch: pytest.MonkeyPatch
+    ledger: AdapterUnderTest[WholeLedger], monkeypatch: pytest.MonkeyPatch
 ):
     """The entry list keeps entries that were withdrawn after closing or are already drawn."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 2)
@@ -531,7 +557,7 @@ async def test_draw_resumes_from_the_ledger_after_each_takeover(
     assert (len(places), places) == (5, sorted(places))
 
 
-async def test_draw_changes_only_the_ticket_rows_of_winners(ledger: Subject[WholeLedger]):
+async def test_draw_changes_only_the_ticket_rows_of_winners(ledger: AdapterUnderTest[WholeLedger]):
     """A draw visits entries in random order, so each changed row costs a disk page."""
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
@@ -550,14 +576,14 @@ async def test_draw_changes_only_the_ticket_rows_of_winners(ledger: Subject[Whol
 
 
 async def test_draw_allows_duplicate_address_if_rule_was_dropped_before_verification(
-    ledger: Subject[WholeLedger],
+    ledger: AdapterUnderTest[WholeLedger],
 ):
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(APPROVAL)))
     event = await owner.create(draw_spec(beacon=False, one_per_email=True))
     orders = [replace(owner.register(event, "ada"), actor=Actor.REGISTRANT) for _ in range(2)]
     entries = (await owner.decide(*orders)).registrations
-    await owner.decide(owner.envelope(ChangeEvent(draw_spec(beacon=False), 2), event))
+    await owner.decide(owner.envelope(ChangeEvent(draw_spec(beacon=False), if_version=2), event))
     owner.now_ms += OPEN_FOR_MS
     await owner.decide(*(owner.envelope(VerifyEntry(entry.id, "ada", "ada"), event) for entry in entries))
     steps = CloseDraw(), RevealDraw(SECRET), ContinuePromotions()
@@ -565,7 +591,7 @@ async def test_draw_allows_duplicate_address_if_rule_was_dropped_before_verifica
     assert [registration.status for registration in changes.registrations] == ["confirmed"] * 2
 
 
-async def test_mutating_loaded_state_does_not_change_the_ledger(ledger: Subject[WholeLedger]):
+async def test_mutating_loaded_state_does_not_change_the_ledger(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     before = await rows(ledger.adapter)
@@ -581,7 +607,7 @@ async def test_mutating_loaded_state_does_not_change_the_ledger(ledger: Subject[
 
 
 async def test_load_returns_requested_commands_slugs_registrations_people_and_tickets(
-    ledger: Subject[WholeLedger],
+    ledger: AdapterUnderTest[WholeLedger],
 ):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
@@ -606,7 +632,7 @@ async def test_load_returns_requested_commands_slugs_registrations_people_and_ti
     assert loaded.registrations["reg_none"] is None
     assert loaded.registrations[registration.id] == registration  # it came with its seat
     assert loaded.people == {
-        (event, "anna"): Person(1, 2),
+        (event, "anna"): Person(registrations=1, seats=2),
         (event, "nobody"): Person(),
         ("evt_none", "anna"): Person(),
     }
@@ -618,7 +644,7 @@ async def test_load_returns_requested_commands_slugs_registrations_people_and_ti
     assert state.seat_owners == {2: registration.id, 99: None}
 
 
-async def test_transferred_registration_counts_for_its_current_holder(ledger: Subject[WholeLedger]):
+async def test_transferred_registration_counts_for_its_current_holder(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     first = await owner.create_registration(event, "anna", "std", "std")
@@ -627,22 +653,22 @@ async def test_transferred_registration_counts_for_its_current_holder(ledger: Su
         loaded = await ledger.adapter.load(0, Needs(people={(event, person)}))
         return loaded.people[event, person]
 
-    transfer = owner.envelope(Transfer(first.id, "berta", sealed("cmd_b")), event)
+    transfer = owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b")), event)
     ticket_transfer = owner.envelope(
-        Transfer(first.id, "carla", sealed("cmd_c"), first.seats[0].number), event
+        Transfer(first.id, "carla", dummy_payload("cmd_c"), first.seats[0].number), event
     )
     await owner.decide(transfer, ticket_transfer)
     assert (await counts_of("anna"), await counts_of("berta"), await counts_of("carla")) == (
         Person(),
-        Person(1, 2),
+        Person(registrations=1, seats=2),
         Person(),
     )
-    await owner.decide(owner.envelope(Transfer(first.id, "anna", sealed("cmd_a")), event))
+    await owner.decide(owner.envelope(Transfer(first.id, "anna", dummy_payload("cmd_a")), event))
     await owner.decide(owner.envelope(Cancel(first.id, first.seats[1].number), event))
-    assert (await counts_of("anna"), await counts_of("berta")) == (Person(1, 1), Person())
+    assert (await counts_of("anna"), await counts_of("berta")) == (Person(registrations=1, seats=1), Person())
 
 
-async def test_facts_are_paged_by_sequence_number(ledger: Subject[WholeLedger]):
+async def test_facts_are_paged_by_sequence_number(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     changes = await owner.decide(*(owner.register(event) for _ in range(5)))
@@ -652,7 +678,7 @@ async def test_facts_are_paged_by_sequence_number(ledger: Subject[WholeLedger]):
     assert await ledger.adapter.facts(1, 0, 10) == []
 
 
-async def test_relayed_position_never_decreases(ledger: Subject[WholeLedger]):
+async def test_relayed_position_never_decreases(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     await owner.create()
     for seq, expected in ((2, 2), (1, 2)):
@@ -662,7 +688,7 @@ async def test_relayed_position_never_decreases(ledger: Subject[WholeLedger]):
 
 
 async def test_commit_and_first_publish_times_are_recorded_outside_audit_rows(
-    ledger: Subject[WholeLedger], clock: ManualClock
+    ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
 ):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
@@ -694,7 +720,7 @@ async def test_commit_and_first_publish_times_are_recorded_outside_audit_rows(
 
 
 async def test_hold_is_due_only_after_its_full_duration_since_commit(
-    ledger: Subject[WholeLedger], clock: ManualClock
+    ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
 ):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(holds=Holds(60)))
@@ -702,17 +728,21 @@ async def test_hold_is_due_only_after_its_full_duration_since_commit(
     held = await owner.create_registration(event)
     deadline = owner.now_ms + 60_000
     assert held.hold_deadline_ms == deadline
-    due = Due("org_1", event, held.id, 1, deadline)
+    due = Due("org_1", event, held.id, hold_number=1, due_ms=deadline)
     clock.ms = owner.now_ms + 60_001
     assert await ledger.adapter.due(0, clock.ms, 10) == []
-    await owner.decide(owner.envelope(ChangeAnswers(held.id, held.person, sealed("cmd_a"), 1), event))
+    await owner.decide(
+        owner.envelope(ChangeAnswers(held.id, held.person, dummy_payload("cmd_a"), form_version=1), event)
+    )
     clock.ms = owner.now_ms + 90_000
     assert await ledger.adapter.due(0, clock.ms, 10) == [due]
     assert await ledger.adapter.due(0, deadline, 10) == []
     assert await ledger.adapter.due(1, clock.ms, 10) == []
 
 
-async def test_holds_after_finds_holds_created_while_log_time_was_ahead(ledger: Subject[WholeLedger]):
+async def test_holds_after_finds_holds_created_while_log_time_was_ahead(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(holds=Holds(60)))
     await owner.create_registration(event)
@@ -722,7 +752,8 @@ async def test_holds_after_finds_holds_created_while_log_time_was_ahead(ledger: 
     await owner.decide(owner.envelope(ConfirmHold((await owner.create_registration(event)).id), event))
     deadline_ms = owner.now_ms + 60_000
     expected = [
-        Due("org_1", event, registration, 1, deadline_ms) for registration in sorted((first.id, second.id))
+        Due("org_1", event, registration, hold_number=1, due_ms=deadline_ms)
+        for registration in sorted((first.id, second.id))
     ]
     assert await ledger.adapter.holds_after(0, now_ms, 10) == expected
     assert await ledger.adapter.holds_after(0, now_ms, 1) == expected[:1]
@@ -733,7 +764,9 @@ async def test_holds_after_finds_holds_created_while_log_time_was_ahead(ledger: 
     )
 
 
-async def test_hold_extension_counts_from_its_own_commit(ledger: Subject[WholeLedger], clock: ManualClock):
+async def test_hold_extension_counts_from_its_own_commit(
+    ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
+):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(holds=Holds(60)))
     clock.ms = owner.now_ms
@@ -741,17 +774,19 @@ async def test_hold_extension_counts_from_its_own_commit(ledger: Subject[WholeLe
     owner.now_ms += 10_000
     clock.ms += 20_000
     await owner.decide(
-        owner.envelope(ExtendHold(held.id, 100), event), owner.envelope(Cancel(cancelled.id), event)
+        owner.envelope(ExtendHold(held.id, ttl_s=100), event), owner.envelope(Cancel(cancelled.id), event)
     )
     clock.ms += 99_999
-    assert await ledger.adapter.due(0, FAR_MS - 1, 10) == [Due("org_1", event, "", 0, event_spec().ends_ms())]
+    assert await ledger.adapter.due(0, FAR_MS - 1, 10) == [
+        Due("org_1", event, "", hold_number=0, due_ms=event_spec().ends_ms())
+    ]
     clock.ms += 1
     due = await ledger.adapter.due(0, FAR_MS - 1, 10)
     assert [(timer.registration, timer.hold_number) for timer in due] == [(held.id, 2), ("", 0)]
     assert await ledger.adapter.due(0, FAR_MS, 1) == due[:1]
 
 
-async def test_open_and_closed_events_are_due_after_their_end(ledger: Subject[WholeLedger]):
+async def test_open_and_closed_events_are_due_after_their_end(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     opened = await owner.create(event_spec(slug="a"))
     closed = await owner.create(event_spec(slug="b"))
@@ -760,12 +795,12 @@ async def test_open_and_closed_events_are_due_after_their_end(ledger: Subject[Wh
     ends_ms = event_spec().ends_ms()
     assert await ledger.adapter.due(0, ends_ms, 10) == []
     assert await ledger.adapter.due(0, ends_ms + 1, 10) == [
-        Due("org_1", event, "", 0, ends_ms) for event in sorted((opened, closed))
+        Due("org_1", event, "", hold_number=0, due_ms=ends_ms) for event in sorted((opened, closed))
     ]
 
 
 async def test_holds_that_outlast_their_event_are_due_just_before_it(
-    ledger: Subject[WholeLedger], clock: ManualClock
+    ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
 ):
     """Holds sort first, so that a full page delays the end of the event rather than its holds."""
     owner = await gateway(ledger.adapter)
@@ -781,14 +816,17 @@ async def test_holds_that_outlast_their_event_are_due_just_before_it(
     await owner.decide(owner.envelope(ConfirmHold(confirmed.id), ended))
     clock.ms, ends_ms = moved.ends_ms() + 1, moved.ends_ms()
     assert await ledger.adapter.due(0, ends_ms, 10, outlasting=True) == []
-    expected = [Due("org_1", ended, held.id, 1, ends_ms - 1), Due("org_1", ended, "", 0, ends_ms)]
+    expected = [
+        Due("org_1", ended, held.id, hold_number=1, due_ms=ends_ms - 1),
+        Due("org_1", ended, "", hold_number=0, due_ms=ends_ms),
+    ]
     assert await ledger.adapter.due(0, ends_ms + 1, 10, outlasting=True) == expected
     assert await ledger.adapter.due(0, ends_ms + 1, 1, outlasting=True) == expected[:1]
     assert await ledger.adapter.due(0, ends_ms + 1, 10) == expected[1:]
 
 
 async def test_unsent_reminder_is_due_until_event_starts_and_follows_rescheduling(
-    ledger: Subject[WholeLedger],
+    ledger: AdapterUnderTest[WholeLedger],
 ):
     owner = await gateway(ledger.adapter)
     await owner.decide(owner.envelope(AdoptRules(Since.REMINDERS)))
@@ -799,7 +837,7 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     await owner.decide(owner.envelope(CancelEvent(), cancelled))
     starts_ms = event_spec().starts_ms()
     two_days_ms, hour_ms = starts_ms - 48 * 3_600_000, starts_ms - 3_600_000
-    due = [Due("org_1", event, "", 0, two_days_ms, True)]
+    due = [Due("org_1", event, "", hold_number=0, due_ms=two_days_ms, remind=True)]
     assert await ledger.adapter.due(0, two_days_ms, 10) == []
     assert await ledger.adapter.due(0, two_days_ms + 1, 10) == due
     assert await ledger.adapter.due(0, starts_ms - 1, 10) == due
@@ -812,12 +850,16 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     view = await ledger.adapter.event(event)
     assert view is not None and view.event.reminded_ms == two_days_ms + 5
     assert await ledger.adapter.due(0, hour_ms, 10) == []
-    assert await ledger.adapter.due(0, hour_ms + 1, 10) == [Due("org_1", event, "", 0, hour_ms, True)]
+    assert await ledger.adapter.due(0, hour_ms + 1, 10) == [
+        Due("org_1", event, "", hold_number=0, due_ms=hour_ms, remind=True)
+    ]
     later = event_spec(slug="a", starts_local="2027-05-01T12:00", reminders=(1,))
     await owner.decide(owner.envelope(ChangeEvent(later, view.event.version), event))
     assert await ledger.adapter.due(0, hour_ms + 1, 10) == []
     hours_ms = hour_ms + 2 * 3_600_000
-    assert await ledger.adapter.due(0, hours_ms + 1, 10) == [Due("org_1", event, "", 0, hours_ms, True)]
+    assert await ledger.adapter.due(0, hours_ms + 1, 10) == [
+        Due("org_1", event, "", hold_number=0, due_ms=hours_ms, remind=True)
+    ]
     state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
     assert state is not None and state.event.reminded_ms == two_days_ms + 5
     await owner.decide(owner.envelope(AdoptRules(Fix.ANNOUNCED_CHANGES.since)))
@@ -828,17 +870,17 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     assert view is not None and view.event.changes and view.event == moved.facts[0].fact.event_after
 
 
-async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: Subject[WholeLedger]):
+async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(2))
     other = await owner.create(event_spec(slug="other"))
     first = owner.register(event, "anna")
     (registration,) = (await owner.decide(first)).registrations
-    payloads = [sealed(f"cmd_{number}") for number in range(3)]
+    payloads = [dummy_payload(f"cmd_{number}") for number in range(3)]
     full = owner.register(event, "anna", "std", "std", "std")
     await owner.decide(
         first,
-        owner.envelope(ChangeAnswers(registration.id, "anna", payloads[0], 1), event),
+        owner.envelope(ChangeAnswers(registration.id, "anna", payloads[0], form_version=1), event),
         full,
         owner.envelope(Transfer(registration.id, "berta", payloads[1]), event),
         owner.register(event, "carla"),
@@ -856,12 +898,14 @@ async def test_keys_of_returns_the_key_of_every_payload_of_a_person(ledger: Subj
     assert await ledger.adapter.keys_of("evt_none", "anna", offset) == []
 
 
-async def test_keys_of_refused_and_duplicate_commands_are_listed_as_unused(ledger: Subject[WholeLedger]):
+async def test_keys_of_refused_and_duplicate_commands_are_listed_as_unused(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(1))
     accepted = owner.register(event)
     refused = [owner.register(event) for _ in range(3)]
-    duplicate = replace(accepted, body=replace(accepted.body, box=sealed("cmd_again")))  # type: ignore[arg-type]  # a Register
+    duplicate = replace(accepted, body=replace(accepted.body, box=dummy_payload("cmd_again")))  # type: ignore[arg-type]  # a Register
     await owner.decide(accepted, duplicate, *refused, b"garbage")
     start_ms = owner.now_ms
     owner.now_ms += 1_000
@@ -875,16 +919,16 @@ async def test_keys_of_refused_and_duplicate_commands_are_listed_as_unused(ledge
     assert await swept_keys(ledger.adapter, 1, -1, FAR_MS, 10) == []
 
 
-async def test_check_in_time_is_stored_in_the_ticket_row(ledger: Subject[WholeLedger]):
+async def test_check_in_time_is_stored_in_the_ticket_row(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     first = await owner.create_registration(event, "anna")
-    await owner.decide(owner.envelope(CheckIn(1, 1, "scan"), event, Actor.ORGANIZER))
+    await owner.decide(owner.envelope(CheckIn(seat=1, holder=1, scan_id="scan"), event, Actor.ORGANIZER))
     (row,) = await rows(ledger.adapter, "seats")
     assert row[1] == (event, 1, first.id, "confirmed", "std", 0, "EUR", 1, owner.now_ms)
 
 
-async def test_partitions_commit_concurrently(ledger: Subject[WholeLedger]):
+async def test_partitions_commit_concurrently(ledger: AdapterUnderTest[WholeLedger]):
     owners = [await gateway(ledger.adapter, partition) for partition in range(4)]
 
     async def work(owner: CommandGateway) -> str:
@@ -900,7 +944,7 @@ async def test_partitions_commit_concurrently(ledger: Subject[WholeLedger]):
         assert (view.partition, view.pools[0].taken, view.next_offset) == (partition, 10, 17)
 
 
-async def test_cancelled_commit_is_atomic(ledger: Subject[WholeLedger]):
+async def test_cancelled_commit_is_atomic(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     changes = await owner.prepare(*(owner.register(event) for _ in range(5)))
@@ -917,7 +961,7 @@ async def test_cancelled_commit_is_atomic(ledger: Subject[WholeLedger]):
     await owner.create_registration(event)
 
 
-async def test_closed_ledger_raises_unavailable(ledger: Subject[WholeLedger]):
+async def test_closed_ledger_raises_unavailable(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     changes = await owner.prepare(b"garbage")
     await ledger.adapter.close()
@@ -934,7 +978,7 @@ async def test_closed_ledger_raises_unavailable(ledger: Subject[WholeLedger]):
             await call
 
 
-async def test_committed_batches_survive_a_reopening(lasting_ledger: Subject[WholeLedger]):
+async def test_committed_batches_survive_a_reopening(lasting_ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(lasting_ledger.adapter)
     event = await owner.create(event_spec(3, waitlist=Waitlist(5), holds=Holds(60)))
     for _ in range(5):
@@ -944,23 +988,23 @@ async def test_committed_batches_survive_a_reopening(lasting_ledger: Subject[Who
     owner.ledger = await lasting_ledger.reopen()
     assert await rows(owner.ledger) == before
     with pytest.raises(Fenced):
-        await owner.ledger.take_over(0, Term(1, 0), "me", LOG)
+        await owner.ledger.take_over(0, Term(epoch=1, revision=0), "me", LOG)
     assert (await owner.take_over()).relayed_seq == 3
     assert (await owner.create_registration(event)).status is RegistrationStatus.WAITLISTED
 
 
-async def test_takeover_by_another_process_fences_the_first(lasting_ledger: Subject[WholeLedger]):
+async def test_takeover_by_another_process_fences_the_first(lasting_ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(lasting_ledger.adapter)
     event = await owner.create()
     late = await owner.prepare(owner.register(event))
     successor = await lasting_ledger.another()
-    await gateway(successor, term=Term(1, 2), owner="you")
+    await gateway(successor, term=Term(epoch=1, revision=2), owner="you")
     with pytest.raises(Fenced):
         await lasting_ledger.adapter.commit(late)
     assert await rows(successor, "registrations") == []
 
 
-async def test_accepted_erasures_are_listed_in_pages(ledger: Subject[WholeLedger]):
+async def test_accepted_erasures_are_listed_in_pages(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     await owner.create_registration(event, "anna")
@@ -974,30 +1018,36 @@ async def test_accepted_erasures_are_listed_in_pages(ledger: Subject[WholeLedger
     assert await ledger.adapter.erasures(1, -1, 10) == []
 
 
-async def test_ledger_rebound_to_a_new_log_continues_at_its_first_offset(ledger: Subject[WholeLedger]):
+async def test_ledger_rebound_to_a_new_log_continues_at_its_first_offset(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     await owner.create_registration(event)
     before = await ledger.adapter.head(0)
     assert before is not None
-    new_log = LogIdentity("log-2", 4, 1)
+    new_log = LogIdentity("log-2", partitions=4, generation=1)
     with pytest.raises(Mismatch):
-        await ledger.adapter.take_over(0, Term(2, 1), "me", new_log)
+        await ledger.adapter.take_over(0, Term(epoch=2, revision=1), "me", new_log)
     with pytest.raises(Fenced):
-        await ledger.adapter.rebind(0, Term(0, 9), "you", new_log)
+        await ledger.adapter.rebind(0, Term(epoch=0, revision=9), "you", new_log)
     with pytest.raises(Rejected):
-        await ledger.adapter.rebind(0, Term(2, 1), "me", LogIdentity("log-2", 4, 0))
-    head = await ledger.adapter.rebind(0, Term(2, 1), "me", new_log)
+        await ledger.adapter.rebind(
+            0, Term(epoch=2, revision=1), "me", LogIdentity("log-2", partitions=4, generation=0)
+        )
+    head = await ledger.adapter.rebind(0, Term(epoch=2, revision=1), "me", new_log)
     assert (head.topic_id, head.next_offset, head.last_hash) == ("log-2", first_offset(1), "")
     assert (head.next_seq, head.log_time_ms) == (before.next_seq, before.log_time_ms)
-    new_head = await ledger.adapter.rebind(2, Term(2, 2), "me", new_log)
+    new_head = await ledger.adapter.rebind(2, Term(epoch=2, revision=2), "me", new_log)
     assert (new_head.partition, new_head.next_offset, new_head.next_seq) == (2, first_offset(1), 1)
-    successor = CommandGateway(ledger.adapter, term=Term(2, 1), asked=100)
+    successor = CommandGateway(ledger.adapter, term=Term(epoch=2, revision=1), asked=100)
     successor.state = replace(
         successor.state, next_offset=first_offset(1), next_seq=head.next_seq, generation=1
     )
     registration = await successor.create_registration(event)
     assert split_arrival(registration.arrival) == (1, first_offset(1))
-    after = await ledger.adapter.rebind(0, Term(2, 3), "me", new_log)
+    after = await ledger.adapter.rebind(0, Term(epoch=2, revision=3), "me", new_log)
     assert after.next_offset == first_offset(1) + 1
-    assert (await ledger.adapter.take_over(0, Term(2, 4), "me", new_log)).next_offset == after.next_offset
+    assert (
+        await ledger.adapter.take_over(0, Term(epoch=2, revision=4), "me", new_log)
+    ).next_offset == after.next_offset

@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from tests.support.conformance.adapters import Subject
+from tests.support.conformance.adapters import AdapterUnderTest
 from tests.support.conformance.log_examples import records, values
 from tests.support.manual_clock import ManualClock
 from veltrix.domain import limits
@@ -18,7 +18,7 @@ from veltrix.ports.errors import LogBehind, Mismatch, Rejected, Unavailable
 from veltrix.ports.log import Log, Record
 
 
-async def test_appended_records_are_read_back_unchanged(log: Subject[Log], clock: ManualClock):
+async def test_appended_records_are_read_back_unchanged(log: AdapterUnderTest[Log], clock: ManualClock):
     first = await log.adapter.append(0, Record(b"\x00one", "trace", "somebody"))
     clock.ms += 5
     second = await log.adapter.append(0, Record(b""))
@@ -45,7 +45,7 @@ async def test_appended_records_are_read_back_unchanged(log: Subject[Log], clock
     )
 
 
-async def test_each_partition_has_its_own_offsets(log: Subject[Log]):
+async def test_each_partition_has_its_own_offsets(log: AdapterUnderTest[Log]):
     for number in range(3):
         await log.adapter.append(number % 2, Record(b"%d" % number))
     assert await values(log.adapter, 0) == [b"0", b"2"]
@@ -53,7 +53,7 @@ async def test_each_partition_has_its_own_offsets(log: Subject[Log]):
     assert [await log.adapter.bounds(partition) for partition in (0, 1)] == [(0, 2), (0, 1)]
 
 
-async def test_concurrent_appends_get_gapless_offsets(log: Subject[Log]):
+async def test_concurrent_appends_get_gapless_offsets(log: AdapterUnderTest[Log]):
     sent = records(3 * limits.APPEND_BATCH_MAX)
     appended = await asyncio.gather(*(log.adapter.append(0, record) for record in sent))
     assert sorted(ack.offset for ack in appended) == list(range(len(sent)))
@@ -65,7 +65,7 @@ async def test_concurrent_appends_get_gapless_offsets(log: Subject[Log]):
     assert [by_offset[ack.offset] for ack in appended] == [record.value for record in sent]
 
 
-async def test_sequential_appends_of_each_caller_get_increasing_offsets(log: Subject[Log]):
+async def test_sequential_appends_of_each_caller_get_increasing_offsets(log: AdapterUnderTest[Log]):
 
     async def caller(name: int) -> list[int]:
         return [(await log.adapter.append(0, Record(b"%d" % name))).offset for _ in range(20)]
@@ -74,7 +74,7 @@ async def test_sequential_appends_of_each_caller_get_increasing_offsets(log: Sub
         assert offsets == sorted(offsets)
 
 
-async def test_read_is_limited_by_count_and_bytes_but_returns_at_least_one_record(log: Subject[Log]):
+async def test_read_is_limited_by_count_and_bytes_but_returns_at_least_one_record(log: AdapterUnderTest[Log]):
     large = b"x" * limits.RECORD_MAX_BYTES
     count = limits.READ_BATCH_MAX_BYTES // len(large) + 2
     await asyncio.gather(*(log.adapter.append(0, Record(large)) for _ in range(count)))
@@ -86,7 +86,7 @@ async def test_read_is_limited_by_count_and_bytes_but_returns_at_least_one_recor
     assert len(await log.adapter.read(1, 0, 10, 0)) == 1
 
 
-async def test_read_at_the_end_waits_for_an_append_or_times_out(log: Subject[Log]):
+async def test_read_at_the_end_waits_for_an_append_or_times_out(log: AdapterUnderTest[Log]):
     assert await log.adapter.read(0, 0, 10, 0.01) == []
     reading = asyncio.create_task(log.adapter.read(0, 0, 10, 60))
     other_partition = asyncio.create_task(log.adapter.read(1, 0, 10, 60))
@@ -97,7 +97,7 @@ async def test_read_at_the_end_waits_for_an_append_or_times_out(log: Subject[Log
     other_partition.cancel()
 
 
-async def test_reading_outside_the_log_raises_mismatch(log: Subject[Log]):
+async def test_reading_outside_the_log_raises_mismatch(log: AdapterUnderTest[Log]):
     await log.adapter.append(0, Record(b"only"))
     assert await log.adapter.read(0, 1, 10, 0) == []
     for offset in (-1, 2, 100):
@@ -106,7 +106,7 @@ async def test_reading_outside_the_log_raises_mismatch(log: Subject[Log]):
         assert isinstance(raised.value, LogBehind) is (offset > 0), "a short log may only be lagging"
 
 
-async def test_invalid_record_or_partition_is_rejected(log: Subject[Log]):
+async def test_invalid_record_or_partition_is_rejected(log: AdapterUnderTest[Log]):
     with pytest.raises(Rejected, match="too large"):
         await log.adapter.append(0, Record(b"x" * (limits.READ_BATCH_MAX_BYTES + 1)))
     with pytest.raises(Rejected, match="not valid text"):
@@ -117,7 +117,7 @@ async def test_invalid_record_or_partition_is_rejected(log: Subject[Log]):
     assert [await log.adapter.bounds(partition) for partition in (0, 1)] == [(0, 0), (0, 0)]
 
 
-async def test_cancelled_append_does_not_affect_other_appends(log: Subject[Log]):
+async def test_cancelled_append_does_not_affect_other_appends(log: AdapterUnderTest[Log]):
     appends = [asyncio.create_task(log.adapter.append(0, record)) for record in records(50)]
     await asyncio.sleep(0)
     for append in appends[::3]:
@@ -132,7 +132,7 @@ async def test_cancelled_append_does_not_affect_other_appends(log: Subject[Log])
             assert stored[result.offset].value == b"record %d" % number
 
 
-async def test_cancelled_read_does_not_affect_other_readers(log: Subject[Log]):
+async def test_cancelled_read_does_not_affect_other_readers(log: AdapterUnderTest[Log]):
     reads = [asyncio.create_task(log.adapter.read(0, 0, 10, 60)) for _ in range(2)]
     await asyncio.sleep(0)
     reads[0].cancel()
@@ -140,7 +140,7 @@ async def test_cancelled_read_does_not_affect_other_readers(log: Subject[Log]):
     assert len(await reads[1]) == 1
 
 
-async def test_closing_completes_pending_appends(lasting_log: Subject[Log]):
+async def test_closing_completes_pending_appends(lasting_log: AdapterUnderTest[Log]):
     appends = [asyncio.create_task(lasting_log.adapter.append(0, record)) for record in records(20)]
     await asyncio.sleep(0)
     await lasting_log.adapter.close()
@@ -150,7 +150,7 @@ async def test_closing_completes_pending_appends(lasting_log: Subject[Log]):
     assert await values(await lasting_log.reopen()) == [record.value for record in records(20)]
 
 
-async def test_closed_log_raises_unavailable(log: Subject[Log]):
+async def test_closed_log_raises_unavailable(log: AdapterUnderTest[Log]):
     waiting = asyncio.create_task(log.adapter.read(0, 0, 10, 60))
     await asyncio.sleep(0)
     await log.adapter.close()
@@ -163,7 +163,7 @@ async def test_closed_log_raises_unavailable(log: Subject[Log]):
         await log.adapter.read(0, 0, 10, 0)
 
 
-async def test_acknowledged_records_survive_a_reopening(lasting_log: Subject[Log]):
+async def test_acknowledged_records_survive_a_reopening(lasting_log: AdapterUnderTest[Log]):
     identity = lasting_log.adapter.identity
     for record in records(5):
         await lasting_log.adapter.append(1, record)
@@ -174,7 +174,7 @@ async def test_acknowledged_records_survive_a_reopening(lasting_log: Subject[Log
     assert (await log.append(1, Record(b"next"))).offset == 5
 
 
-async def test_partitions_can_be_added_but_not_removed(lasting_log: Subject[Log]):
+async def test_partitions_can_be_added_but_not_removed(lasting_log: AdapterUnderTest[Log]):
     await lasting_log.adapter.append(1, Record(b"old"))
     log = await lasting_log.reopen(partitions=3)
     assert log.identity.partitions == 3

@@ -9,7 +9,7 @@ import asyncio
 from dataclasses import replace
 
 from tests.support.conformance import notice_examples
-from tests.support.conformance.adapters import Subject, WholeNotices
+from tests.support.conformance.adapters import AdapterUnderTest, WholeNotices
 from tests.support.conformance.notice_examples import LEASE_MS, plan, result
 from veltrix.domain import limits
 from veltrix.domain.mail.budget import ANNOUNCEMENTS
@@ -36,7 +36,9 @@ async def sent_in_rounds(store: Notices, now_ms: int) -> list[list[Notice]]:
     return rounds
 
 
-async def test_mail_in_flight_blocks_only_later_mails_to_the_same_recipient(notices: Subject[Notices]):
+async def test_mail_in_flight_blocks_only_later_mails_to_the_same_recipient(
+    notices: AdapterUnderTest[Notices],
+):
     first, second, third = notice(1), notice(2), notice(3)
     guest = replace(notice(4, "guest"), registration=first.registration)
     await plan(notices.adapter, first, second, third, guest, notice(5, "ben"))
@@ -47,13 +49,15 @@ async def test_mail_in_flight_blocks_only_later_mails_to_the_same_recipient(noti
     assert await sent_in_rounds(notices.adapter, 600) == [[second], [third]]
 
 
-async def test_concurrent_dispatchers_claim_only_the_first_mail_of_an_order(notices: Subject[Notices]):
+async def test_concurrent_dispatchers_claim_only_the_first_mail_of_an_order(
+    notices: AdapterUnderTest[Notices],
+):
     await plan(notices.adapter, *(notice(seq) for seq in range(1, 9)))
     claims = await asyncio.gather(*(claimed_at(notices.adapter, 200, 1) for _ in range(4)))
     assert [mail for mails in claims for mail in mails] == [notice(1)]
 
 
-async def test_mail_retried_within_the_wait_limit_is_not_overtaken(notices: Subject[Notices]):
+async def test_mail_retried_within_the_wait_limit_is_not_overtaken(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1), notice(2))
     (claim,) = await notices.adapter.claim(200, 10, LEASE_MS)
     await notices.adapter.finish([result(claim, NoticeStatus.PENDING, limits.MAIL_ORDER_WAIT_MS + 600)])
@@ -64,31 +68,33 @@ async def test_mail_retried_within_the_wait_limit_is_not_overtaken(notices: Subj
     ]
 
 
-async def test_mail_retried_beyond_the_wait_limit_is_overtaken(notices: Subject[Notices]):
+async def test_mail_retried_beyond_the_wait_limit_is_overtaken(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1), notice(2))
     (claim,) = await notices.adapter.claim(200, 10, LEASE_MS)
     await notices.adapter.finish([result(claim, NoticeStatus.PENDING, limits.MAIL_ORDER_WAIT_MS + 601)])
     assert await claimed_at(notices.adapter, 600) == [notice(2)]
 
 
-async def test_repeatedly_requeued_mail_is_eventually_overtaken(notices: Subject[Notices]):
+async def test_repeatedly_requeued_mail_is_eventually_overtaken(notices: AdapterUnderTest[Notices]):
     """Requeuing uses up no attempts, so the mail could otherwise block later ones forever."""
     await plan(notices.adapter, notice(1), notice(2))
     for _ in range(limits.MAIL_ORDER_CLAIMS_MAX):
         (claim,) = await notices.adapter.claim(200, 10, LEASE_MS)
         await notices.adapter.finish(
-            [Result(claim.notice.id, claim.fence, NoticeStatus.PENDING, "", 200, 200)]
+            [Result(claim.notice.id, claim.fence, NoticeStatus.PENDING, "", at_ms=200, next_ms=200)]
         )
     assert notice(2) in await claimed_at(notices.adapter, 200)
 
 
-async def test_held_mails_and_future_reminders_block_nothing(notices: Subject[Notices]):
+async def test_held_mails_and_future_reminders_block_nothing(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1), notice(2, created_ms=5_000), notice(3, created_ms=150))
     await notices.adapter.hold(0, 1)
     assert await claimed_at(notices.adapter, 200) == [notice(3, created_ms=150)]
 
 
-async def test_a_thread_orders_direct_mails_and_notices_of_all_partitions(deliveries: Subject[WholeNotices]):
+async def test_a_thread_orders_direct_mails_and_notices_of_all_partitions(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
     """The mails are stored out of order, with the direct mail first."""
     bought = notice(1, created_ms=100)
     rebooked = replace(notice(1, "anna2", 110, "evt2"), partition=1, thread=bought.registration)
@@ -100,14 +106,14 @@ async def test_a_thread_orders_direct_mails_and_notices_of_all_partitions(delive
         thread=bought.registration,
     )
     refunded = notice(2, created_ms=130)
-    store, action = deliveries.adapter, AdminAction(AdminActionKind.DIRECT_MAIL, "org", 120, seq=1)
+    store, action = deliveries.adapter, AdminAction(AdminActionKind.DIRECT_MAIL, "org", created_ms=120, seq=1)
     await store.carry_out(action, Progress(), 120, [direct])
     await store.record(1, 0, 1, Planned([rebooked]))
     await plan(store, bought, refunded)
     assert await sent_in_rounds(store, 200) == [[bought], [rebooked], [direct], [refunded]]
 
 
-async def test_webhooks_and_mails_without_a_registration_are_not_ordered(notices: Subject[Notices]):
+async def test_webhooks_and_mails_without_a_registration_are_not_ordered(notices: AdapterUnderTest[Notices]):
     webhooks = [replace(notice(seq), channel="webhook") for seq in (1, 2)]
     sign_ins = [replace(notice(seq, "test"), registration="") for seq in (3, 4)]
     await plan(notices.adapter, *webhooks, *sign_ins, notice(5))
@@ -115,7 +121,7 @@ async def test_webhooks_and_mails_without_a_registration_are_not_ordered(notices
 
 
 async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
-    deliveries: Subject[WholeNotices],
+    deliveries: AdapterUnderTest[WholeNotices],
 ):
     """Announcements do not overtake each other. Resuming makes all mails due, in their original order."""
     store, kinds = deliveries.adapter, [*ANNOUNCEMENTS, "held"]
@@ -127,7 +133,14 @@ async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
     claims = await store.claim(200, 10, LEASE_MS)
     await store.finish(
         [
-            Result(claim.notice.id, claim.fence, NoticeStatus.PENDING, OVER_BUDGET, 200, limits.DAY_MS)
+            Result(
+                claim.notice.id,
+                claim.fence,
+                NoticeStatus.PENDING,
+                OVER_BUDGET,
+                at_ms=200,
+                next_ms=limits.DAY_MS,
+            )
             for claim in claims
         ]
     )
@@ -139,7 +152,7 @@ async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
     assert await sent_in_rounds(store, 700) == [first, [offers[-1], *last[:-1]], last[-1:]]
 
 
-async def test_only_one_concurrent_mail_usage_update_succeeds(deliveries: Subject[WholeNotices]):
+async def test_only_one_concurrent_mail_usage_update_succeeds(deliveries: AdapterUnderTest[WholeNotices]):
     store = deliveries.adapter
     assert await store.mail_usage("email") == ([], 0)
     for version in (0, 1):
@@ -150,7 +163,7 @@ async def test_only_one_concurrent_mail_usage_update_succeeds(deliveries: Subjec
         assert await store.mail_usage("email") == ([(5, stored.index(True))], version + 1)
 
 
-async def test_bounce_counts_once_and_only_for_a_sent_mail(deliveries: Subject[WholeNotices]):
+async def test_bounce_counts_once_and_only_for_a_sent_mail(deliveries: AdapterUnderTest[WholeNotices]):
     store = deliveries.adapter
     await plan(store, notice(1), notice(2))
     (claim,) = await store.claim(200, 1, LEASE_MS)
@@ -163,7 +176,9 @@ async def test_bounce_counts_once_and_only_for_a_sent_mail(deliveries: Subject[W
     }
 
 
-async def test_early_bounce_is_not_undone_by_late_result_or_lease_expiry(deliveries: Subject[WholeNotices]):
+async def test_early_bounce_is_not_undone_by_late_result_or_lease_expiry(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
     store = deliveries.adapter
     await plan(store, notice(1))
     (claim,) = await store.claim(200, 1, LEASE_MS)
@@ -173,7 +188,9 @@ async def test_early_bounce_is_not_undone_by_late_result_or_lease_expiry(deliver
     assert {status: count for status, count in (await store.counts()).items() if count} == {"refused": 1}
 
 
-async def test_retry_after_a_bounce_is_not_cancelled_by_a_late_result(deliveries: Subject[WholeNotices]):
+async def test_retry_after_a_bounce_is_not_cancelled_by_a_late_result(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
     store = deliveries.adapter
     await plan(store, notice(1), notice(2, "ben"))
     accepted, attempting = await store.claim(200, 2, LEASE_MS)
@@ -187,13 +204,13 @@ async def test_retry_after_a_bounce_is_not_cancelled_by_a_late_result(deliveries
 
 
 async def test_backlog_age_ignores_mails_waiting_for_an_organizers_own_budget(
-    deliveries: Subject[WholeNotices],
+    deliveries: AdapterUnderTest[WholeNotices],
 ):
     """The age triggers an operator alert, which is only wanted for the deployment's budget."""
     store = deliveries.adapter
     await plan(store, notice(1), replace(notice(2, "ben"), own_account=True))
     for claim in await store.claim(200, 10, LEASE_MS):
         await store.finish(
-            [Result(claim.notice.id, claim.fence, NoticeStatus.PENDING, OVER_BUDGET, 200, 900)]
+            [Result(claim.notice.id, claim.fence, NoticeStatus.PENDING, OVER_BUDGET, at_ms=200, next_ms=900)]
         )
     assert [backlog.oldest_created_ms for backlog in await store.backlog()] == [100, None]

@@ -6,9 +6,9 @@ from veltrix.domain import limits
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.members import Member, Role, Session, SignIn
 
-ADA = Member("mem_1", "acme", Role.OWNER, 1, "a1", b"sealed", ())
-BO = Member("mem_2", "acme", Role.DOOR, 2, "b1", b"\x00", ("evt_1", "evt_2"))
-ADA_ELSEWHERE = Member("mem_3", "other", Role.VIEWER, 3, "a1")
+ADA = Member("mem_1", "acme", Role.OWNER, created_ms=1, address="a1", sealed=b"sealed", events=())
+BO = Member("mem_2", "acme", Role.DOOR, created_ms=2, address="b1", sealed=b"\x00", events=("evt_1", "evt_2"))
+ADA_ELSEWHERE = Member("mem_3", "other", Role.VIEWER, created_ms=3, address="a1")
 
 
 async def test_saved_members_are_found_by_id_organizer_and_address(members):
@@ -21,13 +21,13 @@ async def test_saved_members_are_found_by_id_organizer_and_address(members):
     assert await store.member("mem_9") is None
     assert await store.members("acme") == [ADA, BO]
     assert await store.by_address("a1") == [ADA, ADA_ELSEWHERE]
-    await store.save(Member("mem_2", "acme", Role.MANAGER, 2))
+    await store.save(Member("mem_2", "acme", Role.MANAGER, created_ms=2))
     assert (await store.member("mem_2")).role is Role.MANAGER
     assert await store.by_address("") == [], "members without an address have none in common"
 
 
 async def test_a_sign_in_link_works_once(members):
-    link = SignIn("hash", ADA.id, 99)
+    link = SignIn("hash", ADA.id, expires_ms=99)
     await members.adapter.add_sign_in(link)
     assert await members.adapter.sign_in("hash") == link
     assert [await members.adapter.use_sign_in("hash") for _ in range(2)] == [True, False]
@@ -36,7 +36,11 @@ async def test_a_sign_in_link_works_once(members):
 
 async def test_adding_a_sign_in_link_deletes_long_expired_links(members):
     kept_ms = limits.SIGN_INS_KEPT_S * 1000
-    for link in (SignIn("old", ADA.id, 1), SignIn("kept", ADA.id, 2), SignIn("new", ADA.id, kept_ms + 2)):
+    for link in (
+        SignIn("old", ADA.id, expires_ms=1),
+        SignIn("kept", ADA.id, expires_ms=2),
+        SignIn("new", ADA.id, kept_ms + 2),
+    ):
         await members.adapter.add_sign_in(link)
     assert [await members.adapter.sign_in(token) is not None for token in ("old", "kept", "new")] == [0, 1, 1]
 
@@ -46,16 +50,16 @@ async def test_sessions_end_individually_or_when_their_member_is_removed(members
     for record in (ADA, BO):
         await store.save(record)
     sessions = [Session(f"s{number}", ADA.id, number, number, "Firefox") for number in range(3)]
-    for record in (*sessions, Session("other", BO.id, 1, 1)):
+    for record in (*sessions, Session("other", BO.id, created_ms=1, seen_ms=1)):
         await store.add_session(record)
-    await store.add_sign_in(SignIn("link", ADA.id, 99))
+    await store.add_sign_in(SignIn("link", ADA.id, expires_ms=99))
     await store.seen("s0", 50)
     assert [session.token for session in await store.sessions(ADA.id)] == ["s0", "s2", "s1"]
     assert [await store.end_session("s1") for _ in range(2)] == [True, False]
     assert [await store.remove(ADA.id) for _ in range(2)] == [True, False]
     assert await store.session("s0") is None
     assert await store.sign_in("link") is None
-    assert await store.session("other") == Session("other", BO.id, 1, 1)
+    assert await store.session("other") == Session("other", BO.id, created_ms=1, seen_ms=1)
 
 
 async def test_closed_member_store_raises_unavailable(members):

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.conformance.adapters import Subject
+from tests.support.conformance.adapters import AdapterUnderTest
 from tests.support.conformance.notice_examples import LEASE_MS, notice, plan, result
 from veltrix.ports.errors import Fenced, Unavailable
 from veltrix.ports.notification.notices import (
@@ -36,7 +36,7 @@ async def status_of(store: Notices, wanted: Notice) -> tuple[NoticeStatus, int, 
     )
 
 
-async def test_notices_and_position_are_recorded_together_per_partition(notices: Subject[Notices]):
+async def test_notices_and_position_are_recorded_together_per_partition(notices: AdapterUnderTest[Notices]):
     assert await notices.adapter.position(0) == 0
     assert await notices.adapter.record(0, 0, 5, Planned([notice(3), notice(5)])) == []
     assert (await notices.adapter.position(0), await notices.adapter.position(1)) == (5, 0)
@@ -45,12 +45,15 @@ async def test_notices_and_position_are_recorded_together_per_partition(notices:
     assert await notices.adapter.position(1) == 2
 
 
-async def test_planner_with_a_stale_position_is_fenced(notices: Subject[Notices]):
+async def test_planner_with_a_stale_position_is_fenced(notices: AdapterUnderTest[Notices]):
     await notices.adapter.record(0, 0, 5, Planned())
     for after in (0, 4, 6):
         with pytest.raises(Fenced):
             await notices.adapter.record(
-                0, after, after + 1, Planned([notice(9)], [FanOut(0, 9, "o", "e", "k")])
+                0,
+                after,
+                after + 1,
+                Planned([notice(9)], [FanOut(partition=0, seq=9, organizer="o", event="e", kind="k")]),
             )
     with pytest.raises(Fenced):
         await notices.adapter.record(7, 1, 2, Planned([notice(9)]))
@@ -59,14 +62,14 @@ async def test_planner_with_a_stale_position_is_fenced(notices: Subject[Notices]
     assert await notices.adapter.jobs(10) == []
 
 
-async def test_only_one_concurrent_planner_advances_the_position(notices: Subject[Notices]):
+async def test_only_one_concurrent_planner_advances_the_position(notices: AdapterUnderTest[Notices]):
     moves = [notices.adapter.record(0, 0, 1, Planned([notice(1, f"person-{n}")])) for n in range(5)]
     results = await asyncio.gather(*moves, return_exceptions=True)
     assert sum(isinstance(outcome, Fenced) for outcome in results) == 4
     assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 1}
 
 
-async def test_duplicate_notice_is_neither_stored_nor_retried(notices: Subject[Notices]):
+async def test_duplicate_notice_is_neither_stored_nor_retried(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1))
     (claimed,) = await notices.adapter.claim(100, 10, LEASE_MS)
     await notices.adapter.finish([result(claimed, NoticeStatus.ACCEPTED)])
@@ -75,7 +78,7 @@ async def test_duplicate_notice_is_neither_stored_nor_retried(notices: Subject[N
     assert [lease.notice.seq for lease in await notices.adapter.claim(100, 10, LEASE_MS)] == [2]
 
 
-async def test_notices_are_claimed_in_order_of_due_time(notices: Subject[Notices]):
+async def test_notices_are_claimed_in_order_of_due_time(notices: AdapterUnderTest[Notices]):
     await plan(
         notices.adapter, notice(1, created_ms=300), notice(2, created_ms=100), notice(3, created_ms=200)
     )
@@ -93,20 +96,20 @@ async def test_notices_are_claimed_in_order_of_due_time(notices: Subject[Notices
 
 
 @pytest.mark.parametrize("kind", sorted(URGENT))
-async def test_urgent_mails_are_claimed_before_older_mails(notices: Subject[Notices], kind: str):
+async def test_urgent_mails_are_claimed_before_older_mails(notices: AdapterUnderTest[Notices], kind: str):
     urgent = replace(notice(9, created_ms=3_000), kind=kind)
     await plan(notices.adapter, *(notice(number, created_ms=2_000) for number in range(5)), urgent)
     assert [lease.notice for lease in await notices.adapter.claim(3_000, 1, LEASE_MS)] == [urgent]
 
 
-async def test_concurrent_claims_get_different_notices(notices: Subject[Notices]):
+async def test_concurrent_claims_get_different_notices(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, *(notice(1, f"person-{number}") for number in range(30)))
     claims = await asyncio.gather(*(notices.adapter.claim(100, 7, LEASE_MS) for _ in range(6)))
     ids = [lease.notice.id for claim in claims for lease in claim]
     assert len(ids) == len(set(ids)) == 30
 
 
-async def test_result_finishes_a_notice_or_schedules_a_retry(notices: Subject[Notices]):
+async def test_result_finishes_a_notice_or_schedules_a_retry(notices: AdapterUnderTest[Notices]):
     first, second, third = (notice(seq) for seq in (1, 2, 3))
     await plan(notices.adapter, first, second, third)
     claimed = {lease.notice.seq: lease for lease in await notices.adapter.claim(100, 10, LEASE_MS)}
@@ -134,7 +137,9 @@ async def test_result_finishes_a_notice_or_schedules_a_retry(notices: Subject[No
     }
 
 
-async def test_notice_is_reclaimed_after_lease_expiry_and_old_result_is_ignored(notices: Subject[Notices]):
+async def test_notice_is_reclaimed_after_lease_expiry_and_old_result_is_ignored(
+    notices: AdapterUnderTest[Notices],
+):
     await plan(notices.adapter, notice(1))
     (first,) = await notices.adapter.claim(100, 10, LEASE_MS)
     assert await notices.adapter.claim(100 + LEASE_MS - 1, 10, LEASE_MS) == []
@@ -149,18 +154,23 @@ async def test_notice_is_reclaimed_after_lease_expiry_and_old_result_is_ignored(
     assert await status_of(notices.adapter, notice(1)) == (NoticeStatus.ACCEPTED, 2, "")
 
 
-async def test_late_result_counts_if_the_notice_was_not_reclaimed(notices: Subject[Notices]):
+async def test_late_result_counts_if_the_notice_was_not_reclaimed(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1))
     (first,) = await notices.adapter.claim(100, 10, LEASE_MS)
     await notices.adapter.claim(100 + LEASE_MS, 0, LEASE_MS)
     assert await notices.adapter.finish([result(first, NoticeStatus.ACCEPTED)]) == 1
     assert await notices.adapter.finish([result(first, NoticeStatus.DEAD)]) == 0
-    assert await notices.adapter.finish([Result("ntc_none", 1, NoticeStatus.DEAD, "", 1)]) == 0
+    assert (
+        await notices.adapter.finish(
+            [Result("ntc_none", fence=1, status=NoticeStatus.DEAD, detail="", at_ms=1)]
+        )
+        == 0
+    )
     assert await notices.adapter.finish([]) == 0
     assert await notices.adapter.counts() == EMPTY | {NoticeStatus.ACCEPTED: 1}
 
 
-async def test_a_result_given_twice_in_one_call_counts_once(notices: Subject[Notices]):
+async def test_a_result_given_twice_in_one_call_counts_once(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1))
     (claimed,) = await notices.adapter.claim(100, 10, LEASE_MS)
     both = [result(claimed, NoticeStatus.ACCEPTED), result(claimed, NoticeStatus.DEAD)]
@@ -168,7 +178,7 @@ async def test_a_result_given_twice_in_one_call_counts_once(notices: Subject[Not
     assert await notices.adapter.counts() == EMPTY | {NoticeStatus.ACCEPTED: 1}
 
 
-async def test_erasure_suppresses_a_persons_unsent_notices(notices: Subject[Notices]):
+async def test_erasure_suppresses_a_persons_unsent_notices(notices: AdapterUnderTest[Notices]):
     to_anna = [notice(seq) for seq in (1, 2, 3)]
     others = [notice(1, "berta"), replace(notice(4, event="evt_2"), registration="reg_other")]
     await plan(notices.adapter, to_anna[0])
@@ -190,7 +200,7 @@ async def test_erasure_suppresses_a_persons_unsent_notices(notices: Subject[Noti
     ]
 
 
-async def test_erasure_can_be_repeated_without_advancing_the_position(notices: Subject[Notices]):
+async def test_erasure_can_be_repeated_without_advancing_the_position(notices: AdapterUnderTest[Notices]):
     assert await notices.adapter.record(0, 0, 0, Planned(erased=[("evt", "anna")])) == []
     await plan(notices.adapter, notice(1))
     for _ in range(2):
@@ -200,15 +210,20 @@ async def test_erasure_can_be_repeated_without_advancing_the_position(notices: S
         await notices.adapter.record(0, 0, 0, Planned(erased=[("evt", "anna")]))
 
 
-async def test_erasure_suppresses_notices_of_the_same_batch(notices: Subject[Notices]):
+async def test_erasure_suppresses_notices_of_the_same_batch(notices: AdapterUnderTest[Notices]):
     planned = Planned([notice(1), notice(2, "berta")], erased=[("evt", "anna")])
     assert await notices.adapter.record(0, 0, 2, planned) == [notice(1).id]
     assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 1, NoticeStatus.SUPPRESSED: 1}
 
 
-async def test_fan_out_job_advances_page_by_page_and_is_then_removed(notices: Subject[Notices]):
-    job = FanOut(0, 7, "org", "evt", "event.cancelled", trace="t")
-    await notices.adapter.record(0, 0, 7, Planned(jobs=[job, FanOut(0, 8, "org", "evt", "event.changed")]))
+async def test_fan_out_job_advances_page_by_page_and_is_then_removed(notices: AdapterUnderTest[Notices]):
+    job = FanOut(partition=0, seq=7, organizer="org", event="evt", kind="event.cancelled", trace="t")
+    await notices.adapter.record(
+        0,
+        0,
+        7,
+        Planned(jobs=[job, FanOut(partition=0, seq=8, organizer="org", event="evt", kind="event.changed")]),
+    )
     assert [pending.seq for pending in await notices.adapter.jobs(10)] == [7, 8]
     assert await notices.adapter.jobs(1) == [job]
     await notices.adapter.advance(job, 20, [notice(7, "anna"), notice(7, "berta")])
@@ -219,8 +234,8 @@ async def test_fan_out_job_advances_page_by_page_and_is_then_removed(notices: Su
     assert await notices.adapter.counts() == EMPTY | {NoticeStatus.PENDING: 3}
 
 
-async def test_advancing_a_stale_or_finished_job_is_fenced(notices: Subject[Notices]):
-    job = FanOut(0, 7, "org", "evt", "event.cancelled")
+async def test_advancing_a_stale_or_finished_job_is_fenced(notices: AdapterUnderTest[Notices]):
+    job = FanOut(partition=0, seq=7, organizer="org", event="evt", kind="event.cancelled")
     await notices.adapter.record(0, 0, 7, Planned(jobs=[job]))
     await notices.adapter.advance(replace(job), 20, [])
     for upto in (10, 30, None):
@@ -233,7 +248,7 @@ async def test_advancing_a_stale_or_finished_job_is_fenced(notices: Subject[Noti
     assert await notices.adapter.counts() == EMPTY
 
 
-async def test_notices_of_a_registration_are_listed_oldest_first(notices: Subject[Notices]):
+async def test_notices_of_a_registration_are_listed_oldest_first(notices: AdapterUnderTest[Notices]):
     later = replace(notice(3), registration=notice(2).registration)
     await plan(notices.adapter, notice(2), notice(1, "berta"))
     await plan(notices.adapter, later)
@@ -244,7 +259,7 @@ async def test_notices_of_a_registration_are_listed_oldest_first(notices: Subjec
     assert await notices.adapter.of_registration("reg_none") == []
 
 
-async def test_counts_add_up_under_concurrency(notices: Subject[Notices]):
+async def test_counts_add_up_under_concurrency(notices: AdapterUnderTest[Notices]):
 
     async def planner() -> None:
         for seq in range(1, 21):
@@ -267,14 +282,14 @@ async def test_counts_add_up_under_concurrency(notices: Subject[Notices]):
     assert counts[NoticeStatus.ATTEMPTING] > 0
 
 
-async def test_closed_notice_store_raises_unavailable(notices: Subject[Notices]):
+async def test_closed_notice_store_raises_unavailable(notices: AdapterUnderTest[Notices]):
     await notices.adapter.close()
     await notices.adapter.close()
     for call in (
         notices.adapter.position(0),
         notices.adapter.record(0, 0, 1, Planned()),
         notices.adapter.claim(1, 1, 1),
-        notices.adapter.finish([Result("ntc", 1, NoticeStatus.DEAD, "", 1)]),
+        notices.adapter.finish([Result("ntc", fence=1, status=NoticeStatus.DEAD, detail="", at_ms=1)]),
         notices.adapter.jobs(1),
         notices.adapter.counts(),
     ):
@@ -282,8 +297,8 @@ async def test_closed_notice_store_raises_unavailable(notices: Subject[Notices])
             await call
 
 
-async def test_position_notices_jobs_and_leases_survive_reopening(lasting_notices: Subject[Notices]):
-    job = FanOut(0, 7, "org", "evt", "event.cancelled")
+async def test_position_notices_jobs_and_leases_survive_reopening(lasting_notices: AdapterUnderTest[Notices]):
+    job = FanOut(partition=0, seq=7, organizer="org", event="evt", kind="event.cancelled")
     await lasting_notices.adapter.record(0, 0, 7, Planned([notice(1), notice(2), notice(3)], [job]))
     (first, *_) = await lasting_notices.adapter.claim(100, 2, LEASE_MS)
     await lasting_notices.adapter.finish([result(first, NoticeStatus.ACCEPTED)])
@@ -299,7 +314,7 @@ async def test_position_notices_jobs_and_leases_survive_reopening(lasting_notice
     assert [lease.attempt for lease in await store.claim(100 + LEASE_MS, 10, LEASE_MS)] == [2, 2]
 
 
-async def test_notices_up_to_a_restore_point_are_held_until_released(notices: Subject[Notices]):
+async def test_notices_up_to_a_restore_point_are_held_until_released(notices: AdapterUnderTest[Notices]):
     """These notices may have been sent before the restore, even if they are recorded after it."""
     await plan(notices.adapter, notice(1, "anna"), notice(1, "berta"))
     (sent, _) = await notices.adapter.claim(1_000, 2, LEASE_MS)
@@ -319,7 +334,7 @@ async def test_notices_up_to_a_restore_point_are_held_until_released(notices: Su
     assert await notices.adapter.held() == 0
 
 
-async def test_held_notices_can_be_dropped(notices: Subject[Notices]):
+async def test_held_notices_can_be_dropped(notices: AdapterUnderTest[Notices]):
     await plan(notices.adapter, notice(1, "anna"))
     await notices.adapter.record(1, 0, 1, Planned([replace(notice(1, "berta"), partition=1, id="ntc_other")]))
     assert await notices.adapter.hold(0, 1) == 1
@@ -328,14 +343,14 @@ async def test_held_notices_can_be_dropped(notices: Subject[Notices]):
     assert await notices.adapter.release(send=True) == 0
 
 
-async def test_notice_hold_survives_a_restart(lasting_notices: Subject[Notices]):
+async def test_notice_hold_survives_a_restart(lasting_notices: AdapterUnderTest[Notices]):
     await lasting_notices.adapter.hold(0, 2)
     store = await lasting_notices.reopen()
     await plan(store, notice(1, "anna"))
     assert await store.claim(10**6, 10, LEASE_MS) == []
 
 
-async def test_notice_store_clock_returns_epoch_milliseconds(notices: Subject[Notices]):
+async def test_notice_store_clock_returns_epoch_milliseconds(notices: AdapterUnderTest[Notices]):
     times = [await notices.adapter.now_ms() for _ in range(5)]
     assert times == sorted(times)
     assert 1_700_000_000_000 < times[0] < 3_000_000_000_000

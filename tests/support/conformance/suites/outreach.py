@@ -11,7 +11,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.conformance.adapters import Subject
+from tests.support.conformance.adapters import AdapterUnderTest
 from tests.support.conformance.settings_examples import ENDPOINT, secret, template
 from veltrix.domain import limits
 from veltrix.ports.errors import Rejected, Unavailable
@@ -27,7 +27,7 @@ from veltrix.ports.notification.settings import (
 
 
 async def test_endpoint_can_be_stored_and_replaced_but_not_change_organizer(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
     other = Endpoint("ep_0", "another", "https://example.net/")
     await notification_settings.adapter.put_endpoint(ENDPOINT)
@@ -45,7 +45,7 @@ async def test_endpoint_can_be_stored_and_replaced_but_not_change_organizer(
 
 
 async def test_endpoint_count_is_limited_per_organizer(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
     for number in range(limits.ENDPOINTS_PER_ORGANIZER_MAX):
         await notification_settings.adapter.put_endpoint(replace(ENDPOINT, id=f"ep_{number}"))
@@ -56,7 +56,7 @@ async def test_endpoint_count_is_limited_per_organizer(
 
 
 async def test_new_secret_sets_the_expiry_of_older_secrets_of_its_scheme(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
     await notification_settings.adapter.put_endpoint(ENDPOINT)
     await notification_settings.adapter.add_secret(secret("a", 100))
@@ -86,7 +86,7 @@ async def test_new_secret_sets_the_expiry_of_older_secrets_of_its_scheme(
 
 
 async def test_removing_an_endpoint_deletes_its_secrets(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
     await notification_settings.adapter.put_endpoint(ENDPOINT)
     await notification_settings.adapter.add_secret(secret("a", 100))
@@ -96,13 +96,13 @@ async def test_removing_an_endpoint_deletes_its_secrets(
 
 
 async def test_suppressions_are_keyed_by_organizer_address_and_category(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
-    first = Suppression("org", "a1", "reminder", Reason.UNSUBSCRIBE, 100, "by link")
-    all_categories = Suppression("org", "a1", "*", Reason.BOUNCE, 200)
+    first = Suppression("org", "a1", "reminder", Reason.UNSUBSCRIBE, created_ms=100, detail="by link")
+    all_categories = Suppression("org", "a1", "*", Reason.BOUNCE, created_ms=200)
     others = [
-        Suppression("org", "b2", "*", Reason.MANUAL, 300),
-        Suppression("x", "a1", "*", Reason.MANUAL, 1),
+        Suppression("org", "b2", "*", Reason.MANUAL, created_ms=300),
+        Suppression("x", "a1", "*", Reason.MANUAL, created_ms=1),
     ]
     assert await notification_settings.adapter.suppress([first, all_categories, *others]) == 4
     assert await notification_settings.adapter.suppress([replace(first, reason=Reason.MANUAL)]) == 0
@@ -122,7 +122,7 @@ async def test_suppressions_are_keyed_by_organizer_address_and_category(
 
 
 async def test_template_versions_must_be_consecutive(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
     await notification_settings.adapter.save_template(template(1))
     await notification_settings.adapter.save_template(template(2))
@@ -143,31 +143,49 @@ async def test_template_versions_must_be_consecutive(
 
 
 async def test_concurrent_admin_actions_get_consecutive_numbers(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
-    wanted = Wanted("org", ("ntc_1",), "evt", None, frozenset({NoticeStatus.DEAD}), "webhook", "ep_1")
+    wanted = Wanted(
+        "org",
+        ("ntc_1",),
+        "evt",
+        registration=None,
+        statuses=frozenset({NoticeStatus.DEAD}),
+        channel="webhook",
+        target="ep_1",
+    )
     action = AdminAction(
-        AdminActionKind.REPLAY, "org", 100, wanted, "ep_1", ("a1", "b2"), b"\x00sealed", "key_1"
+        AdminActionKind.REPLAY,
+        "org",
+        created_ms=100,
+        wanted=wanted,
+        target="ep_1",
+        addresses=("a1", "b2"),
+        payload=b"\x00sealed",
+        by="key_1",
     )
     numbers = await asyncio.gather(*(notification_settings.adapter.add_action(action) for _ in range(5)))
     assert sorted(numbers) == [1, 2, 3, 4, 5]
     assert (
         await notification_settings.adapter.add_action(
-            AdminAction(AdminActionKind.PING, "org", 200, target="ep_1")
+            AdminAction(AdminActionKind.PING, "org", created_ms=200, target="ep_1")
         )
         == 6
     )
     assert await notification_settings.adapter.actions(4, 10) == [
         replace(action, seq=5),
-        AdminAction(AdminActionKind.PING, "org", 200, target="ep_1", seq=6),
+        AdminAction(AdminActionKind.PING, "org", created_ms=200, target="ep_1", seq=6),
     ]
     assert len(await notification_settings.adapter.actions(0, 3)) == 3
 
 
 async def test_batch_of_admin_actions_is_appended_in_order_without_duplicates(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
-    actions = [AdminAction(AdminActionKind.TICKETS, "org", 1, request=name) for name in ("b", "a", "b", "c")]
+    actions = [
+        AdminAction(AdminActionKind.TICKETS, "org", created_ms=1, request=name)
+        for name in ("b", "a", "b", "c")
+    ]
     assert await notification_settings.adapter.add_actions(actions) == [1, 2, 1, 3]
     assert [stored.request for stored in await notification_settings.adapter.actions(0, 10)] == [
         "b",
@@ -178,17 +196,17 @@ async def test_batch_of_admin_actions_is_appended_in_order_without_duplicates(
 
 
 async def test_forget_mails_clears_payloads_of_direct_mails_to_an_address(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
     kind = AdminActionKind.DIRECT_MAIL
     mails = [
-        AdminAction(kind, "org", 1, addresses=("ada",), payload=b"sealed", by="key_1"),
-        AdminAction(kind, "org", 1, payload=b"sealed"),
-        AdminAction(kind, "org", 1, addresses=("eve",), payload=b"sealed"),
-        AdminAction(kind, "org", 1, target="invitation", payload=b"sealed"),
-        AdminAction(kind, "other", 1, addresses=("ada",), payload=b"sealed"),
-        AdminAction(AdminActionKind.MESSAGE, "org", 1, addresses=("ada",), payload=b"sealed"),
-        AdminAction(kind, "org", 1, addresses=("eve",), payload=b"sealed", by="byron"),
+        AdminAction(kind, "org", created_ms=1, addresses=("ada",), payload=b"sealed", by="key_1"),
+        AdminAction(kind, "org", created_ms=1, payload=b"sealed"),
+        AdminAction(kind, "org", created_ms=1, addresses=("eve",), payload=b"sealed"),
+        AdminAction(kind, "org", created_ms=1, target="invitation", payload=b"sealed"),
+        AdminAction(kind, "other", created_ms=1, addresses=("ada",), payload=b"sealed"),
+        AdminAction(AdminActionKind.MESSAGE, "org", created_ms=1, addresses=("ada",), payload=b"sealed"),
+        AdminAction(kind, "org", created_ms=1, addresses=("eve",), payload=b"sealed", by="byron"),
     ]
     for action in mails:
         await notification_settings.adapter.add_action(action)
@@ -202,9 +220,9 @@ async def test_forget_mails_clears_payloads_of_direct_mails_to_an_address(
 
 
 async def test_forget_payload_clears_only_the_given_action(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
-    message = AdminAction(AdminActionKind.MESSAGE, "org", 1, payload=b"sealed")
+    message = AdminAction(AdminActionKind.MESSAGE, "org", created_ms=1, payload=b"sealed")
     for _ in range(2):
         await notification_settings.adapter.add_action(message)
     for number in (1, 3):
@@ -214,9 +232,9 @@ async def test_forget_payload_clears_only_the_given_action(
 
 
 async def test_a_repeated_request_gives_no_second_action(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
-    action = AdminAction(AdminActionKind.REPLAY, "org", 100, target="ep_1", request="cmd_1")
+    action = AdminAction(AdminActionKind.REPLAY, "org", created_ms=100, target="ep_1", request="cmd_1")
     numbers = await asyncio.gather(*(notification_settings.adapter.add_action(action) for _ in range(5)))
     assert numbers == [1] * 5
     assert await notification_settings.adapter.add_action(replace(action, request="cmd_2")) == 2
@@ -230,7 +248,7 @@ async def test_a_repeated_request_gives_no_second_action(
 
 
 async def test_revision_increases_only_when_cached_settings_change(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
     revisions = [await notification_settings.adapter.revision()]
 
@@ -246,8 +264,8 @@ async def test_revision_increases_only_when_cached_settings_change(
     await notification_settings.adapter.remove_endpoint("ep_1")
     await step()
     assert revisions == sorted(set(revisions))
-    await notification_settings.adapter.suppress([Suppression("org", "a1", "*", Reason.MANUAL, 1)])
-    await notification_settings.adapter.add_action(AdminAction(AdminActionKind.PING, "org", 1))
+    await notification_settings.adapter.suppress([Suppression("org", "a1", "*", Reason.MANUAL, created_ms=1)])
+    await notification_settings.adapter.add_action(AdminAction(AdminActionKind.PING, "org", created_ms=1))
     assert await notification_settings.adapter.revision() == revisions[-1]
     assert await notification_settings.adapter.counts() == {
         "endpoints": 0,
@@ -258,20 +276,22 @@ async def test_revision_increases_only_when_cached_settings_change(
     }
 
 
-async def test_notification_settings_survive_reopening(lasting_outreach: Subject[NotificationSettingsStore]):
+async def test_notification_settings_survive_reopening(
+    lasting_outreach: AdapterUnderTest[NotificationSettingsStore],
+):
     await lasting_outreach.adapter.put_endpoint(ENDPOINT)
     await lasting_outreach.adapter.add_secret(secret("a", 100))
-    await lasting_outreach.adapter.add_action(AdminAction(AdminActionKind.PING, "org", 1))
+    await lasting_outreach.adapter.add_action(AdminAction(AdminActionKind.PING, "org", created_ms=1))
     revision = await lasting_outreach.adapter.revision()
     reopened = await lasting_outreach.reopen()
     assert await reopened.endpoints() == [ENDPOINT]
     assert await reopened.secrets(["ep_1"]) == [secret("a", 100)]
     assert await reopened.revision() == revision
-    assert await reopened.add_action(AdminAction(AdminActionKind.PING, "org", 1)) == 2
+    assert await reopened.add_action(AdminAction(AdminActionKind.PING, "org", created_ms=1)) == 2
 
 
 async def test_closed_notification_settings_store_raises_unavailable(
-    notification_settings: Subject[NotificationSettingsStore],
+    notification_settings: AdapterUnderTest[NotificationSettingsStore],
 ):
     await notification_settings.adapter.close()
     with pytest.raises(Unavailable):

@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
-from tests.support.conformance.adapters import Subject, WholeNotices
-from tests.support.notification.stage import NotificationComponents, NotificationHarness
+from tests.support.conformance.adapters import AdapterUnderTest, WholeNotices
+from tests.support.notification.harness import NotificationComponents, NotificationHarness
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain import limits
 from veltrix.domain.facts import FactKind
@@ -108,20 +108,22 @@ class DeliveryScenario:
     async def build(cls, store: WholeNotices, endpoint: Endpoint = ENDPOINT) -> DeliveryScenario:
         """Create an event, an endpoint and three registrations, with no notices planned yet."""
         notification_settings, sink = MemoryNotificationSettings(), Sink()
-        stage = NotificationHarness(notices=store, mailbox=SinkMail(sink))
-        await stage.begin()
-        event = await stage.event()
-        organizer = stage.facts[0].fact.organizer
-        stage.facts.clear()
+        harness = NotificationHarness(notices=store, mailbox=SinkMail(sink))
+        await harness.begin()
+        event = await harness.event()
+        organizer = harness.facts[0].fact.organizer
+        harness.facts.clear()
         await notification_settings.put_endpoint(Endpoint(**{**_fields(endpoint), "organizer": organizer}))
         sealed = encrypt_secret(b"whsec_c2VjcmV0", KEY, b"n" * 12, endpoint.id, "sec_1")
-        await notification_settings.add_secret(SigningSecret("sec_1", endpoint.id, Scheme.V1, sealed, 1))
-        scenario = cls(stage, store, notification_settings, sink)
-        position = stage.state.next_seq - 1
+        await notification_settings.add_secret(
+            SigningSecret("sec_1", endpoint.id, Scheme.V1, sealed, created_ms=1)
+        )
+        scenario = cls(harness, store, notification_settings, sink)
+        position = harness.state.next_seq - 1
         await store.record(0, 0, position, Planned())
         for name in PEOPLE:
-            await stage.register(event, name)
-        await stage.publish()
+            await harness.register(event, name)
+        await harness.publish()
         return scenario
 
     def worker(self, **changes: Any) -> NotificationComponents:
@@ -130,7 +132,7 @@ class DeliveryScenario:
         notification_stores = NotificationStores(
             self.notification_settings, self.store, self.store, poster, KEY
         )
-        return self.stage.parts(stores=notification_stores, **changes)
+        return self.stage.new_process(stores=notification_stores, **changes)
 
     async def notices(self) -> list[Delivery]:
         return await self.store.search(Wanted(), None, 1_000)
@@ -172,7 +174,7 @@ def _fields(endpoint: Endpoint) -> dict[str, Any]:
     return {name: getattr(endpoint, name) for name in endpoint.__dataclass_fields__}
 
 
-async def store_after_restart(subject: Subject[WholeNotices]) -> WholeNotices:
+async def store_after_restart(subject: AdapterUnderTest[WholeNotices]) -> WholeNotices:
     """Reopen a persistent store, or return an in-memory store as it is."""
     return await subject.reopen() if subject.entry.lasting else subject.adapter
 
@@ -190,7 +192,9 @@ async def await_responses(worker: NotificationComponents) -> None:
     await asyncio.gather(*(task for task in worker.dispatcher._sending.values() if task is not None))
 
 
-async def test_kill_between_claim_and_send_delivers_without_duplicates(deliveries: Subject[WholeNotices]):
+async def test_kill_between_claim_and_send_delivers_without_duplicates(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
     scenario = await DeliveryScenario.build(deliveries.adapter)
     worker = scenario.worker()
     await worker.plan()
@@ -205,7 +209,7 @@ async def test_kill_between_claim_and_send_delivers_without_duplicates(deliverie
 
 @pytest.mark.parametrize("dies_after", [1, 2, 4, 6])
 async def test_kill_after_transmitting_counts_as_unknown_and_redelivers(
-    deliveries: Subject[WholeNotices], dies_after: int
+    deliveries: AdapterUnderTest[WholeNotices], dies_after: int
 ):
     scenario = await DeliveryScenario.build(deliveries.adapter)
     scenario.sink.dies_after = dies_after
@@ -221,7 +225,7 @@ async def test_kill_after_transmitting_counts_as_unknown_and_redelivers(
     assert scenario.sink.duplicates >= 1, "what arrived was not recorded"
 
 
-async def test_kill_before_recording_responses_delivers_twice(deliveries: Subject[WholeNotices]):
+async def test_kill_before_recording_responses_delivers_twice(deliveries: AdapterUnderTest[WholeNotices]):
     scenario = await DeliveryScenario.build(deliveries.adapter)
     worker = scenario.worker()
     await worker.plan()
@@ -235,7 +239,7 @@ async def test_kill_before_recording_responses_delivers_twice(deliveries: Subjec
 
 
 async def test_lost_response_while_planning_creates_each_notice_once(
-    deliveries: Subject[WholeNotices], monkeypatch
+    deliveries: AdapterUnderTest[WholeNotices], monkeypatch
 ):
     scenario = await DeliveryScenario.build(deliveries.adapter)
     worker = scenario.worker()
@@ -259,7 +263,9 @@ async def test_lost_response_while_planning_creates_each_notice_once(
     assert scenario.sink.duplicates == 0
 
 
-async def test_results_of_a_worker_with_an_expired_lease_are_ignored(deliveries: Subject[WholeNotices]):
+async def test_results_of_a_worker_with_an_expired_lease_are_ignored(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
     scenario = await DeliveryScenario.build(deliveries.adapter)
     slow = scenario.worker()
     await slow.plan()
@@ -277,7 +283,7 @@ async def test_results_of_a_worker_with_an_expired_lease_are_ignored(deliveries:
     assert (scenario.sink.duplicates, await scenario.unknown_attempts()) == (6, 6)
 
 
-async def test_hold_policy_leaves_unknown_outcomes_to_an_operator(deliveries: Subject[WholeNotices]):
+async def test_hold_policy_leaves_unknown_outcomes_to_an_operator(deliveries: AdapterUnderTest[WholeNotices]):
     scenario = await DeliveryScenario.build(
         deliveries.adapter, Endpoint("ep_1", "org", "https://x", on_unknown=OnUnknown.HOLD)
     )
@@ -309,7 +315,9 @@ async def test_hold_policy_leaves_unknown_outcomes_to_an_operator(deliveries: Su
     assert (counts[NoticeStatus.ACCEPTED], counts[NoticeStatus.SUPPRESSED]) == (3, 3)
 
 
-async def test_exhausted_retries_become_dead_letters_that_can_be_replayed(deliveries: Subject[WholeNotices]):
+async def test_exhausted_retries_become_dead_letters_that_can_be_replayed(
+    deliveries: AdapterUnderTest[WholeNotices],
+):
     scenario = await DeliveryScenario.build(deliveries.adapter)
     scenario.sink.answers = [Attempt(Sent.NOT_SENT, "answered 500", code=500)] * 1_000
     worker = scenario.worker()

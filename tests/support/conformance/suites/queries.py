@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support.conformance.adapters import Subject, WholeLedger
+from tests.support.conformance.adapters import AdapterUnderTest, WholeLedger
 from tests.support.conformance.batches import gateway, rows
-from tests.support.domain.partition import category, event_spec, sealed, with_capacity
+from tests.support.domain.partition import category, dummy_payload, event_spec, with_capacity
 from veltrix.domain.commands import Cancel, ChangeEvent, CreateEvent, ErasePerson, OpenEvent, Transfer
 from veltrix.domain.events.event import AccessCode, EventStatus, PoolSpec, Waitlist
 from veltrix.domain.facts import FactKind
@@ -16,10 +16,10 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.queries import Filter, PoolView
 
 
-async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: Subject[WholeLedger]):
+async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     spec = event_spec(
-        pools=(PoolSpec("main", 2), PoolSpec("extra", 5)),
+        pools=(PoolSpec("main", capacity=2), PoolSpec("extra", capacity=5)),
         categories=(category("std"), category("more", "main", "extra")),
         waitlist=Waitlist(5),
         access_codes=(AccessCode("h", "press"),),
@@ -32,26 +32,29 @@ async def test_event_view_has_pools_waitlist_count_and_code_uses(ledger: Subject
     assert view is not None
     assert view.event.spec == spec
     assert view.event.status is EventStatus.OPEN
-    assert view.pools == (PoolView("main", 2, 2, 0), PoolView("extra", 5, 1, 4))
+    assert view.pools == (
+        PoolView("main", capacity=2, taken=2, free=0),
+        PoolView("extra", capacity=5, taken=1, free=4),
+    )
     assert (view.waiting, view.partition, view.next_offset) == (1, 0, 5)
     assert view.code_uses == {"h": 1}
     assert await ledger.adapter.event("evt_none") is None
 
 
-async def test_event_view_reflects_a_committed_capacity_change(ledger: Subject[WholeLedger]):
+async def test_event_view_reflects_a_committed_capacity_change(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(5))
     for _ in range(3):
         await owner.create_registration(event)
     before = await ledger.adapter.event(event)
-    await owner.decide(owner.envelope(ChangeEvent(with_capacity(event_spec(5), main=1), 2), event))
+    await owner.decide(owner.envelope(ChangeEvent(with_capacity(event_spec(5), main=1), if_version=2), event))
     after = await ledger.adapter.event(event)
     assert before is not None and after is not None
     assert (before.event.version, after.event.version) == (2, 3)
-    assert after.pools == (PoolView("main", 1, 3, 0),)
+    assert after.pools == (PoolView("main", capacity=1, taken=3, free=0),)
 
 
-async def test_an_event_is_found_by_its_slug(ledger: Subject[WholeLedger]):
+async def test_an_event_is_found_by_its_slug(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     stored = await ledger.adapter.event_by_slug("org_1", "conf")
@@ -60,7 +63,7 @@ async def test_an_event_is_found_by_its_slug(ledger: Subject[WholeLedger]):
     assert await ledger.adapter.event_by_slug("org_1", "none") is None
 
 
-async def test_organizers_with_events_are_listed_by_name(ledger: Subject[WholeLedger]):
+async def test_organizers_with_events_are_listed_by_name(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     assert await ledger.adapter.organizers(10) == []
     for organizer, slug in (("org_2", "a"), ("org_1", "a"), ("org_2", "b"), ("Org_3", "a")):
@@ -71,7 +74,7 @@ async def test_organizers_with_events_are_listed_by_name(ledger: Subject[WholeLe
     assert await ledger.adapter.organizers(1) == ["Org_3"]
 
 
-async def test_organizers_events_are_paged_by_id(ledger: Subject[WholeLedger]):
+async def test_organizers_events_are_paged_by_id(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     ids = sorted([await owner.create(event_spec(slug=f"conf-{number}")) for number in range(5)])
     foreign = owner.envelope(CreateEvent(event_spec(), "key_hash"))
@@ -84,7 +87,7 @@ async def test_organizers_events_are_paged_by_id(ledger: Subject[WholeLedger]):
     assert await ledger.adapter.event_ids("org_1") == ids
 
 
-async def test_registrations_are_filtered_and_paged_in_arrival_order(ledger: Subject[WholeLedger]):
+async def test_registrations_are_filtered_and_paged_in_arrival_order(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(4, waitlist=Waitlist(10)))
     other = await owner.create(event_spec(slug="other"))
@@ -112,11 +115,13 @@ async def test_registrations_are_filtered_and_paged_in_arrival_order(ledger: Sub
     assert await ledger.adapter.registrations(Filter("evt_none"), -1, 10) == []
 
 
-async def test_transferred_registration_is_found_only_by_its_new_holder(ledger: Subject[WholeLedger]):
+async def test_transferred_registration_is_found_only_by_its_new_holder(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     first = await owner.create_registration(event, "anna")
-    await owner.decide(owner.envelope(Transfer(first.id, "berta", sealed("cmd_b")), event))
+    await owner.decide(owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b")), event))
     assert await ledger.adapter.registrations(Filter(event, person="anna"), -1, 10) == []
     (stored,) = await ledger.adapter.registrations(Filter(event, person="berta"), -1, 10)
     assert (stored.id, stored.person, stored.holder) == (first.id, "berta", 2)
@@ -124,7 +129,7 @@ async def test_transferred_registration_is_found_only_by_its_new_holder(ledger: 
     assert await ledger.adapter.registration("reg_none") is None
 
 
-async def test_a_rare_status_is_found_in_a_long_list(ledger: Subject[WholeLedger]):
+async def test_a_rare_status_is_found_in_a_long_list(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(3_000))
     for _ in range(6):
@@ -138,7 +143,7 @@ async def test_a_rare_status_is_found_in_a_long_list(ledger: Subject[WholeLedger
     assert [registration.id for registration in stored] == [registration.id for registration in cancelled]
 
 
-async def test_waitlist_position_counts_earlier_waiting_registrations(ledger: Subject[WholeLedger]):
+async def test_waitlist_position_counts_earlier_waiting_registrations(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(1, waitlist=Waitlist(10)))
     registrations = [await owner.create_registration(event) for _ in range(5)]
@@ -152,7 +157,9 @@ async def test_waitlist_position_counts_earlier_waiting_registrations(ledger: Su
     assert [await ledger.adapter.waiting_ahead(registration) for registration in registrations[3:]] == [1, 2]
 
 
-async def test_history_lists_every_decision_about_a_person_in_one_event(ledger: Subject[WholeLedger]):
+async def test_history_lists_every_decision_about_a_person_in_one_event(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner = await gateway(ledger.adapter)
     event, other = await owner.create(), await owner.create(event_spec(slug="other"))
     first = owner.register(event, "anna")
@@ -161,7 +168,7 @@ async def test_history_lists_every_decision_about_a_person_in_one_event(ledger: 
     first_batch = await owner.decide(
         first, refused, owner.register(event, "bob"), owner.register(other, "anna"), first
     )
-    transfer.body = Transfer(first_batch.registrations[1].id, "anna", sealed(transfer.id))
+    transfer.body = Transfer(first_batch.registrations[1].id, "anna", dummy_payload(transfer.id))
     erased = owner.envelope(ErasePerson("anna"), event)
     second_batch = await owner.decide(transfer, erased)
     decisions = [*first_batch.decisions, *second_batch.decisions]
@@ -184,7 +191,7 @@ async def test_history_lists_every_decision_about_a_person_in_one_event(ledger: 
     assert await ledger.adapter.history(event, "nobody", -1, 10) == []
 
 
-async def test_original_decision_is_found_by_command_id(ledger: Subject[WholeLedger]):
+async def test_original_decision_is_found_by_command_id(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create(event_spec(1))
     command, refused, no_op = owner.register(event), owner.register(event), owner.envelope(OpenEvent(), event)
@@ -200,7 +207,7 @@ async def test_original_decision_is_found_by_command_id(ledger: Subject[WholeLed
     assert await ledger.adapter.decision("") is None
 
 
-async def test_quarantined_records_are_listed(ledger: Subject[WholeLedger]):
+async def test_quarantined_records_are_listed(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     changes = await owner.prepare(b"garbage", b"poison")
     changes.decisions[1].outcome = Outcome.QUARANTINED
@@ -210,7 +217,7 @@ async def test_quarantined_records_are_listed(ledger: Subject[WholeLedger]):
     assert await ledger.adapter.quarantined(1) == {}
 
 
-async def test_rows_are_sorted_and_come_from_one_snapshot(ledger: Subject[WholeLedger]):
+async def test_rows_are_sorted_and_come_from_one_snapshot(ledger: AdapterUnderTest[WholeLedger]):
     owner = await gateway(ledger.adapter)
     event = await owner.create()
     await owner.decide(*(owner.register(event) for _ in range(4)))
@@ -230,7 +237,7 @@ async def test_rows_are_sorted_and_come_from_one_snapshot(ledger: Subject[WholeL
         assert keys == sorted(keys), table
 
 
-async def test_read_barrier_succeeds_until_the_ledger_is_closed(ledger: Subject[WholeLedger]):
+async def test_read_barrier_succeeds_until_the_ledger_is_closed(ledger: AdapterUnderTest[WholeLedger]):
     await ledger.adapter.barrier()
     await ledger.adapter.close()
     with pytest.raises(Unavailable):
@@ -239,7 +246,9 @@ async def test_read_barrier_succeeds_until_the_ledger_is_closed(ledger: Subject[
         await ledger.adapter.event("evt_none")
 
 
-async def test_earlier_finds_the_first_active_registration_of_the_same_contact(ledger: Subject[WholeLedger]):
+async def test_earlier_finds_the_first_active_registration_of_the_same_contact(
+    ledger: AdapterUnderTest[WholeLedger],
+):
     owner = await gateway(ledger.adapter)
     event, other = await owner.create(event_spec(20)), await owner.create(event_spec(20, slug="other"))
     elsewhere = await owner.create_registration(other, "anna")

@@ -115,7 +115,7 @@ async def sell_tickets(looked: CheckedLedger, rules: int = limits.NEWEST_RULES) 
     event = await owner.create(event_spec(10))
     await owner.decide(*(owner.register(event) for _ in range(3)), owner.register(event, None, "std", "std"))
     cancelled = await owner.create_registration(event)
-    await owner.decide(owner.envelope(Cancel(cancelled.id, None), event))
+    await owner.decide(owner.envelope(Cancel(cancelled.id, seat=None), event))
     await looked.ledger.relayed(0, owner.term, owner.state.next_seq - 1)
     return owner, event
 
@@ -161,9 +161,13 @@ async def test_samples_match_the_ledgers_pools_tickets_and_offsets(checked_ledge
     assert {pool: numbers.taken for pool, numbers in balance.pools.items()} == {"main": 5}
     assert dict(balance.seats) == {"std": 5}
     offset, seq = owner.state.next_offset, owner.state.next_seq
-    assert await checked_ledger.samples.decisions(0, 1_000) == Run(offset, 0, offset - 1, offset)
-    assert await checked_ledger.samples.decisions(0, 2) == Run(2, offset - 2, offset - 1, offset)
-    assert await checked_ledger.samples.facts(0, 1_000) == Run(seq - 1, 1, seq - 1, seq)
+    assert await checked_ledger.samples.decisions(0, 1_000) == Run(
+        offset, first=0, last=offset - 1, following=offset
+    )
+    assert await checked_ledger.samples.decisions(0, 2) == Run(
+        count=2, first=offset - 2, last=offset - 1, following=offset
+    )
+    assert await checked_ledger.samples.facts(0, 1_000) == Run(seq - 1, first=1, last=seq - 1, following=seq)
 
 
 async def test_waitlisted_addons_do_not_count_as_taken_seats(checked_ledger: CheckedLedger) -> None:
@@ -302,7 +306,7 @@ async def test_second_checker_waits_until_the_first_stops(checked_ledger: Checke
     assert not running.is_set()
     tasks[0].cancel()
     await asyncio.wait_for(running.wait(), 10)
-    assert cluster.owners["checker"].term > Term(1, 1)
+    assert cluster.owners["checker"].term > Term(epoch=1, revision=1)
     tasks[1].cancel()
     await asyncio.gather(*tasks, return_exceptions=True)
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.conformance.adapters import Subject, WholeLedger
+from tests.support.conformance.adapters import AdapterUnderTest, WholeLedger
 from tests.support.conformance.batches import CommandGateway, gateway, rows
 from tests.support.conformance.ticketing_examples import register_with_addons, with_guest
 from tests.support.domain.partition import event_spec
@@ -22,20 +22,20 @@ async def _theatre(ledger: WholeLedger) -> tuple[CommandGateway, str]:
     return owner, await owner.create(event_spec(4, hall="[main]\nA-B: 1-2"))
 
 
-async def test_seats_can_be_swapped_or_resold_within_a_batch(ledger: Subject[WholeLedger]):
+async def test_seats_can_be_swapped_or_resold_within_a_batch(ledger: AdapterUnderTest[WholeLedger]):
     owner, event = await _theatre(ledger.adapter)
     first = await register_with_addons(owner, event, tickets=2)
     await owner.decide(owner.envelope(ChangeSeats(first.id, (1, 2), ("/A/2", "/A/1")), event))
-    assert await ledger.adapter.taken_spots(event) == {"/A/1": 2, "/A/2": 1}
+    assert await ledger.adapter.taken_seats(event) == {"/A/1": 2, "/A/2": 1}
     await owner.decide(owner.envelope(Cancel(first.id), event), with_guest(owner, event, "anna", "gina"))
     stored = [row async for table, row in ledger.adapter.rows() if table == "spots"]
     assert stored == [(event, "/A/1", 3), (event, "/A/2", 4)]
     state = (await ledger.adapter.load(0, Needs(events={event}))).events[event]
     assert state is not None
-    assert state.taken_spots == {"/A/1", "/A/2"}
+    assert state.taken_seats == {"/A/1", "/A/2"}
 
 
-async def test_batch_that_assigns_a_seat_twice_is_rejected(ledger: Subject[WholeLedger]):
+async def test_batch_that_assigns_a_seat_twice_is_rejected(ledger: AdapterUnderTest[WholeLedger]):
     """Fencing is checked first, so a stale batch raises `Fenced` instead."""
     owner, event = await _theatre(ledger.adapter)
     first = await register_with_addons(owner, event)

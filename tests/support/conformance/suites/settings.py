@@ -7,29 +7,33 @@ from dataclasses import replace
 
 import pytest
 
-from tests.support.conformance.adapters import Subject
+from tests.support.conformance.adapters import AdapterUnderTest
 from veltrix.domain import limits
 from veltrix.ports.errors import Rejected
 from veltrix.ports.settings import ClusterSettings, SettingsDocument
 
 FIRST = SettingsDocument(
-    1, {"http.rate_burst": 70_000, "http.wait_default": "5 s"}, 1_800_000_000_000, "ops", "a"
+    version=1,
+    values={"http.rate_burst": 70_000, "http.wait_default": "5 s"},
+    changed_ms=1_800_000_000_000,
+    changed_by="ops",
+    note="a",
 )
 
 
-async def test_cluster_settings_are_initially_empty(cluster_settings: Subject[ClusterSettings]):
+async def test_cluster_settings_are_initially_empty(cluster_settings: AdapterUnderTest[ClusterSettings]):
     assert await cluster_settings.adapter.get() == SettingsDocument()
     assert await cluster_settings.adapter.history() == []
     assert await cluster_settings.adapter.version(1) is None
 
 
 async def test_saved_settings_are_visible_to_other_processes_and_in_history(
-    cluster_settings: Subject[ClusterSettings],
+    cluster_settings: AdapterUnderTest[ClusterSettings],
 ):
     other = await cluster_settings.another()
     await cluster_settings.adapter.set(FIRST)
     assert await other.get() == FIRST
-    second = SettingsDocument(2, {"logging.level": "debug"}, changed_by="ops")
+    second = SettingsDocument(version=2, values={"logging.level": "debug"}, changed_by="ops")
     await other.set(second)
     assert await cluster_settings.adapter.get() == second
     assert await cluster_settings.adapter.history() == [second, FIRST]
@@ -37,14 +41,16 @@ async def test_saved_settings_are_visible_to_other_processes_and_in_history(
 
 
 async def test_only_one_update_to_the_next_settings_version_succeeds(
-    cluster_settings: Subject[ClusterSettings],
+    cluster_settings: AdapterUnderTest[ClusterSettings],
 ):
     await cluster_settings.adapter.set(FIRST)
     for version in (0, 1, 3):
         with pytest.raises(Rejected, match="current version is 1"):
             await cluster_settings.adapter.set(replace(FIRST, version=version))
     assert await cluster_settings.adapter.get() == FIRST
-    second = [SettingsDocument(2, {"log.undecided_max": 1_000 + number}) for number in range(8)]
+    second = [
+        SettingsDocument(version=2, values={"log.undecided_max": 1_000 + number}) for number in range(8)
+    ]
     results = await asyncio.gather(
         *(cluster_settings.adapter.set(document) for document in second), return_exceptions=True
     )
@@ -53,7 +59,9 @@ async def test_only_one_update_to_the_next_settings_version_succeeds(
     assert await cluster_settings.adapter.get() == second[results.index(None)]
 
 
-async def test_watch_yields_each_settings_version_until_closed(cluster_settings: Subject[ClusterSettings]):
+async def test_watch_yields_each_settings_version_until_closed(
+    cluster_settings: AdapterUnderTest[ClusterSettings],
+):
     other = await cluster_settings.another()
     watch = other.watch()
     assert await anext(watch) == SettingsDocument()
@@ -70,7 +78,7 @@ async def test_watch_yields_each_settings_version_until_closed(cluster_settings:
 
 
 async def test_settings_history_keeps_only_the_newest_versions(
-    cluster_settings: Subject[ClusterSettings], monkeypatch: pytest.MonkeyPatch
+    cluster_settings: AdapterUnderTest[ClusterSettings], monkeypatch: pytest.MonkeyPatch
 ):
     monkeypatch.setattr(limits, "SETTINGS_HISTORY_MAX", 3)
     for version in range(1, 6):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from tests.support.conformance.adapters import Subject, WholeLedger
+from tests.support.conformance.adapters import AdapterUnderTest, WholeLedger
 from tests.support.conformance.batches import rows
 from tests.support.conformance.ticketing_examples import (
     conference,
@@ -14,7 +14,7 @@ from tests.support.conformance.ticketing_examples import (
     ticketing_gateway,
     with_guest,
 )
-from tests.support.domain.partition import sealed
+from tests.support.domain.partition import dummy_payload
 from tests.support.manual_clock import ManualClock
 from tests.support.processing.keys import swept_keys
 from veltrix.domain.commands import (
@@ -43,7 +43,7 @@ async def load_event(ledger: WholeLedger, event: str) -> EventState:
     return state
 
 
-async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: Subject[WholeLedger]):
+async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: AdapterUnderTest[WholeLedger]):
     owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
     await register_with_addons(owner, event, "workshop", "dinner")
@@ -62,9 +62,13 @@ async def test_load_restores_the_waitlists_of_tickets_and_addons(ledger: Subject
     assert after.registrations.keys() == {first.id, party.id}
 
 
-async def test_load_restores_an_addon_waitlist_longer_than_a_page(ledger: Subject[WholeLedger]):
+async def test_load_restores_an_addon_waitlist_longer_than_a_page(ledger: AdapterUnderTest[WholeLedger]):
     owner = await ticketing_gateway(ledger.adapter)
-    pools = (PoolSpec("main", 2_000), PoolSpec("workshop", 1), PoolSpec("dinner", 1))
+    pools = (
+        PoolSpec("main", capacity=2_000),
+        PoolSpec("workshop", capacity=1),
+        PoolSpec("dinner", capacity=1),
+    )
     event = await owner.create(conference(pools=pools, waitlist=Waitlist(5_000)))
     for _ in range(3):
         await owner.decide(*(register_command(owner, event, None, "workshop", "dinner") for _ in range(400)))
@@ -72,7 +76,7 @@ async def test_load_restores_an_addon_waitlist_longer_than_a_page(ledger: Subjec
     assert (len(after.registrations), after.waiting.addons) == (1_199, 2 * 1_199)
 
 
-async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: Subject[WholeLedger]):
+async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: AdapterUnderTest[WholeLedger]):
     owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference(waitlist=Waitlist(1)))
 
@@ -85,8 +89,8 @@ async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: Subject[
     assert third.status is RegistrationStatus.WAITLISTED
     assert await statuses() == [*["confirmed"] * 5, "addon_waiting", "waitlisted", "full"]
     await owner.decide(
-        owner.envelope(Cancel(first.id, 3), event),
-        owner.envelope(Transfer(first.id, "berta", sealed("cmd_b"), 2), event),
+        owner.envelope(Cancel(first.id, seat=3), event),
+        owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b"), seat=2), event),
     )
     assert await statuses() == [
         *("confirmed", "passed_on", "cancelled", "confirmed"),
@@ -98,16 +102,16 @@ async def test_ticket_row_status_shows_why_it_takes_no_capacity(ledger: Subject[
     assert [pool.taken for pool in pools] == [3, 0, 1]
 
 
-async def test_addons_do_not_count_towards_a_persons_limit(ledger: Subject[WholeLedger]):
+async def test_addons_do_not_count_towards_a_persons_limit(ledger: AdapterUnderTest[WholeLedger]):
     owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
     await register_with_addons(owner, event, "workshop", "dinner", person="anna", tickets=2)
     people = (await ledger.adapter.load(0, Needs(people={(event, "anna")}))).people
-    assert people == {(event, "anna"): Person(1, 2)}
+    assert people == {(event, "anna"): Person(registrations=1, seats=2)}
 
 
 async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
-    ledger: Subject[WholeLedger], clock: ManualClock
+    ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
 ):
     owner = await ticketing_gateway(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=7))
@@ -121,14 +125,14 @@ async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
     late, paid = (await owner.decide(*chosen)).registrations
     assert late.status is RegistrationStatus.CONFIRMED
     await owner.decide(
-        owner.envelope(RecordPayment(paid.id, paid.person, 500), event),
-        owner.envelope(ChangeAnswers(late.id, late.person, sealed("cmd_a"), 1), event),
+        owner.envelope(RecordPayment(paid.id, paid.person, amount_minor=500), event),
+        owner.envelope(ChangeAnswers(late.id, late.person, dummy_payload("cmd_a"), form_version=1), event),
     )
     deadline_ms = owner.now_ms + 7 * DAY_MS
     clock.ms = deadline_ms + 29_999
     assert await ledger.adapter.due(0, clock.ms, 10) == []
     clock.ms += 1
-    due = Due("org_1", event, late.id, 1, deadline_ms)
+    due = Due("org_1", event, late.id, hold_number=1, due_ms=deadline_ms)
     assert await ledger.adapter.due(0, clock.ms, 10) == [due]
     assert await ledger.adapter.due(0, deadline_ms, 10) == []
     owner.now_ms = clock.ms
@@ -142,7 +146,9 @@ async def test_unpaid_addon_is_due_after_its_full_duration_since_commit(
     ]
 
 
-async def test_held_addon_is_due_when_its_event_ends_early(ledger: Subject[WholeLedger], clock: ManualClock):
+async def test_held_addon_is_due_when_its_event_ends_early(
+    ledger: AdapterUnderTest[WholeLedger], clock: ManualClock
+):
     owner = await ticketing_gateway(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=60))
     event = await owner.create(conference(payment=payment))
@@ -152,21 +158,23 @@ async def test_held_addon_is_due_when_its_event_ends_early(ledger: Subject[Whole
         owner.envelope(ChooseAddOn(registration.id, registration.seats[0].number, "dinner"), event)
     )
     moved = conference(payment=payment, starts_local="2027-01-16T10:00", ends_local="2027-01-16T18:00")
-    await owner.decide(owner.envelope(ChangeEvent(moved, 2), event))
+    await owner.decide(owner.envelope(ChangeEvent(moved, if_version=2), event))
     clock.ms, ends_ms = moved.ends_ms() + 1, moved.ends_ms()
-    event_end = Due("org_1", event, "", 0, ends_ms)
+    event_end = Due("org_1", event, "", hold_number=0, due_ms=ends_ms)
     assert await ledger.adapter.due(0, ends_ms + 1, 10) == [event_end]
     due = await ledger.adapter.due(0, ends_ms + 1, 10, outlasting=True)
-    assert due == [Due("org_1", event, registration.id, 1, ends_ms - 1), event_end]
+    assert due == [Due("org_1", event, registration.id, hold_number=1, due_ms=ends_ms - 1), event_end]
 
 
 async def test_transferred_ticket_becomes_a_registration_of_its_new_holder(
-    ledger: Subject[WholeLedger],
+    ledger: AdapterUnderTest[WholeLedger],
 ):
     owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
     first = await register_with_addons(owner, event, "workshop", person="anna", tickets=2)
-    changes = await owner.decide(owner.envelope(Transfer(first.id, "berta", sealed("cmd_b"), 1), event))
+    changes = await owner.decide(
+        owner.envelope(Transfer(first.id, "berta", dummy_payload("cmd_b"), seat=1), event)
+    )
     (received,) = await ledger.adapter.registrations(Filter(event, person="berta"), -1, 10)
     assert [ticket.category for ticket in received.seats] == ["std", "workshop"]
     assert received.id != first.id
@@ -176,13 +184,16 @@ async def test_transferred_ticket_becomes_a_registration_of_its_new_holder(
     ] == [first.id]
     needs = Needs(people={(event, "anna"), (event, "berta")})
     people = (await ledger.adapter.load(0, needs)).people
-    assert people == {(event, "anna"): Person(1, 1), (event, "berta"): Person(1, 1)}
+    assert people == {
+        (event, "anna"): Person(registrations=1, seats=1),
+        (event, "berta"): Person(registrations=1, seats=1),
+    }
     ((decision, fact),) = await ledger.adapter.history(event, "berta", -1, 10)
     assert (decision.subject, decision) == (received.id, changes.decisions[0])
     assert fact == changes.facts[0]
 
 
-async def test_event_view_counts_waiting_addons_of_admitted_tickets(ledger: Subject[WholeLedger]):
+async def test_event_view_counts_waiting_addons_of_admitted_tickets(ledger: AdapterUnderTest[WholeLedger]):
     owner = await ticketing_gateway(ledger.adapter)
     event = await owner.create(conference())
 
@@ -200,11 +211,11 @@ async def test_event_view_counts_waiting_addons_of_admitted_tickets(ledger: Subj
 
 
 async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_addons(
-    ledger: Subject[WholeLedger],
+    ledger: AdapterUnderTest[WholeLedger],
 ):
     owner = await ticketing_gateway(ledger.adapter)
     payment = PaymentTerms(transfer=BankTransfer("Conference", "DE02120300000000202051", days=7))
-    pools = (PoolSpec("main", 5), PoolSpec("workshop", 1), PoolSpec("dinner", 5))
+    pools = (PoolSpec("main", capacity=5), PoolSpec("workshop", capacity=1), PoolSpec("dinner", capacity=5))
     event = await owner.create(conference(payment=payment, pools=pools))
     names = ("free", "due", "paid", "refund", "waits", "later")
     chosen = ((), ("workshop",), ("dinner",), ("dinner",), ("workshop", "dinner"), ("dinner",))
@@ -213,8 +224,8 @@ async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_add
         for name, addons in zip(names, chosen, strict=True)
     }
     for name in ("paid", "refund"):
-        await owner.decide(owner.envelope(RecordPayment(ids[name], name, 500), event))
-    await owner.decide(owner.envelope(Cancel(ids["refund"], 7), event))
+        await owner.decide(owner.envelope(RecordPayment(ids[name], name, amount_minor=500), event))
+    await owner.decide(owner.envelope(Cancel(ids["refund"], seat=7), event))
 
     async def search(limit: int = 10, after: str = "", **filters: Any) -> list[str]:
         first = -1
@@ -244,7 +255,7 @@ async def test_registrations_are_filtered_by_ticket_type_payment_and_waiting_add
     assert await search(category="workshop", person="paid") == []
 
 
-async def test_guests_are_found_by_their_own_address(ledger: Subject[WholeLedger]):
+async def test_guests_are_found_by_their_own_address(ledger: AdapterUnderTest[WholeLedger]):
     owner = await ticketing_gateway(ledger.adapter)
     event, other = await owner.create(conference()), await owner.create(conference(slug="other"))
     changes = await owner.decide(
@@ -264,7 +275,7 @@ async def test_guests_are_found_by_their_own_address(ledger: Subject[WholeLedger
     assert await ledger.adapter.registrations(Filter(event, person="gina"), -1, 10) == []
     statuses = frozenset({RegistrationStatus.WAITLISTED})
     assert await ledger.adapter.registrations(Filter(event, statuses, guest="gina"), -1, 10) == []
-    changed = owner.envelope(ChangeAnswers(first.id, "anna", sealed("cmd_a"), 1), event)
+    changed = owner.envelope(ChangeAnswers(first.id, "anna", dummy_payload("cmd_a"), form_version=1), event)
     waiting = with_guest(owner, event, "emil", "gina")
     (second,) = [
         registration
@@ -274,13 +285,13 @@ async def test_guests_are_found_by_their_own_address(ledger: Subject[WholeLedger
     assert second.status is RegistrationStatus.WAITLISTED
     assert await search("gina") == [first.id, second.id]
     await owner.decide(
-        owner.envelope(Transfer(second.id, "hugo", sealed("cmd_h"), second.seats[1].number), event)
+        owner.envelope(Transfer(second.id, "hugo", dummy_payload("cmd_h"), second.seats[1].number), event)
     )
     assert (await search("gina"), await search("hugo")) == ([first.id], [second.id])
 
 
 async def test_guest_keys_of_a_refused_registration_are_unused_and_belong_to_the_contact(
-    ledger: Subject[WholeLedger],
+    ledger: AdapterUnderTest[WholeLedger],
 ):
     """The page limit counts log records, so a page never splits one record's keys."""
     owner = await ticketing_gateway(ledger.adapter)

@@ -10,19 +10,19 @@ import random
 
 import pytest
 
-from tests.support.conformance.adapters import Subject
+from tests.support.conformance.adapters import AdapterUnderTest
 from veltrix.domain.identifiers import KEY, is_id
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.vault import Vault
 
 
-def keys_on_disk(subject: Subject[Vault], keys: list[bytes]) -> list[bytes]:
+def keys_on_disk(subject: AdapterUnderTest[Vault], keys: list[bytes]) -> list[bytes]:
     """Return the keys whose bytes occur in any file in the vault's directory."""
     content = b"".join(path.read_bytes() for path in sorted(subject.directory.rglob("*")) if path.is_file())
     return [key for key in keys if key in content]
 
 
-async def test_reserved_keys_are_random_and_distinct(vault: Subject[Vault]):
+async def test_reserved_keys_are_random_and_distinct(vault: AdapterUnderTest[Vault]):
     reserved = [
         *await vault.adapter.reserve(100),
         *await vault.adapter.reserve(1),
@@ -33,7 +33,7 @@ async def test_reserved_keys_are_random_and_distinct(vault: Subject[Vault]):
     assert await vault.adapter.reserve(0) == []
 
 
-async def test_vault_returns_existing_keys_and_ignores_unknown_ids(vault: Subject[Vault]):
+async def test_vault_returns_existing_keys_and_ignores_unknown_ids(vault: AdapterUnderTest[Vault]):
     reserved = dict(await vault.adapter.reserve(10))
     wanted = list(reserved)[3:6]
     unknown_ids = [KEY + "f" * 32, KEY + "0" * 32, KEY, "", "reg_" + "0" * 32, KEY + "x" * 32, KEY + "1" * 31]
@@ -47,7 +47,7 @@ async def test_vault_returns_existing_keys_and_ignores_unknown_ids(vault: Subjec
     assert await vault.adapter.keys(list(reserved)) == reserved
 
 
-async def test_destroyed_key_is_not_found_and_its_id_is_not_reused(vault: Subject[Vault]):
+async def test_destroyed_key_is_not_found_and_its_id_is_not_reused(vault: AdapterUnderTest[Vault]):
     reserved = dict(await vault.adapter.reserve(10))
     destroyed = list(reserved)[::2]
     await vault.adapter.destroy([*destroyed, KEY + "e" * 32])
@@ -58,7 +58,7 @@ async def test_destroyed_key_is_not_found_and_its_id_is_not_reused(vault: Subjec
     assert not reserved.keys() & dict(await vault.adapter.reserve(20)).keys()
 
 
-async def test_concurrent_reservations_get_distinct_keys(vault: Subject[Vault]):
+async def test_concurrent_reservations_get_distinct_keys(vault: AdapterUnderTest[Vault]):
     blocks = await asyncio.gather(*(vault.adapter.reserve(700) for _ in range(4)))
     ids = [key_id for block in blocks for key_id, _ in block]
     assert len(set(ids)) == 2_800
@@ -68,7 +68,7 @@ async def test_concurrent_reservations_get_distinct_keys(vault: Subject[Vault]):
     assert set(await vault.adapter.keys(ids)) == set(ids[20:])
 
 
-async def test_closed_vault_raises_unavailable(vault: Subject[Vault]):
+async def test_closed_vault_raises_unavailable(vault: AdapterUnderTest[Vault]):
     await vault.adapter.close()
     await vault.adapter.close()
     for call in (vault.adapter.reserve(1), vault.adapter.keys(["key_"]), vault.adapter.destroy(["key_"])):
@@ -76,7 +76,7 @@ async def test_closed_vault_raises_unavailable(vault: Subject[Vault]):
             await call
 
 
-async def test_vault_keys_and_destructions_survive_reopening(lasting_vault: Subject[Vault]):
+async def test_vault_keys_and_destructions_survive_reopening(lasting_vault: AdapterUnderTest[Vault]):
     reserved = dict(await lasting_vault.adapter.reserve(5))
     await lasting_vault.adapter.destroy([next(iter(reserved))])
     vault = await lasting_vault.reopen()
@@ -84,7 +84,7 @@ async def test_vault_keys_and_destructions_survive_reopening(lasting_vault: Subj
     assert not reserved.keys() & dict(await vault.reserve(10)).keys()
 
 
-async def test_nothing_of_a_destroyed_key_is_left_in_any_file(lasting_vault: Subject[Vault]):
+async def test_nothing_of_a_destroyed_key_is_left_in_any_file(lasting_vault: AdapterUnderTest[Vault]):
     if lasting_vault.entry.engine:
         pytest.skip("the files belong to a server, and are covered by the adapter's own tests")
     reserved = dict(await lasting_vault.adapter.reserve(3_000))

@@ -26,8 +26,8 @@ MUTANTS = (
         "an applicant is charged",
         Patch(
             "veltrix.domain.money.allocation",
-            "return registration.status in SEATED and seat.has_place and",
-            'return registration.status in {*SEATED, "applied"} and seat.has_place and',
+            "return registration.status in SEATED and ticket.has_place and",
+            'return registration.status in {*SEATED, "applied"} and ticket.has_place and',
         ),
     ),
     _mutant(
@@ -48,7 +48,7 @@ MUTANTS = (
         Patch(
             "veltrix.domain.rules.granting",
             "    if can_seat(event, event.need_of(",
-            "    if seating.has_room(event.free_seats(), event.need_of(",
+            "    if waitlist_promotion.has_room(event.free_seats(), event.need_of(",
         ),
         faults=CALM,
     ),
@@ -123,8 +123,8 @@ MUTANTS = (
         "never reduced",
         Patch(
             "veltrix.organizers.bulk.day_operations",
-            "Filter(context.event_state, ACTIVE)",
-            'Filter(context.event_state, ACTIVE - {"waitlisted"})',
+            "Filter(context.event, ACTIVE)",
+            'Filter(context.event, ACTIVE - {"waitlisted"})',
         ),
     ),
     _mutant(
@@ -193,8 +193,8 @@ MUTANTS = (
         "unpaid seats without a limit",
         "nobody exceeds the limit on unpaid seats",
         "unpaid tickets",
-        Patch(_ADMISSION, "if spec.unpaid_limit is None or more <= 0:", "if True:"),
-        Patch(_ADMISSION, "or unpaid + more <= spec.seats_per_registration", "or True"),
+        Patch(_ADMISSION, "if spec.unpaid_limit is None or added_tickets <= 0:", "if True:"),
+        Patch(_ADMISSION, "or unpaid + added_tickets <= spec.seats_per_registration", "or True"),
         faults=CALM,
     ),
 )

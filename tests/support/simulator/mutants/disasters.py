@@ -66,8 +66,8 @@ MUTANTS = (
         "neither for a ticket nor returned",
         Patch(
             "veltrix.payments.online.lifecycle",
-            "            status = await provider.close(account.opened, value.provider_id)\n",
-            "            return await self._closed(record)\n",
+            "            status = await provider.close(account.credentials, value.provider_id)\n",
+            "            return await self._close(record)\n",
         ),
     ),
     _mutant(
@@ -99,8 +99,8 @@ MUTANTS = (
         "the provider has -",
         Patch(
             "veltrix.payments.online.refund_takeover",
-            "        for theirs in listed:\n",
-            "        for theirs in ():\n",
+            "        for remote in listed:\n",
+            "        for remote in ():\n",
         ),
     ),
     _mutant(

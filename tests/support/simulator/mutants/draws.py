@@ -24,14 +24,14 @@ MUTANTS = (
         Patch(
             _ENTRIES,
             "        if not is_undecided:\n",
-            "        if not is_undecided and (entry.place != 2 or identity in self.mailboxes):\n",
+            "        if not is_undecided and (entry.place != 2 or registration_id in self.mailboxes):\n",
         ),
         Patch(
             _ENTRIES,
-            "        elif identity not in self.undecided:\n",
+            "        elif registration_id not in self.undecided:\n",
             "        elif not is_undecided:\n"
-            "            self.mailboxes.add(identity)\n"
-            "        elif identity not in self.undecided:\n",
+            "            self.mailboxes.add(registration_id)\n"
+            "        elif registration_id not in self.undecided:\n",
         ),
     ),
     _mutant(

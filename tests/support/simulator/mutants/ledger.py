@@ -66,7 +66,10 @@ MUTANTS = (
         (
             Patch(
                 _LEDGER,
-                _TERM_CHECK + _RAISE_FENCED,
+                "        if stored.head.term > term or (stored.head.term == term and stored.head.owner != o"
+                "wner):\n"
+                "            raise Fenced(\n"
+                '                f"partition {partition} is owned by',
                 "        if False:\n" + _RAISE_FENCED,
             ),
         ),
@@ -158,8 +161,13 @@ MUTANTS = (
         (
             Patch(
                 _LEDGER,
-                _TERM_CHECK + _RAISE_FENCED,
-                "        if found.head.term >= term:\n" + _RAISE_FENCED,
+                "        if stored.head.term > term or (stored.head.term == term and stored.head.owner != o"
+                "wner):\n"
+                "            raise Fenced(\n"
+                '                f"partition {partition} is owned by',
+                "        if stored.head.term >= term:\n"
+                "            raise Fenced(\n"
+                '                f"partition {partition} is owned by',
             ),
         ),
         complaint="fenced by its own term",
@@ -184,7 +192,7 @@ MUTANTS = (
             Patch(
                 _CLIENT,
                 "        return await self._read(lambda ledger: ledger.load(partition, needs))\n",
-                "        self._seen = 0\n"
+                "        self._seen_version = 0\n"
                 "        return await self._read(lambda ledger: ledger.load(partition, needs))\n",
             ),
         ),

@@ -36,7 +36,14 @@ MUTANTS = (
         (
             Patch(_DISPATCHER, "        claimed_s = self.clock.monotonic_s()\n", ""),
             Patch(
-                _DISPATCHER, _CLAIM + _LATE, _CLAIM + _LATE + "        claimed_s = self.clock.monotonic_s()\n"
+                _DISPATCHER,
+                "        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), allowed)\n"
+                '        if buggify("dispatcher.late_answer"):\n'
+                "            await asyncio.sleep(LATE_S)\n",
+                "        claimed = await self.notices.claim(now_ms, limit, round(lease_s * 1000), allowed)\n"
+                '        if buggify("dispatcher.late_answer"):\n'
+                "            await asyncio.sleep(LATE_S)\n"
+                "        claimed_s = self.clock.monotonic_s()\n",
             ),
         ),
         rare=True,
@@ -50,7 +57,7 @@ MUTANTS = (
             Patch(
                 _CLOCK,
                 "            self._offset_ms = offset_ms\n",
-                "            self._offset_ms = self.own.now_ms() - self._monotonic_ms()\n",
+                "            self._offset_ms = self.local_clock.now_ms() - self._monotonic_ms()\n",
             ),
         ),
         seeds=200,
@@ -62,16 +69,16 @@ MUTANTS = (
         "gap in facts ignored",
         "one notice of every fact",
         (
-            Patch(_PLANNER, "            if seq > at + len(run) + 1:\n", "            if False:\n"),
+            Patch(_PLANNER, "            if seq > after_seq + len(batch) + 1:\n", "            if False:\n"),
             Patch(
                 _PLANNER,
-                "            if seq == at + len(run) + 1:\n                run.append(fact)\n",
-                "            if seq > at + len(run):\n                run.append(fact)\n",
+                "            if seq == after_seq + len(batch) + 1:\n                batch.append(fact)\n",
+                "            if seq > after_seq + len(batch):\n                batch.append(fact)\n",
             ),
             Patch(
                 _PLANNER,
-                "        at = part[0].seq - 1\n",
-                "        at = self.positions.get(partition, part[0].seq - 1)\n",
+                "        after_seq = part[0].seq - 1\n",
+                "        after_seq = self.positions.get(partition, part[0].seq - 1)\n",
             ),
         ),
         complaint=": 0 notices for",
@@ -80,7 +87,13 @@ MUTANTS = (
     Mutant(
         "inbox without compare-and-swap",
         "the inbox only moves on",
-        (Patch(_NOTICES, _CAS, _CAS.replace("at != after_seq", "False")),),
+        (
+            Patch(
+                _NOTICES,
+                '        if position != after_seq:\n            raise Fenced(f"the inbox of partition',
+                _CAS.replace("at != after_seq", "False"),
+            ),
+        ),
         rare=True,
         complaint="the inbox went back",
     ),
@@ -88,7 +101,11 @@ MUTANTS = (
         "notices recorded twice",
         "one notice a fact, recipient and channel",
         (
-            Patch(_NOTICES, _CAS, _CAS.replace("at != after_seq", "False")),
+            Patch(
+                _NOTICES,
+                '        if position != after_seq:\n            raise Fenced(f"the inbox of partition',
+                _CAS.replace("at != after_seq", "False"),
+            ),
             Patch(
                 _ROWS,
                 "        if notice.id in self._entries or key in self._keys:\n            return\n",

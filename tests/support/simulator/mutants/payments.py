@@ -47,8 +47,8 @@ MUTANTS = (
         (
             Patch(
                 "veltrix.payments.online.refunds",
-                "if counts[identity] < limits.REFUNDS_MAX]",
-                "if _reason_for(holdings[identity].registration) is not RefundReason.GIVEN_BACK]",
+                "if counts[registration_id] < limits.REFUNDS_MAX]",
+                "if _reason_for(holdings[registration_id].registration) is not RefundReason.GIVEN_BACK]",
             ),
         ),
         features=("online",),
@@ -61,8 +61,8 @@ MUTANTS = (
         (
             Patch(
                 "veltrix.domain.money.fees",
-                "fee_minor = seat.price_minor - seat_refund_minor(seat, percent)",
-                "fee_minor = seat.price_minor",
+                "fee_minor = ticket.price_minor - ticket_refund_minor(ticket, percent)",
+                "fee_minor = ticket.price_minor",
             ),
         ),
         features=("online",),
@@ -86,7 +86,9 @@ MUTANTS = (
         "a paid order gets the invoice that was requested",
         (
             Patch(
-                "veltrix.invoices.reconciler", "elif wish is not UNSET and bill.is_wish_due():", "elif False:"
+                "veltrix.invoices.reconciler",
+                "elif wish is not UNSET and bill.is_requested_invoice_due():",
+                "elif False:",
             ),
         ),
         features=("invoices", "bookings"),

@@ -104,9 +104,11 @@ MUTANTS = (
             Patch(
                 _PROCESSOR,
                 _COMMITS,
-                "        try:\n    " + _COMMITS + "        except OutcomeUnknown:\n"
-                "            standing = await self.ledger.head(self.partition)\n"
-                "            if standing is None or standing.next_offset != outcome.changes.new_offset:\n"
+                "        try:\n"
+                "            await self.ledger.commit(outcome.changes)\n"
+                "        except OutcomeUnknown:\n"
+                "            head = await self.ledger.head(self.partition)\n"
+                "            if head is None or head.next_offset != outcome.changes.new_offset:\n"
                 "                raise\n",
             ),
         ),
@@ -117,7 +119,7 @@ MUTANTS = (
     Mutant(
         "facts without an acknowledged commit are published",
         "nothing of an uncommitted batch leaves the process",
-        (Patch(_RELAY, "min(page, known))", "page)"),),
+        (Patch(_RELAY, "min(page, unpublished_count))", "page)"),),
         rare=True,
         complaint="was published, and a failover lost it",
         faults=("ledger_loses_tail",),
@@ -158,8 +160,8 @@ MUTANTS = (
         (
             Patch(
                 _BATCH,
-                "            collect_needs(entry.said, needs)\n    may_change",
-                "            collect_needs(entry.said, needs)\n    needs.commands.clear()\n    may_change",
+                "            collect_needs(entry.decoded, needs)\n    may_change",
+                "            collect_needs(entry.decoded, needs)\n    needs.commands.clear()\n    may_change",
             ),
         ),
         complaint="was decided at .* already|has a first decision already",
@@ -184,7 +186,7 @@ MUTANTS = (
             Patch(
                 _PROCESSOR,
                 "        for continuation in outcome.continuations:\n"
-                "            await self._continue(continuation)\n",
+                "            await self._append_continuation(continuation)\n",
                 "",
             ),
         ),

@@ -217,8 +217,8 @@ MUTANTS = (
         (
             Patch(
                 _CANCELLING,
-                "    return registration.returned_with(seat)\n",
-                "    return [seat]\n",
+                "    return registration.returned_with(ticket)\n",
+                "    return [ticket]\n",
             ),
         ),
         features=("conference",),
@@ -230,8 +230,8 @@ MUTANTS = (
         (
             Patch(
                 _TRANSFERS,
-                "replace(seat, active=False, passed_on=True) if seat.number in new_numbers else seat\n",
-                "replace(seat, passed_on=True) if seat.number in new_numbers else seat\n",
+                "replace(ticket, active=False, passed_on=True) if ticket.number in new_numbers else ticket\n",
+                "replace(ticket, passed_on=True) if ticket.number in new_numbers else ticket\n",
             ),
         ),
         features=("conference",),
@@ -242,8 +242,10 @@ MUTANTS = (
         "a code is used by more people than it is for",
         "a code counts for as many tickets as it says",
         (
-            Patch(_ADMISSION, "    if uses_left < max(1, len(needing)):\n", "    if uses_left < 0:\n"),
-            Patch("veltrix.domain.rules.registering", "AppliedCode(code, left)", "AppliedCode(code, None)"),
+            Patch(_ADMISSION, "    if uses_left < max(1, len(locked_tickets)):\n", "    if uses_left < 0:\n"),
+            Patch(
+                "veltrix.domain.rules.registering", "AppliedCode(code, uses_left)", "AppliedCode(code, None)"
+            ),
         ),
         features=("conference",),
         complaint="code .* was used",
@@ -282,7 +284,7 @@ MUTANTS = (
         (
             Patch(
                 _DECIDER,
-                "        if not rules.promotes_in_rounds or len(promoted) == most:\n"
+                "        if not rules.promotes_in_rounds or len(promoted) == limit:\n"
                 "            event.settled = False\n",
                 "        if True:\n            event.settled = True\n",
             ),

@@ -92,11 +92,11 @@ def save_scenario(mutant: Mutant, first: int, count: int) -> Search:
     """Shrink the first run that finds the bug, and save it."""
     from veltrix.lab.simulator.explore import run_plan
     from veltrix.lab.simulator.scenarios import Scenario, to_text
-    from veltrix.lab.simulator.shrink import shrunk
+    from veltrix.lab.simulator.shrink import shrink_run
 
     for seed, run in _runs(mutant, first, count):
         if matching := mutant.own_complaints(run.complaints):
-            plan, complaint = shrunk(replace(run, complaints=matching), run_plan, most=SHRINK_RUNS)
+            plan, complaint = shrink_run(replace(run, complaints=matching), run_plan, max_runs=SHRINK_RUNS)
             scenario = Scenario(plan, f"{mutant.name} (breaks: {mutant.breaks})", complaint, mutant.name)
             scenario_of(mutant.name).write_text(to_text(scenario), encoding="utf-8")
             return Search(mutant.name, complaint, seed)

@@ -7,7 +7,9 @@ from tests.support.simulator.mutants.planting import Mutant, Patch
 
 _OCCUPANCY = "veltrix.domain.seats.occupancy"
 _NO_CONSTRAINT = Patch(
-    "veltrix.adapters.memory.tables", 'raise Rejected(f"spot {spot!r} of {event} has two tickets")', "pass"
+    "veltrix.adapters.memory.tables",
+    'raise Rejected(f"spot {seat_key!r} of {event} has two tickets")',
+    "pass",
 )
 
 
@@ -34,7 +36,7 @@ MUTANTS = (
         "a sold spot is blocked",
         "seated tickets occupy spots of their pool",
         "has no spot of its pool",
-        Patch("veltrix.domain.seats.validation", "if key in spots and", "if False and"),
+        Patch("veltrix.domain.seats.validation", "if key in seats and", "if False and"),
     ),
     _mutant(
         "every change reseats the party",

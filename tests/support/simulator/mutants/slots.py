@@ -33,7 +33,7 @@ MUTANTS = (
         "a second slot replaces the first",
         "adding a slot keeps the others",
         "a slot was lost",
-        Patch("veltrix.domain.rules.addons", "(seat.active or seat.fee_minor)", "seat.fee_minor"),
+        Patch("veltrix.domain.rules.addons", "(item.active or item.fee_minor)", "item.fee_minor"),
     ),
     _mutant(
         "half a family swaps",

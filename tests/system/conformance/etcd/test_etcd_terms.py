@@ -129,7 +129,7 @@ async def test_raised_epoch_applies_to_new_terms_and_cannot_be_lowered(
     assert not before.lost.is_set(), "raising the epoch must not revoke existing grants"
     await coordinator.verify(after.term)
     with pytest.raises(TermsBehind, match="veltrix cluster epoch raise --to 7"):
-        await coordinator.verify(Term(6, 1))
+        await coordinator.verify(Term(epoch=6, revision=1))
 
 
 async def test_emptied_etcd_is_detected_and_repaired_by_raising_the_epoch(engine_tools: Tools):

@@ -150,7 +150,7 @@ async def test_log_refuses_reads_and_appends_when_the_cluster_id_changes(
         return "another", ()
 
     monkeypatch.setattr(log._admin, "cluster", other_cluster)
-    log._suspected.set()
+    log._check_requested.set()
     async with asyncio.timeout(30):
         await log._watching
     with pytest.raises(Mismatch, match="now belong to cluster another"):
@@ -179,7 +179,7 @@ def count_consumer_threads() -> int:
 async def test_sequential_reads_use_prefetched_records_and_one_thread(log: KafkaLog):
     await asyncio.gather(*(log.append(index % 2, record) for index, record in enumerate(records(400))))
     before = count_consumer_threads()
-    reader = log._reading(0)
+    reader = log._reader_for(0)
     assigned: list[int] = []
     assign = reader._assign
 
@@ -202,7 +202,7 @@ async def test_prefetching_pauses_for_a_slow_reader_without_losing_records(
 ):
     monkeypatch.setattr(read_window, "AHEAD_MAX_RECORDS", 50)
     paused: list[bool] = []
-    reader = log._reading(0)
+    reader = log._reader_for(0)
     pause = reader._pause
 
     def recording_pause(window: Window, *, paused: bool) -> None:
@@ -241,7 +241,7 @@ async def test_producer_is_replaced_after_a_fatal_error(log: KafkaLog):
     appends = [asyncio.create_task(log.append(0, record)) for record in records(20)]
     for _ in range(3):
         await asyncio.sleep(0)  # let them go out
-    assert appender._lanes[0].under_way
+    assert appender._lanes[0].in_flight
     inject_fatal_error(first.produce.__self__)  # type: ignore[attr-defined]  # a method of the client
     results = await asyncio.gather(*appends, return_exceptions=True)
     assert all(
@@ -266,13 +266,13 @@ async def test_producer_is_replaced_after_a_delivery_timeout_unless_it_is_new(
         original_clients = [owner._client for owner in owners]
         for client in original_clients:
             assert client is not None
-            client.failed(timeout_error)
+            client.report_failure(timeout_error)
         await asyncio.sleep(0)
         assert [owner._client for owner in owners] == original_clients, "new producers must be kept"
         monkeypatch.setattr(threads, "_OLD_S", 0.0)
         for client in original_clients:
             assert client is not None
-            client.failed(timeout_error)
+            client.report_failure(timeout_error)
         await asyncio.sleep(0)
         assert not {*original_clients} & {owner._client for owner in owners}
         await log.append(0, Record(b"after"))

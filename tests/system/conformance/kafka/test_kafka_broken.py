@@ -151,7 +151,13 @@ def module_broker(engine_tools: Tools) -> Iterator[Broker]:
     """The broker that this module's tests share. A test may leave it dead."""
     with directory_for("kafka") as directory:
         ports = {name: free_port() for name in ("CLIENT", "TLS", "SASL", "CONTROLLER")}
-        node = KafkaNode(1, "127.0.0.1", ports["CLIENT"], ports["CONTROLLER"], directory)
+        node = KafkaNode(
+            id=1,
+            host="127.0.0.1",
+            port=ports["CLIENT"],
+            controller_port=ports["CONTROLLER"],
+            directory=directory,
+        )
         path = directory / "server.properties"
         properties = _secured(kafka_properties(node, [node]), directory, ports)
         path.write_text("\n".join(f"{name}={value}" for name, value in properties.items()) + "\n")

@@ -36,9 +36,11 @@ async def _fill(directory: Path) -> None:
     notification_settings = SqlNotificationSettings(await OutreachFile.open(directory / "outreach.db"))
     await notification_settings.put_endpoint(ENDPOINT)
     await notification_settings.add_secret(secret("a", 100))
-    await notification_settings.suppress([Suppression("org", "a1", "*", Reason.MANUAL, 1)])
+    await notification_settings.suppress([Suppression("org", "a1", "*", Reason.MANUAL, created_ms=1)])
     await notification_settings.save_template(template(1))
-    action = AdminAction(AdminActionKind.REPLAY, "org", 500, Wanted(), payload=b"\x00", request="cmd_1")
+    action = AdminAction(
+        AdminActionKind.REPLAY, "org", created_ms=500, wanted=Wanted(), payload=b"\x00", request="cmd_1"
+    )
     await notification_settings.add_action(action)
     await notification_settings.close()
     notices = await SqliteNotices.open(directory / "notices.db")
@@ -48,8 +50,10 @@ async def _fill(directory: Path) -> None:
         [result(claim, NoticeStatus.REFUSED, 1_100, None, Sent.REFUSED) for claim in claimed]
     )
     await notices.change_mail_usage("email", [(1_000, 1)], 0)
-    await notices.change_target(Target("ep_1", TargetState.DISABLED, 1, "410"))
-    await notices.carry_out(AdminAction(AdminActionKind.PING, "org", 500, seq=1), Progress(), 2_000)
+    await notices.change_target(Target("ep_1", TargetState.DISABLED, since_ms=1, why="410"))
+    await notices.carry_out(
+        AdminAction(AdminActionKind.PING, "org", created_ms=500, seq=1), Progress(), 2_000
+    )
     await notices.close()
 
 
@@ -81,11 +85,15 @@ async def test_notification_rows_are_imported_and_sequences_continue(
     assert [row.notice for row in await notices.search(Wanted(), None, 1)] == [hook(3, ordered=True)]
     assert await notification_settings.endpoints() == [ENDPOINT]
     assert (
-        await notification_settings.add_action(AdminAction(AdminActionKind.PING, "org", 1, request="cmd_1"))
+        await notification_settings.add_action(
+            AdminAction(AdminActionKind.PING, "org", created_ms=1, request="cmd_1")
+        )
         == 1
     )
     assert (
-        await notification_settings.add_action(AdminAction(AdminActionKind.PING, "org", 1, request="cmd_2"))
+        await notification_settings.add_action(
+            AdminAction(AdminActionKind.PING, "org", created_ms=1, request="cmd_2")
+        )
         == 2
     )
     await notices.close()
@@ -102,7 +110,7 @@ async def test_imported_ledger_has_the_same_rows_and_finds_guests_by_address(
     await commands.decide(commands.envelope(AdoptRules(NEWEST_RULES)))
     theatre = await commands.create(conference(slug="theatre", hall="[main]\nA: 1-3"))
     await commands.decide(commands.register(theatre))
-    assert await source.taken_spots(theatre)
+    assert await source.taken_seats(theatre)
     before, matches = await rows(source), await source.registrations(Filter(event, guest="gina"), -1, 10)
     assert len(matches) == 1
     await source.close()

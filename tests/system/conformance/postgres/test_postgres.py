@@ -30,7 +30,7 @@ from tests.support.conformance.postgres_faults import (
     without_standby,
 )
 from tests.support.engines import PostgresServer, directory_for, free_port, running
-from tests.support.platform import Platform, QuickLog, quick, running_platform
+from tests.support.platform import FastPollingLog, Platform, fast_settings, running_platform
 from veltrix.adapters.memory import MemoryCluster, MemoryVault
 from veltrix.adapters.postgres import Postgres, PostgresLedger, queries
 from veltrix.adapters.postgres.connections import ANY_AGE, connect, find_primary
@@ -43,7 +43,7 @@ from veltrix.ops.cluster_files.postgres import PostgresNode
 from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Changes, Term
 
-LATER_TERM = Term(1, 2)
+LATER_TERM = Term(epoch=1, revision=2)
 # Long timeouts tolerate a busy machine. Short ones are for tests that wait for a timeout.
 LONG_TIMEOUTS: dict[str, Any] = {"statement_timeout_s": 4.0, "lock_timeout_s": 2.0, "connect_timeout_s": 20.0}
 SHORT_TIMEOUTS: dict[str, Any] = {"statement_timeout_s": 1.0, "lock_timeout_s": 0.5}
@@ -391,7 +391,7 @@ async def standby(server: PostgresServer, engine_tools: Tools) -> AsyncIterator[
     """A streaming replica of the server."""
     with directory_for("standby") as directory:
         account = unprivileged()
-        account.own(directory)
+        account.chown(directory)
         node = PostgresNode("standby", "127.0.0.1", free_port(), directory)
         copy = [
             str(engine_tools.postgres("pg_basebackup")),
@@ -400,10 +400,12 @@ async def standby(server: PostgresServer, engine_tools: Tools) -> AsyncIterator[
             "--write-recovery-conf",
         ]
         source = ["--host", server.host, "--port", str(server.port), "--username", server.superuser]
-        command = account.run([*copy, *source, "--checkpoint=fast", "--no-sync", "--wal-method=stream"])
+        command = account.wrap_command(
+            [*copy, *source, "--checkpoint=fast", "--no-sync", "--wal-method=stream"]
+        )
         copying = await asyncio.create_subprocess_exec(*command, cwd=directory)
         assert await copying.wait() == 0
-        start = account.run(start_command(engine_tools, node, {"fsync": "off"}))
+        start = account.wrap_command(start_command(engine_tools, node, {"fsync": "off"}))
         with running(start, directory / "log", signal.SIGQUIT):
             copied = PostgresServer(node.host, node.port, server.superuser)
             await until(lambda: _accepts_connections(copied))
@@ -455,7 +457,7 @@ async def _platform_on(server: PostgresServer, **shared: Any) -> AsyncIterator[P
     ledger, postgres = await open_ledger(server), await Postgres.open(settings_of(server, REGISTRATION))
     stores = {"ledger": ledger, "documents": SqlDocuments(PostgresTables(postgres))}
     try:
-        settings = quick(wait_default_s=60.0)
+        settings = fast_settings(wait_default_s=60.0)
         async with running_platform(
             settings, wrap_ledger=lambda _: PostgresLedger(postgres), **stores, **shared
         ) as platform:
@@ -469,7 +471,10 @@ async def test_the_list_of_changes_misses_nothing_in_a_failover(
     server: PostgresServer, standby: PostgresServer
 ):
     """The reader's cursor is even ahead of the new primary, which decides the last orders again."""
-    reader, shared = ChangeReader(), {"log": QuickLog(2), "vault": MemoryVault(), "cluster": MemoryCluster()}
+    reader, shared = (
+        ChangeReader(),
+        {"log": FastPollingLog(2), "vault": MemoryVault(), "cluster": MemoryCluster()},
+    )
     async with (
         _platform_on(server, **shared) as platform,
         superuser(server) as old,

@@ -19,7 +19,10 @@ from veltrix.ports.errors import Unavailable
 
 async def run(account: Account, directory: Path, command: list[str]) -> None:
     process = await asyncio.create_subprocess_exec(
-        *account.run(command), cwd=directory, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
+        *account.wrap_command(command),
+        cwd=directory,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.STDOUT,
     )
     output, _ = await process.communicate()
     assert process.returncode == 0, output.decode()
@@ -41,12 +44,12 @@ async def test_a_running_process_finds_the_upgraded_server(engine_tools: Tools):
         return True
 
     with directory_for("upgrade") as directory:
-        account.own(directory)
+        account.chown(directory)
         old, new = (PostgresNode(name, "127.0.0.1", port, directory / name) for name in ("old", "new"))
         for node in (old, new):
             await run(account, directory, [*init_command(engine_tools, node), "--no-sync"])
         start_old, start_new = (
-            account.run(start_command(engine_tools, node, {"fsync": "off"})) for node in (old, new)
+            account.wrap_command(start_command(engine_tools, node, {"fsync": "off"})) for node in (old, new)
         )
         (old.data / "standby.signal").touch()  # it starts as a standby without a primary
         pool = await Postgres.open(PostgresSettings((old.address,), user=SUPERUSER, database="postgres"))

@@ -94,6 +94,6 @@ async def test_prepare_restores_owners_and_privileges_after_pg_restore(
         assert await prepare_databases(settings) != []
         assert await catalogues() == before, (options, new_server)
         assert await prepare_databases(settings) == []
-        await take_over(Term(1, TERM.revision + number + 1))
+        await take_over(Term(epoch=1, revision=TERM.revision + number + 1))
         schema = await examine_schema(replace(settings, user=PROCESSING), vault=False)
         assert (schema.steps, schema.constraints) == ((), ())

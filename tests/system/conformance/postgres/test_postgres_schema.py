@@ -226,7 +226,7 @@ async def test_each_role_has_the_privileges_that_its_service_needs(server: Postg
             await ledger.barrier()
             assert await rows(ClosingLedger(pools[role, PLATFORM])) == await rows(commands.ledger)
         access = SqlAccess(PostgresTables(pools[REGISTRATION, PLATFORM]))
-        await access.add(ApiKey("a", "o", frozenset(), "h", 1))
+        await access.add(ApiKey("a", "o", frozenset(), "h", created_ms=1))
         assert (await PostgresNotices(pools[NOTIFICATION, PLATFORM]).position(0)) == 0
         brandings = SqlDocuments(PostgresTables(pools[NOTIFICATION, PLATFORM]))
         assert await brandings.document("acme", "branding", "organizer") is None

@@ -58,8 +58,8 @@ def secured(engine_tools: Tools, certificates: Path) -> Iterator[PostgresSetting
         node = postgres.PostgresNode("postgres", "127.0.0.1", free_port(), directory)
         try:
             account = unprivileged()
-            account.own(directory)
-            initdb = account.run(postgres.init_command(engine_tools, node))
+            account.chown(directory)
+            initdb = account.wrap_command(postgres.init_command(engine_tools, node))
             files = {"ssl_ca_file": authority.file}
             files["ssl_cert_file"], files["ssl_key_file"] = authority.issue("postgres")
             server_files = {name: directory / path.name for name, path in files.items()}
@@ -68,7 +68,7 @@ def secured(engine_tools: Tools, certificates: Path) -> Iterator[PostgresSetting
                 "fsync": "off",
                 **{name: str(path) for name, path in server_files.items()},
             }
-            start = account.run(postgres.start_command(engine_tools, node, settings))
+            start = account.wrap_command(postgres.start_command(engine_tools, node, settings))
         except EngineMissing as missing:
             unavailable(missing)
         subprocess.run([*initdb, "--no-sync"], check=True, capture_output=True, cwd=directory)
@@ -76,7 +76,7 @@ def secured(engine_tools: Tools, certificates: Path) -> Iterator[PostgresSetting
         for name, path in server_files.items():
             shutil.copy(files[name], path)
             path.chmod(0o600)
-            account.own(path)
+            account.chown(path)
         with running(start, directory / "log", signal.SIGQUIT) as server:
             server.wait_until(lambda: listens(node.host, node.port), "PostgreSQL behind TLS")
             server.wait_until(lambda: "ready to accept" in server.log.read_text(), "PostgreSQL behind TLS")
@@ -96,7 +96,7 @@ async def test_migration_and_takeover_work_with_mutual_tls_and_passwords(secured
     await migrate(replace(secured, user=OWNER, password=PASSWORDS[OWNER]), vault=False)
     owner = await Postgres.open(replace(secured, user=PROCESSING, password=PASSWORDS[PROCESSING]))
     try:
-        head = await PostgresLedger(owner).take_over(0, Term(1, 1), "me", LOG)
+        head = await PostgresLedger(owner).take_over(0, Term(epoch=1, revision=1), "me", LOG)
         assert head.next_offset == 0
         encrypted = "SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()"
         assert await owner.read(lambda connection: connection.fetchval(encrypted)) is True

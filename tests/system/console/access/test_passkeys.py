@@ -7,7 +7,7 @@ import json
 from tests.support.browser import browser
 from tests.support.console.browsing import running_console
 from tests.support.console.passkeys import send
-from tests.support.platform import quick
+from tests.support.platform import fast_settings
 from tests.support.serving import served
 from veltrix.console.common.sessions import Profile
 from veltrix.ports.members import Role
@@ -27,7 +27,7 @@ async def test_a_passkey_is_added_named_used_and_removed(tmp_path):
     with browser(tmp_path) as tab:
         async with running_console() as (platform, sign_ins, _), served(platform) as address:
             url = address.replace("127.0.0.1", "localhost")  # WebAuthn rejects IP addresses
-            platform.service.reconfigure(quick(base_url=url))
+            platform.service.reconfigure(fast_settings(base_url=url))
             member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada", "ada@example.org"))
             await sign_ins.members.save(member)
             await tab.emulate(width=1280, dark=False, language="en")

@@ -40,7 +40,7 @@ async def add_ticket(tab):
 async def test_box_office_cash_adds_up_and_check_in_shows_the_sold_seats(tmp_path):
     with browser(tmp_path) as tab:
         async with running_console() as (platform, _, _), served(platform) as url:
-            await platform.adopted()
+            await platform.wait_for_rules_adoption()
             event = await platform.open_event(payment={"at_door": True}, **THEATRE)
             await open_box_office(tab, platform, url, event)
             codes = await sell_three(tab)
@@ -97,7 +97,7 @@ async def test_the_sale_notices_a_payment_made_elsewhere(tmp_path):
     providers = {"stripe": SimulatedProvider()}
     with browser(tmp_path) as tab:
         async with running_console(payment_providers=providers) as (platform, _, _), served(platform) as url:
-            await platform.adopted()
+            await platform.wait_for_rules_adoption()
             await platform.organizer.put(
                 "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
             )

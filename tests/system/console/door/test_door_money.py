@@ -149,7 +149,7 @@ async def test_payment_from_search_does_not_check_in_and_undo_asks_for_confirmat
 
 async def test_undoing_a_sale_or_cash_payment_also_undoes_the_check_in(tab):
     async with running_console() as (platform, _, _b), served(platform) as url:
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         event = await platform.open_event(payment={"at_door": True, "transfer": ACCOUNT}, **TWENTY_SEATS)
         held = (await platform.register(event, person("Eve", payment="transfer"))).json()["registration"][
             "id"
@@ -232,7 +232,7 @@ async def test_longest_names_fit_320_px_and_pass_accessibility_checks(tab):
         running_console(payment_providers={"stripe": provider}) as (platform, _, _b),
         served(platform) as url,
     ):
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.console.in_browser import check_page, served_console
 from tests.support.payments.transfers import TERMS
-from tests.support.platform import EVENT, strong_key
+from tests.support.platform import EVENT, new_idempotency_key
 from tests.support.series.date_changes import registration
 from tests.support.series.passes import buy_pass
 from tests.support.series.series import create_weekly_series, dates
@@ -33,7 +33,7 @@ async def test_course_and_pass_pages_fit_a_phone_and_are_accessible(tab, languag
         offer = {"visits": 10, "price": {"amount_minor": 9000, "currency": "EUR"}}
         sale = (await platform.organizer.post(f"/v1/series/{series}/cards", json=offer)).json()["event"]
         card = await buy_pass(platform, sale)
-        form = {"ticket": "std", "key": strong_key(), "name": "Ada", "email": "ada@example.org"}
+        form = {"ticket": "std", "key": new_idempotency_key(), "name": "Ada", "email": "ada@example.org"}
         form |= {f"d.{date['event']}": "1" for date in await dates(platform, series)}
         booked = await platform.public.post(f"/e/acme/{series}/dates", data=form | {"payment": "at_door"})
         assert booked.status_code == 303, booked.text

@@ -24,7 +24,7 @@ def normalize_requests(recorded):
 
     Late polls for free seats are dropped, because they occur only if a busy machine slows the test down.
     """
-    late_s = recorded[0].at_s + visit._SEATS_RARELY_S
+    late_s = recorded[0].at_s + visit._SLOW_POLL_S
     return sorted(
         (
             request.method,

@@ -16,7 +16,7 @@ from random import Random
 
 import pytest
 
-from veltrix.lab.simulator.environment import guarded
+from veltrix.lab.simulator.environment import forbid_nondeterminism
 from veltrix.lab.simulator.loop import Forbidden, SimulatedLoop
 
 FORBIDDEN_CALLS: dict[str, Callable[[], object]] = {
@@ -39,7 +39,7 @@ FORBIDDEN_CALLS: dict[str, Callable[[], object]] = {
 @pytest.mark.parametrize("call", FORBIDDEN_CALLS.values(), ids=FORBIDDEN_CALLS)
 def test_nondeterministic_call_raises_forbidden_in_a_simulation(call: Callable[[], object]):
     loop = SimulatedLoop(Random(1))
-    loop.environment.append(guarded)
+    loop.environment.append(forbid_nondeterminism)
 
     async def main() -> None:
         call()

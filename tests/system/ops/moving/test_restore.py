@@ -29,8 +29,8 @@ from veltrix.adapters.kafka import KafkaFeed
 from veltrix.adapters.memory import MemoryReplies
 from veltrix.adapters.postgres import PostgresLedger, PostgresNotices, PostgresVault
 from veltrix.adapters.system import SystemClock
-from veltrix.app.engines import kafka_settings, opened_etcd, opened_log, opened_postgres
-from veltrix.app.erasure_check import refuse_remembered
+from veltrix.app.engines import kafka_settings, open_etcd, open_log, open_postgres
+from veltrix.app.erasure_check import require_erased_keys_destroyed
 from veltrix.app.log_check import LogCheck
 from veltrix.app.prepare import prepare
 from veltrix.app.saved_settings import SavedSettings
@@ -65,10 +65,10 @@ class EngineClients:
         self.command_count = 0
 
     async def ledger(self, role: str = "veltrix_processing") -> PostgresLedger:
-        return PostgresLedger(await opened_postgres(self.cluster.config, "test", role, self.stack))
+        return PostgresLedger(await open_postgres(self.cluster.config, "test", role, self.stack))
 
     async def vault(self, role: str) -> PostgresVault:
-        return PostgresVault(await opened_postgres(self.cluster.config, "test", role, self.stack, vault=True))
+        return PostgresVault(await open_postgres(self.cluster.config, "test", role, self.stack, vault=True))
 
     async def append_command(self, body: Command, event: str = "", name: str = "") -> int:
         """Append a command to partition 0; returns its offset."""
@@ -89,7 +89,13 @@ class EngineClients:
         vault = await self.vault("veltrix_registration")
         ((key_id, _),) = await vault.reserve(1)
         await self.append_command(
-            Register(person, EncryptedPayload(key_id, "", 1, b"sealed"), ("std",), 1), event
+            Register(
+                person,
+                EncryptedPayload(key_id, "", form_version=1, sealed=b"sealed"),
+                ("std",),
+                form_version=1,
+            ),
+            event,
         )
         return key_id
 
@@ -138,9 +144,9 @@ class EngineClients:
 @asynccontextmanager
 async def connect_engines(cluster: Cluster) -> AsyncIterator[EngineClients]:
     async with AsyncExitStack() as stack:
-        etcd = await opened_etcd(cluster.config, stack)
-        postgres = await opened_postgres(cluster.config, "test", "veltrix_processing", stack)
-        log, _ = await opened_log(cluster.config, "test", postgres, stack)
+        etcd = await open_etcd(cluster.config, stack)
+        postgres = await open_postgres(cluster.config, "test", "veltrix_processing", stack)
+        log, _ = await open_log(cluster.config, "test", postgres, stack)
         yield EngineClients(cluster, etcd, log, stack)
 
 
@@ -230,7 +236,7 @@ async def test_a_ledger_from_an_older_backup_decides_again(cluster: Cluster) -> 
     restored = await _rows(cluster)
     assert [row for row in restored if row in facts] == facts, "the restore's own facts follow"
     async with connect_engines(cluster) as clients:
-        postgres = await opened_postgres(cluster.config, "test", "veltrix_notification", clients.stack)
+        postgres = await open_postgres(cluster.config, "test", "veltrix_notification", clients.stack)
         notices = PostgresNotices(postgres)
         last = len(facts)
         owed = [
@@ -257,20 +263,20 @@ async def test_vault_with_erased_keys_is_refused_until_restore_destroys_them_aga
         assert await clients.decide() == {}
         keys = await clients.vault("veltrix_registration")
         assert list(await keys.keys([anna, berta])) == [berta]
-        await refuse_remembered(await clients.ledger("veltrix_registration"), keys, 2)
+        await require_erased_keys_destroyed(await clients.ledger("veltrix_registration"), keys, 2)
     await _copy_database(cluster, f"{vault}_backup", vault)
     await prepare(cluster.config, {})
     async with connect_engines(cluster) as clients:
         keys = await clients.vault("veltrix_registration")
         assert len(await keys.keys([anna, berta])) == 2
         with pytest.raises(Mismatch, match="veltrix restore"):
-            await refuse_remembered(await clients.ledger("veltrix_registration"), keys, 2)
+            await require_erased_keys_destroyed(await clients.ledger("veltrix_registration"), keys, 2)
     report = await restore(cluster.config, _ignore_progress)
     assert (report.passed, report.erasures) == (True, 1)
     async with connect_engines(cluster) as clients:
         keys = await clients.vault("veltrix_registration")
         assert list(await keys.keys([anna, berta])) == [berta]
-        await refuse_remembered(await clients.ledger("veltrix_notification"), keys, 2)
+        await require_erased_keys_destroyed(await clients.ledger("veltrix_notification"), keys, 2)
     await _execute_as_superuser(cluster, f"DROP DATABASE {vault}_backup")
 
 
@@ -449,10 +455,10 @@ async def test_an_empty_etcd_needs_only_a_new_epoch(cluster: Cluster) -> None:
         event = await clients.event("e")
         in_etcd, pinned = (
             EtcdClusterSettings(clients.etcd),
-            SettingsDocument(1, {"processing.rules_version": 12}),
+            SettingsDocument(version=1, values={"processing.rules_version": 12}),
         )
         await in_etcd.set(pinned)
-        postgres = await opened_postgres(cluster.config, "test", "veltrix_processing", clients.stack)
+        postgres = await open_postgres(cluster.config, "test", "veltrix_processing", clients.stack)
         async with (
             aclosing(SavedSettings(clients.etcd, postgres).watch()) as changes,
             asyncio.timeout(WAIT_S),

@@ -7,8 +7,8 @@ import shutil
 
 from tests.support.e2e.running import ServerProcess
 from tests.support.notification.mail_server import MailServer, serving
-from tests.support.preflight.fitting import codes, configured
 from tests.support.preflight.loopback import LOOPBACK
+from tests.support.preflight.valid_config import codes, load_valid_config
 from veltrix.app.problems.storage import LATEST_BACKUP
 from veltrix.ops.backup import back_up
 from veltrix.ops.preflight import examine
@@ -26,7 +26,7 @@ async def test_single_machine_is_fit_for_production_only_with_a_recent_backup(tm
             "smtp_port": str(server.port),
             "smtp_security": "none",
         }
-        loaded = configured(
+        loaded = load_valid_config(
             **(LOOPBACK | no_engines | local_settings | {"http_trusted_proxies": "127.0.0.1/32"})
         )
         assert codes((await examine(loaded)).findings) >= {"no_backup"}
@@ -44,7 +44,7 @@ async def test_unprepared_single_node_engines_are_reported_as_incomplete_and_not
     kafka_broker, postgres_server, etcd_server
 ):
     verdict = await examine(
-        configured(
+        load_valid_config(
             **(
                 LOOPBACK
                 | {

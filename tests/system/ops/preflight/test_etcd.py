@@ -9,8 +9,8 @@ import pytest
 from tests.support.conformance.certificates import Authority
 from tests.support.conformance.etcd_cluster import etcd_cluster
 from tests.support.engines import answers_http, directory_for, free_port, listens, running, unavailable
-from tests.support.preflight.fitting import codes, configured, describe_findings
 from tests.support.preflight.patroni import patroni_of
+from tests.support.preflight.valid_config import codes, describe_findings, load_valid_config
 from veltrix.adapters.etcd import EtcdClient
 from veltrix.adapters.etcd.client import put
 from veltrix.adapters.etcd.inspection import inspect_etcd
@@ -23,7 +23,7 @@ from veltrix.ops.preflight.etcd import judge_etcd, judge_patroni
 def local_config(endpoint, **variables):
     """Return a configuration for a local etcd, by default without TLS or login."""
     plain = {"etcd_ca_file": None, "etcd_username": None, "etcd_password": None}
-    return configured(**(plain | {"etcd_endpoints": endpoint} | variables)).config
+    return load_valid_config(**(plain | {"etcd_endpoints": endpoint} | variables)).config
 
 
 async def test_single_member_is_the_only_finding_about_a_healthy_etcd(etcd_server):

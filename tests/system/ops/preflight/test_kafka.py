@@ -10,7 +10,7 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
 from tests.support.engines import directory_for, free_port, listens, running, unavailable
-from tests.support.preflight.fitting import codes, configured, describe_findings
+from tests.support.preflight.valid_config import codes, describe_findings, load_valid_config
 from veltrix.adapters.kafka import prepare_topics
 from veltrix.adapters.kafka.inspection import inspect_kafka
 from veltrix.adapters.kafka.topics import Admin, wanted_settings
@@ -30,7 +30,7 @@ def local_config(broker, **variables):
     plain = {"kafka_security": "plaintext", "kafka_username": None, "kafka_password": None}
     single_node = {"kafka_replication": "1", "kafka_min_insync": "1", "log_partitions": "3"}
     replies = {"kafka_reply_partitions": "2"}
-    return configured(
+    return load_valid_config(
         **(plain | single_node | replies | {"kafka_bootstrap_servers": broker} | variables)
     ).config
 
@@ -85,7 +85,7 @@ async def test_unsafe_command_topic_setting_is_reported_with_its_value(kafka_bro
     counts = {settings.commands: 3, settings.facts: 3, settings.replies: 2}
     for name, topic_config in (wanted_settings(settings, 1) | {settings.commands: wanted}).items():
         await admin.create(name, counts[name], 1, topic_config)
-    await admin.settled(counts)
+    await admin.wait_for_leaders(counts)
     findings = await findings_for(config)
     assert codes(findings) - SINGLE_BROKER_FINDINGS == {code}
     assert describe_findings(findings, code)[0].startswith(f"{setting} of {settings.commands}: {value}")
@@ -121,7 +121,9 @@ async def test_replication_below_the_configured_level_is_reported(kafka_broker):
 def misconfigured_broker(engine_tools):
     """A broker with topic auto-creation, unclean elections, a long session timeout and an open listener."""
     with directory_for("kafka") as directory:
-        node = KafkaNode(1, "127.0.0.1", free_port(), free_port(), directory)
+        node = KafkaNode(
+            id=1, host="127.0.0.1", port=free_port(), controller_port=free_port(), directory=directory
+        )
         properties = kafka_properties(node, [node]) | {
             "listeners": f"CLIENT://0.0.0.0:{node.port},CONTROLLER://127.0.0.1:{node.controller_port}",
             "auto.create.topics.enable": "true",

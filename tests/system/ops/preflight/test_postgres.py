@@ -9,8 +9,8 @@ from dataclasses import replace
 import asyncpg
 import pytest
 
-from tests.support.preflight.fitting import codes, configured, describe_findings
 from tests.support.preflight.postgres import postgres_findings
+from tests.support.preflight.valid_config import codes, describe_findings, load_valid_config
 from veltrix.adapters.postgres import Postgres, PostgresSettings, create_roles, migrate
 from veltrix.adapters.postgres.inspection import inspect_servers
 from veltrix.ops.preflight.postgres import judge_pools, judge_postgres, processes_seen
@@ -150,7 +150,7 @@ async def test_refused_login_is_reported_with_the_servers_message(settings):
 
 
 async def test_pools_that_together_exceed_max_connections_are_reported(settings):
-    config = configured(postgres_pool_max="8").config
+    config = load_valid_config(postgres_pool_max="8").config
     servers = await inspect_servers(settings, INSPECT_TIMEOUT_S)
     assert codes(judge_pools(config, servers, servers, 2)) == set()
     findings = list(judge_pools(config, servers, servers, 20))
@@ -158,7 +158,7 @@ async def test_pools_that_together_exceed_max_connections_are_reported(settings)
         "less 3 reserved, against 320 (20 processes × 2 databases × postgres.pool_max 8)"
         in (describe_findings(findings, "pools")[0])
     )
-    large_pools = configured(postgres_pool_max="300").config
+    large_pools = load_valid_config(postgres_pool_max="300").config
     assert (
         "against 300 (1 processes × 1 databases"
         in describe_findings(judge_pools(large_pools, servers, (), None), "pools")[0]
@@ -183,7 +183,7 @@ async def test_processes_are_counted_by_their_sessions(settings):
         for pool in pools:
             await pool.close()
     assert processes_seen(ledger) == processes_seen(vault) == 2
-    config = configured(postgres_pool_max="100").config
+    config = load_valid_config(postgres_pool_max="100").config
     assert (
         "400 (2 processes × 2 databases"
         in describe_findings(judge_pools(config, ledger, vault, None), "pools")[0]

@@ -15,7 +15,7 @@ from tests.support.filling.served import FULL_SCOPES, config_of, moved_clock, ne
 from tests.support.invoices.business import SELLER
 from tests.support.payments.refund_files import IBAN, RefundFileClient
 from tests.support.payments.transfers import TERMS, order_by_transfer
-from tests.support.platform import Platform, person, strong_key
+from tests.support.platform import Platform, new_idempotency_key, person
 from veltrix.adapters.sqlite.clock import WallClock
 from veltrix.adapters.sqlite.lock import DataDirectoryLock
 from veltrix.ops.restore_check import check_restore
@@ -202,26 +202,33 @@ async def test_a_refund_by_bank_file_does_not_go_out_twice(site):
     Bo's ticket was cancelled after the backup, and is cancelled again.
     """
     async with site.running():
-        office = RefundFileClient(site, await site.open_event(**LARGE_EVENT))
-        ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", IBAN)
-        await office.refund(ada)
+        refund_client = RefundFileClient(site, await site.open_event(**LARGE_EVENT))
+        ada, bo = await refund_client.paid("Ada", IBAN), await refund_client.paid("Bo", IBAN)
+        await refund_client.refund(ada)
     site.back_up()
     async with site.running():
-        await office.refund(bo)
-        file = await office.make()
-        assert (await site.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")).is_success
+        await refund_client.refund(bo)
+        file = await refund_client.make()
+        assert (await site.organizer.post(f"{refund_client.path}/refund-files/{file['id']}/sent")).is_success
     report = await site.restore()
     assert (report.to_json()["verdict"], [item.kind for item in report.open_items]) == (
         "OPEN",
         ["bank_refunds"],
     )
     async with site.running():
-        await office.refund(bo)
-        assert [refund["unconfirmed"] for refund in await office.refunds()] == [True, True]
-        assert (await office.make())["type"].endswith("refunds_unconfirmed")
-        path, headers = f"{office.path}/transfer-refunds/confirm", {"idempotency-key": strong_key()}
+        await refund_client.refund(bo)
+        assert [refund["unconfirmed"] for refund in await refund_client.refunds()] == [True, True]
+        assert (await refund_client.make())["type"].endswith("refunds_unconfirmed")
+        path, headers = (
+            f"{refund_client.path}/transfer-refunds/confirm",
+            {"idempotency-key": new_idempotency_key()},
+        )
         assert (await site.organizer.post(path, json={"sent": True}, headers=headers)).status_code == 204
-        assert (await office.refunds(), await office.due(ada), await office.due(bo)) == ([], 0, 0)
+        assert (await refund_client.refunds(), await refund_client.due(ada), await refund_client.due(bo)) == (
+            [],
+            0,
+            0,
+        )
     assert (await restore(site.config, lambda *_: None)).passed
 
 

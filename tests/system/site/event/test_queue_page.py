@@ -9,12 +9,12 @@ import time
 from starlette.responses import JSONResponse
 
 from tests.support.browser import browser
-from tests.support.platform import person, quick, running_platform, until
+from tests.support.platform import fast_settings, person, running_platform, until
 from tests.support.serving import served, served_app
 from tests.support.site.ticket_form import registrations
 from veltrix.domain import limits
 
-SHOW_QUEUE_AT_ONCE = quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)
+SHOW_QUEUE_AT_ONCE = fast_settings(line_shown_after_s=0.01, stream_coalesce_s=0.01)
 
 
 QUEUE_TEXT = "document.getElementById('line').innerText"
@@ -45,7 +45,7 @@ async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again
             await tab.open(f"{url}/e/{event}?step=details")
             await tab.fill({"Name": "W" * limits.NAME_MAX_CHARS})
             await tab.fill({"E-mail": LONGEST_EMAIL})
-            await platform.pause()
+            await platform.stop_processing()
             first = asyncio.create_task(platform.register(event))
             await until(lambda: platform.service.base.submitter.gateway.progress[0].undecided == 1)
             await tab.click("Buy now")
@@ -55,7 +55,7 @@ async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again
             assert await tab.off_screen() == []
             await tab.leave("location.reload()")
             await wait_for_text(tab, QUEUE_TEXT, "person ahead of you")
-            await platform.decide()
+            await platform.start_processing()
             await wait_for_text(tab, STATUS_TEXT, "not enough tickets left")
             link = (await first).json()["link"]
             cancelled = await platform.public.post(f"/v1/registrations/{link}/cancel")
@@ -72,7 +72,7 @@ async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again
                 "the form must record that"
             )
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
-            await platform.pause()
+            await platform.stop_processing()
             await tab.until(f"({CLICK_ORDER}, !document.getElementById('line').hidden)")
             await wait_for_text(tab, QUEUE_TEXT, "All tickets are taken. You’ll probably join the waitlist.")
             assert await tab.violations() == []
@@ -103,11 +103,11 @@ async def test_a_reload_in_line_leads_to_the_order_that_took_the_last_ticket(tmp
             await tab.emulate(width=320, dark=False, language="en")
             await tab.open(f"{url}/e/{event}?step=details")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
-            await platform.pause()
+            await platform.stop_processing()
             await tab.click("Buy now")
             await tab.until(f"JSON.parse(sessionStorage.getItem('{event} sent'))")
             await tab.open(f"{url}/healthz")  # away from the stream, so that the decision passes unseen
-            await platform.decide()
+            await platform.start_processing()
             async with asyncio.timeout(30):
                 while 'id="closed"' not in (await platform.public.get(f"/e/{event}")).text:  # noqa: ASYNC110 - no signal
                     await asyncio.sleep(0.05)
@@ -127,7 +127,7 @@ async def test_order_is_retried_after_429_and_503_and_registers_once(tmp_path):
         status = refusals.pop()
         return await JSONResponse({"status": status}, status, {"retry-after": "1"})(scope, receive, send)
 
-    async with running_platform(quick(line_shown_after_s=60)) as platform, served_app(app) as url:
+    async with running_platform(fast_settings(line_shown_after_s=60)) as platform, served_app(app) as url:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}])
         with browser(tmp_path) as tab:
             await tab.emulate(width=320, dark=False, language="en")
@@ -147,12 +147,12 @@ async def test_buyer_who_loses_the_last_ticket_in_the_queue_can_leave_the_waitli
             await tab.emulate(width=390, dark=False, language="en")
             await tab.open(f"{url}/e/{event}?step=details")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
-            await platform.pause()
+            await platform.stop_processing()
             first = asyncio.create_task(platform.register(event, person("Bob")))
             await until(lambda: platform.service.base.submitter.gateway.progress[0].undecided == 1)
             await tab.click("Buy now")
             await wait_for_text(tab, QUEUE_TEXT, "If you don’t get one, you’ll join the waitlist.")
-            await platform.decide()
+            await platform.start_processing()
             await first
             await wait_for_text(
                 tab, "document.querySelector('h1')?.textContent ?? ''", "You’re on the waitlist"

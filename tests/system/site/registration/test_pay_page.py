@@ -76,7 +76,7 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
         running_platform(payment_providers={name: provider}) as platform,
         served(platform) as url,
     ):
-        await platform.adopted()
+        await platform.wait_for_rules_adoption()
         assert (await platform.organizer.put("/v1/payment-account", json=double.account)).is_success
         categories = [{"key": "std", "price": {"amount_minor": 2500}}]  # a single type is preselected
         event = await platform.open_event(payment={"online": {}}, categories=categories)

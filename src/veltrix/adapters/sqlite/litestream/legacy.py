@@ -85,15 +85,15 @@ class GuardedCheckpoints(Checkpoints):
             self._readers[name].execute("ROLLBACK")
             daemon.capture(self._files[name].path, limits.REPLICA_LOCK_S)
         finally:
-            self._hold(name)
+            self._begin_read_transaction(name)
             writer.execute("ROLLBACK")
         writer.execute(SMALL_WRITE)  # the first write after a complete checkpoint restarts the WAL
 
     def _prepare(self, name: str) -> None:
-        self._hold(name)
+        self._begin_read_transaction(name)
         super()._prepare(name)
 
-    def _hold(self, name: str) -> None:
+    def _begin_read_transaction(self, name: str) -> None:
         self._readers[name].execute("BEGIN")
         self._readers[name].execute("SELECT count(*) FROM sqlite_master").fetchall()
 

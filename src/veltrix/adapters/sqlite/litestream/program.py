@@ -104,7 +104,7 @@ class Litestream:
         for file in self.files.values():  # the positions of the previous session
             shutil.rmtree(file.path.with_name(f".{file.path.name}-litestream"), ignore_errors=True)
         with (
-            self._configured(supervision.log_level, supervision.busy_timeout) as config,
+            self._config_file(supervision.log_level, supervision.busy_timeout) as config,
             subprocess.Popen(  # noqa: S603 - our own arguments
                 [*_WITH_LIFELINE, *self._command("replicate", config)],
                 stdin=subprocess.PIPE,
@@ -124,11 +124,11 @@ class Litestream:
         return ["litestream", command, "-config", str(config), "-no-expand-env"]
 
     def _run(self, command: str, name: str, timeout_s: float | None, *options: str) -> str:
-        with self._configured() as config:
+        with self._config_file() as config:
             return _output([*self._command(command, config), *options, str(self.files[name].path)], timeout_s)
 
     @contextmanager
-    def _configured(self, log_level: str = "error", busy_timeout: str = "1s") -> Iterator[Path]:
+    def _config_file(self, log_level: str = "error", busy_timeout: str = "1s") -> Iterator[Path]:
         """Yield a temporary config file. Sync timers are off, because `replicator.py` schedules uploads."""
         databases = [
             {
@@ -210,14 +210,14 @@ class Daemon:
 
     def _supervise(self, name: str, line: str) -> None:
         if self._supervision.is_fatal(name, line):
-            self._failure = self._failure or _explained(line)
+            self._failure = self._failure or _explain_error(line)
             self._process.kill()
 
     def _read_log(self) -> None:
         for line in self._process.stderr or ():
             self._supervise(match[1] if (match := _LOGGED_FILE.search(line)) else "", line)
             if _ERROR.search(line) and not _TOP_COMPACTION_FAILED.search(line):
-                self._error, self._error_s = _explained(line), time.monotonic()
+                self._error, self._error_s = _explain_error(line), time.monotonic()
 
     def request(self, target: str, body: object, timeout_s: float) -> bytes:
         try:
@@ -232,7 +232,7 @@ class Daemon:
             self.require_running()
             raise Unavailable(f"Litestream does not respond: {error}") from error
         if response.status != HTTPStatus.OK:
-            raise Unavailable(_explained(json.loads(content)["error"]))
+            raise Unavailable(_explain_error(json.loads(content)["error"]))
         return content
 
 
@@ -242,7 +242,7 @@ def installed_version() -> tuple[int, ...]:
     return tuple(map(int, re.findall(r"\d+", text)[:3]))
 
 
-def _explained(error: str) -> str:
+def _explain_error(error: str) -> str:
     if "host key mismatch" in error:
         return (
             "Litestream was shown another host key than host_key, because it prefers ECDSA and then RSA to "
@@ -267,5 +267,5 @@ def _output(arguments: list[str], timeout_s: float | None = None) -> str:
     except subprocess.TimeoutExpired:
         raise Unavailable("the replica's storage does not respond; check replica.url") from None
     if result.returncode:
-        raise Unavailable(_explained(result.stderr or result.stdout))
+        raise Unavailable(_explain_error(result.stderr or result.stdout))
     return result.stdout

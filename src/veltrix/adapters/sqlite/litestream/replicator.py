@@ -149,7 +149,7 @@ class _Uploader:
             self.daemon.capture(path, limits.REPLICA_UPLOAD_S)
         self.transactions: dict[str, int] = {}
         self._versions: dict[str, int] = {}
-        self._listed: dict[str, int] = {}
+        self._manifest_transactions: dict[str, int] = {}
         self._copying: Future[int] | None = None
         self._files_ms, self._files_version = 0, -1
         self._ledger_due_s = self._fence_due_s = 0.0
@@ -205,11 +205,11 @@ class _Uploader:
             upload.result()
         if _LEDGER in uploads:
             self._ledger_due_s = time.monotonic() + limits.REPLICA_LEDGER_SYNC_S
-        if self.transactions != self._listed or self._has_changed(LOG):
+        if self.transactions != self._manifest_transactions or self._has_changed(LOG):
             self._fence_due_s = min(self._fence_due_s, time.monotonic() + limits.REPLICA_FENCE_S)
             write_manifest(self._paths[LOG], Manifest(now_ms, self.transactions))
             self._upload(LOG)
-            self._listed = dict(self.transactions)
+            self._manifest_transactions = dict(self.transactions)
 
     def _copy_files(self, now_ms: int, documents_version: int) -> int:
         """Copy the new uploaded files, and return `now_ms`. Each new file also changes `documents.db`."""

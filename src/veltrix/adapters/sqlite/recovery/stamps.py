@@ -31,7 +31,7 @@ def stamp_of(path: Path) -> Stamp:
 
 def stamp_all(directory: Path) -> None:
     """Write the next stamp to all files. Blocks, and raises `PortError`."""
-    number, now_ms = _expected(directory).start + 2, int(time.time() * 1000)
+    number, now_ms = _valid_stamps(directory).start + 2, int(time.time() * 1000)
     for name, value in (("log.db", number - 1), *((name, number) for name in (*_COMPARED, "log.db"))):
         path, stamp = directory / name, Stamp(value, now_ms)
         try:
@@ -64,7 +64,7 @@ class Stamper:
 
 def outdated_databases(directory: Path) -> list[str]:
     """Return the names of the databases that are missing or older than the log."""
-    if number := _expected(directory).start:
+    if number := _valid_stamps(directory).start:
         return [name for name in _COMPARED if stamp_of(directory / name).number < number]
     # Release 0.8.0 has no stamps, but creates the journal last. Earlier releases lacked some of the files.
     had_all = (directory / "journal.db").is_file()
@@ -72,9 +72,9 @@ def outdated_databases(directory: Path) -> list[str]:
 
 
 def is_log_outdated(directory: Path) -> bool:
-    return max(stamp_of(directory / name).number for name in _COMPARED) >= _expected(directory).stop
+    return max(stamp_of(directory / name).number for name in _COMPARED) >= _valid_stamps(directory).stop
 
 
-def _expected(directory: Path) -> range:
+def _valid_stamps(directory: Path) -> range:
     number = stamp_of(directory / "log.db").number
     return range(number - number % 2, number + number % 2 + 1)

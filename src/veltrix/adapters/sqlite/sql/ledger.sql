@@ -148,7 +148,7 @@ CREATE INDEX decisions_quarantined ON decisions (id) WHERE outcome = 'quarantine
 CREATE INDEX decisions_erasures ON decisions (id) WHERE kind = 'erase_person' AND outcome = 'accepted';
 
 -- Where to find first decisions by their command, and decisions by the person that they name. `holder` is 1 if the
--- person was given a registration. `block` is `id >> 14`. The newest decisions are not here yet (`finding.py`).
+-- person was given a registration. `block` is `id >> 14`. The newest decisions are not here yet (`decision_index.py`).
 CREATE TABLE decisions_by_command (
     block INTEGER NOT NULL,
     command TEXT NOT NULL,

@@ -168,7 +168,7 @@ def charged_order(registration: Registration) -> str:
 def unrecorded_promises(spec: EventSpec, registration: Registration) -> dict[int, int]:
     """Return the refunds that were promised but not stored for cancelled tickets, by ticket number."""
     percent = refunds.promised_for_gone(spec, registration)
-    if not percent or registration.checked_in() or spec.sells_cards:
+    if not percent or registration.checked_in() or spec.sells_passes:
         return {}
     return {
         ticket.number: refunds.refund_minor(ticket.price_minor, percent, ticket.currency)

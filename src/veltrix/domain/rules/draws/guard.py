@@ -50,7 +50,7 @@ def guard_entries(context: Context, decided: Decided) -> Decided:
             after.status = RegistrationStatus.UNVERIFIED
             after.entry = Entry(before.entry.mailbox, before.entry.arrival)
         else:
-            after.entry = replace(after.entry, need=context.event_state.need_of(_tickets(after)))
+            after.entry = replace(after.entry, need=context.event_state.need_of(_ticket_types(after)))
         if publishes_removals and not is_fixed and (removal := _removal(context, before, after)):
             after.entry = replace(after.entry, removal=removal)
     return decided
@@ -74,7 +74,7 @@ def _removal(context: Context, before: Registration, after: Registration) -> Rem
         return Removal.CHANGED
     if after.status is not RegistrationStatus.ENTERED:
         return Removal(_why_skipped(context))
-    return None if context.by_registrant or _tickets(after) == _tickets(before) else Removal.CHANGED
+    return None if context.by_registrant or _ticket_types(after) == _ticket_types(before) else Removal.CHANGED
 
 
 def _why_skipped(context: Context) -> EntryOutcome:
@@ -90,9 +90,9 @@ def _why_locked(context: Context, fact: Fact, before: Registration, after: Regis
         return "entries have closed" if is_changed else None
     if fact.reason == ADDRESS_CORRECTED and event.counters.held_mailboxes >= limits.DRAW_CORRECTIONS_MAX:
         return f"{limits.DRAW_CORRECTIONS_MAX} corrected addresses are not confirmed yet"
-    for key in () if context.by_registrant else _tickets(after):
+    for key in () if context.by_registrant else _ticket_types(after):
         ticket_type = event.event.spec.category(key)
-        if ticket_type is None or key in _tickets(before):
+        if ticket_type is None or key in _ticket_types(before):
             continue
         if ticket_type.hidden or key in event.locked or not is_on_sale(context, ticket_type):
             return f"other entrants cannot choose category {key!r}"
@@ -101,9 +101,9 @@ def _why_locked(context: Context, fact: Fact, before: Registration, after: Regis
 
 def _content(registration: Registration) -> tuple[object, ...]:
     """Return the fields that are locked once entries close: the entrant and the tickets, but not payments."""
-    tickets = [(ticket.category, ticket.box) for ticket in registration.active_seats()]
+    tickets = [(ticket.category, ticket.box) for ticket in registration.active_tickets()]
     return registration.person, registration.holder, registration.box, tickets
 
 
-def _tickets(registration: Registration) -> tuple[str, ...]:
+def _ticket_types(registration: Registration) -> tuple[str, ...]:
     return tuple(ticket.category for ticket in registration.tickets())

@@ -14,11 +14,11 @@ from veltrix.domain.orders.registration import ACTIVE, Registration, Registratio
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.policies import SalesChannel
 from veltrix.domain.rules.admission import (
-    category_refusal,
     closed_refusal,
     entries_refusal,
     mailbox_refusal,
     ticket_code,
+    ticket_type_refusal,
 )
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.granting import readmit, seat_or_waitlist
@@ -83,7 +83,7 @@ def _outdated_refusal(context: Context, registration: Registration) -> Decided |
         code = ticket_code(context, registration, ticket)
         if code is None and ticket.code is not UNSET:
             return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
-        if refusal := category_refusal(context, ticket.category, code):
+        if refusal := ticket_type_refusal(context, ticket.category, code):
             return refusal
     return None
 

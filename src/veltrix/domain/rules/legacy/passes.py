@@ -39,7 +39,7 @@ def terms_of(spec: EventSpec, seat: Ticket) -> PassTerms | None:
 
 def cards_of(spec: EventSpec, found: Registration) -> list[PassTerms]:
     """The cards that a registration bought, also if it does not have them any more."""
-    everything = found.seats if found.status is RegistrationStatus.CANCELLED else found.active_seats()
+    everything = found.seats if found.status is RegistrationStatus.CANCELLED else found.active_tickets()
     return [terms for seat in everything if (terms := terms_of(spec, seat)) is not None]
 
 

@@ -182,7 +182,7 @@ def _with_addon(
 ) -> Registration:
     """The registration with the place of an add-on that waited."""
     after = registration.following(log_time_ms)
-    after.set_seats(
+    after.set_tickets(
         tuple(
             addon_with_place(
                 event, registration, seat, seat.price_minor, log_time_ms, rules_version, promoted=True

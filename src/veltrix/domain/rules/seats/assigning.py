@@ -14,14 +14,14 @@ from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.state import EventState
 
 
-def note_wishes(event: EventState, new: Registration, wishes: Sequence[str | None]) -> None:
+def record_requested_seats(event: EventState, new: Registration, wishes: Sequence[str | None]) -> None:
     """Store each requested seat in `Ticket.spot` until seats are assigned. Unknown seats are ignored."""
     for ticket, wish in zip(new.tickets(), wishes, strict=False):
         if wish and event.occupancy and wish in event.occupancy.hall.spots:
             ticket.spot = wish
 
 
-def assign_spots(event: EventState, before: Registration | None, after: Registration) -> None:
+def assign_seats(event: EventState, before: Registration | None, after: Registration) -> None:
     """Assign adjacent seats to the tickets that need one.
 
     A ticket keeps its seat while its pool is unchanged.
@@ -31,7 +31,7 @@ def assign_spots(event: EventState, before: Registration | None, after: Registra
     if after.status not in SEATED:
         return
     occupancy, spec = event.occupancy, event.event.spec
-    seated = {ticket.number: ticket for ticket in before.seats if before.spot_of(ticket)} if before else {}
+    seated = {ticket.number: ticket for ticket in before.seats if before.seat_of(ticket)} if before else {}
     changed: dict[int, Ticket] = {}
     tickets, pools, near = [], [], []
     for ticket in after.tickets():

@@ -17,7 +17,7 @@ from veltrix.domain.rules.events import has_passed
 from veltrix.domain.rules.lookup import find_active_registration, next_version
 
 
-def change_spots(context: Context, body: ChangeSeats) -> Decided:
+def change_seats(context: Context, body: ChangeSeats) -> Decided:
     """Move tickets to other seats, which may be each other's. Prices, codes and deadlines are unchanged."""
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, Decided):

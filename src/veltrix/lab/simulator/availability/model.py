@@ -19,15 +19,15 @@ from veltrix.lab.simulator.availability.profile import Behaviour, Failure, Profi
 DAY_S: Final = 86_400.0
 MONTH_S: Final = 365.25 / 12 * DAY_S
 DECIDED_OBJECTIVE_S: Final = 1.0
-TOLD_OBJECTIVE_S: Final = 60.0
+NOTIFIED_OBJECTIVE_S: Final = 60.0
 JOURNEY_STEPS: Final = 5
 """A paying buyer needs the event's page, the checkout, the order, the payment and the ticket's page."""
 JOURNEY_S: Final = 180.0
-_NORMAL_COUNT: Final = 50.0
+_NORMAL_APPROXIMATION_MIN: Final = 50.0
 
 
 @dataclass(frozen=True, slots=True)
-class Stop:
+class ServiceOutage:
     """A period in which the function `what` was unavailable."""
 
     cause: str
@@ -94,14 +94,14 @@ def simulate(profile: Profile, seed: int, months: float, *, slower: float = 1.0)
     random = Random(f"{seed}/{profile.title}")  # noqa: S311 - repeatable on purpose
     end_s = months * MONTH_S
     outcome = Outcome(months)
-    outcome.commands = _count(random, profile.commands_per_s * end_s)
-    outages: list[Stop] = []
+    outcome.commands = _poisson(random, profile.commands_per_s * end_s)
+    outages: list[ServiceOutage] = []
     downtimes_by_group: defaultdict[tuple[str, int, int], list[tuple[float, float]]] = defaultdict(list)
     for failure in profile.failure:
-        for at_s, recovered_s, repaired_s in _processes(random, failure, end_s, slower):
-            outages.append(Stop(failure.cause, failure.stops, at_s, min(end_s, recovered_s)))
+        for at_s, recovered_s, repaired_s in _draw_failures(random, failure, end_s, slower):
+            outages.append(ServiceOutage(failure.cause, failure.stops, at_s, min(end_s, recovered_s)))
             outcome.failures_by[failure.cause] += 1
-            _before(random, profile, failure, outcome)
+            _count_lost_and_repeated(random, profile, failure, outcome)
             if failure.group:
                 downtimes_by_group[failure.group, failure.units, failure.needs].append((at_s, repaired_s))
     for (group, units, needs), downtimes in downtimes_by_group.items():
@@ -110,18 +110,18 @@ def simulate(profile: Profile, seed: int, months: float, *, slower: float = 1.0)
     for outage in sorted(outages, key=lambda outage: (outage.start_s, outage.end_s, outage.cause)):
         if outage.what is not Stops.NOTHING:
             outcome.longest_s = max(outcome.longest_s, outage.end_s - outage.start_s)
-            _meet(random, profile, outage, outcome)
+            _simulate_outage(random, profile, outage, outcome)
         if outage.what in (Stops.INTAKE, Stops.DECIDING):
             _interrupt_journeys(profile, outage, outcome)
     normal = outcome.commands - outcome.refused - outcome.decided_late
-    late = _count(random, max(0, normal) * profile.behaviour.decided_late)
+    late = _poisson(random, max(0, normal) * profile.behaviour.decided_late)
     outcome.decided_late += late
     if late:
         outcome.late_by["slow though nothing had failed"] += late
     return outcome
 
 
-def _processes(
+def _draw_failures(
     random: Random, failure: Failure, end_s: float, slower: float
 ) -> Iterator[tuple[float, float, float]]:
     """Yield the failure, recovery and repair time of each failure. A unit cannot fail while it is down."""
@@ -140,9 +140,9 @@ def _draw(random: Random, spread: Spread) -> float:
     return random.uniform(minimum, median) if random.random() < 0.5 else random.uniform(median, maximum)
 
 
-def _count(random: Random, mean: float) -> int:
+def _poisson(random: Random, mean: float) -> int:
     """Draw from a Poisson distribution, by Knuth's method or, for large means, a normal approximation."""
-    if mean > _NORMAL_COUNT:
+    if mean > _NORMAL_APPROXIMATION_MIN:
         return max(0, round(random.gauss(mean, math.sqrt(mean))))
     limit, product, count = math.exp(-mean), random.random(), 0
     while product > limit:
@@ -151,12 +151,12 @@ def _count(random: Random, mean: float) -> int:
     return count
 
 
-def _before(random: Random, profile: Profile, failure: Failure, outcome: Outcome) -> None:
+def _count_lost_and_repeated(random: Random, profile: Profile, failure: Failure, outcome: Outcome) -> None:
     """Count the commands from just before a failure that it loses or repeats."""
-    lost = _count(random, profile.commands_per_s * failure.loses_s)
+    lost = _poisson(random, profile.commands_per_s * failure.loses_s)
     outcome.lost += lost
     outcome.wrong_notices += lost  # each lost command had already been notified
-    repeated = _count(random, profile.commands_per_s * failure.repeats_s)
+    repeated = _poisson(random, profile.commands_per_s * failure.repeats_s)
     if not profile.behaviour.dedupe:
         outcome.doubled += repeated
         outcome.wrong_notices += repeated
@@ -164,7 +164,7 @@ def _before(random: Random, profile: Profile, failure: Failure, outcome: Outcome
 
 def _without_quorum(
     group: str, spare: int, downtimes: Sequence[tuple[float, float]], end_s: float
-) -> Iterator[Stop]:
+) -> Iterator[ServiceOutage]:
     """Yield the outages in which more than `spare` units of a group are down."""
     moments = sorted([(start, 1) for start, _ in downtimes] + [(end, -1) for _, end in downtimes])
     missing, since_s = 0, 0.0
@@ -173,25 +173,25 @@ def _without_quorum(
         if before <= spare < missing:
             since_s = at_s
         elif missing <= spare < before and since_s < end_s:
-            yield Stop(f"{group}: too few left", Stops.INTAKE, since_s, min(at_s, end_s))
+            yield ServiceOutage(f"{group}: too few left", Stops.INTAKE, since_s, min(at_s, end_s))
 
 
-def _meet(random: Random, profile: Profile, outage: Stop, outcome: Outcome) -> None:
+def _simulate_outage(random: Random, profile: Profile, outage: ServiceOutage, outcome: Outcome) -> None:
     """Simulate each command that arrives during an outage."""
     length_s = outage.end_s - outage.start_s
     drain_s = profile.commands_per_s * length_s / profile.behaviour.decided_per_s
-    for _ in range(_count(random, profile.commands_per_s * length_s)):
+    for _ in range(_poisson(random, profile.commands_per_s * length_s)):
         remaining_s = random.uniform(0.0, length_s)
         if outage.what is Stops.INTAKE:
-            _knock(random, profile.behaviour, outage, remaining_s, outcome)
+            _simulate_blocked_request(random, profile.behaviour, outage, remaining_s, outcome)
         elif outage.what is Stops.DECIDING and remaining_s + drain_s > DECIDED_OBJECTIVE_S:
             outcome.decided_late += 1
             outcome.late_by[outage.cause] += 1
-        elif outage.what is Stops.TELLING and remaining_s > TOLD_OBJECTIVE_S:
+        elif outage.what is Stops.TELLING and remaining_s > NOTIFIED_OBJECTIVE_S:
             outcome.told_late += 1
 
 
-def _interrupt_journeys(profile: Profile, outage: Stop, outcome: Outcome) -> None:
+def _interrupt_journeys(profile: Profile, outage: ServiceOutage, outcome: Outcome) -> None:
     """Count the journeys with a step during an outage. Intake outages are assumed to show no waiting page."""
 
     def waiting_longer_than(wait_s: float) -> float:
@@ -206,7 +206,9 @@ def _interrupt_journeys(profile: Profile, outage: Stop, outcome: Outcome) -> Non
     outcome.journeys_delayed += waiting_longer_than(DECIDED_OBJECTIVE_S)
 
 
-def _knock(random: Random, behaviour: Behaviour, outage: Stop, remaining_s: float, outcome: Outcome) -> None:
+def _simulate_blocked_request(
+    random: Random, behaviour: Behaviour, outage: ServiceOutage, remaining_s: float, outcome: Outcome
+) -> None:
     """Simulate a request during an intake outage: it is delayed, refused, or times out."""
     held_s = behaviour.held_s or behaviour.patience_s
     if remaining_s <= held_s:

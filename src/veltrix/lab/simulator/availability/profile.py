@@ -22,7 +22,7 @@ Spread = tuple[NotNegative, NotNegative, NotNegative]
 """Minimum, median and maximum."""
 
 
-class Malformed(Exception):
+class ProfileError(Exception):
     """A profile cannot be used; the message names the field, the fault and the remedy."""
 
 
@@ -107,13 +107,13 @@ def load(name: str) -> Profile:
         text = path.read_text(encoding="utf-8")
     except (OSError, UnicodeDecodeError) as error:
         reason = error.strerror if isinstance(error, OSError) else "it is not UTF-8 text"
-        raise Malformed(
+        raise ProfileError(
             f"the profile {name} cannot be read: {reason}; name a file, or one of {', '.join(shipped())}"
         ) from None
     try:
         profile = msgspec.convert(tomllib.loads(text), Profile)
     except (tomllib.TOMLDecodeError, msgspec.ValidationError) as error:
-        raise Malformed(
+        raise ProfileError(
             f"{name}: {error}; correct it there (see {MANUAL}/contributors/simulation.md)"
         ) from None
     for failure in [*profile.failure, *(extra for variant in profile.what_if for extra in variant.failure)]:
@@ -125,12 +125,14 @@ def _check(name: str, failure: Failure) -> None:
     for field, spread in (("recovery_s", failure.recovery_s), ("repair_h", failure.repair_h)):
         minimum, median, maximum = spread
         if not minimum <= median <= maximum:
-            raise Malformed(
+            raise ProfileError(
                 f"{name}: {field} of “{failure.cause}” is {list(spread)}; write minimum, median, maximum"
             )
     if failure.repair_h[2] > REPAIR_MAX_H:
-        raise Malformed(f"{name}: repair_h of “{failure.cause}” is above a year; give hours")
+        raise ProfileError(f"{name}: repair_h of “{failure.cause}” is above a year; give hours")
     if failure.needs and not failure.group:
-        raise Malformed(f"{name}: “{failure.cause}” has needs but no group; name the group that is counted")
+        raise ProfileError(
+            f"{name}: “{failure.cause}” has needs but no group; name the group that is counted"
+        )
     if failure.needs > failure.units:
-        raise Malformed(f"{name}: “{failure.cause}” needs {failure.needs} of {failure.units}; lower needs")
+        raise ProfileError(f"{name}: “{failure.cause}” needs {failure.needs} of {failure.units}; lower needs")

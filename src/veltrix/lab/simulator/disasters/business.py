@@ -18,14 +18,14 @@ from veltrix.lab.simulator.chance import Dice
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.conference import ONLINE, TICKET_MINOR, TRANSFER
 from veltrix.lab.simulator.exchanges import BUYER
-from veltrix.lab.simulator.passes import PassHolders, card_holders
+from veltrix.lab.simulator.passes import PassHolders, create_pass_holders
 from veltrix.lab.simulator.series import occurrence, publish_series
 from veltrix.lab.simulator.shop import ACCOUNT, SELLER
 from veltrix.lab.simulator.workload import PATIENCE_S, Workload
 
 TRIES: Final = 3
 """How often a client sends a request before it gives up, or waits for the recovery."""
-RETURNS_SHARE: Final = 0.5
+RETRY_AFTER_RECOVERY_SHARE: Final = 0.5
 """The share of unanswered requests that are repeated after the recovery."""
 LEAD_S: Final = 0.08
 """Customers act up to this long before a moment: about as long as a job takes."""
@@ -37,7 +37,7 @@ _TERMS: Final = {
 }
 _ADDRESS: Final = {"street": "Quay 2", "postal_code": "20457", "city": "Hamburg"}
 _BANK_ACCOUNT: Final = {"account_holder": "Customer", "iban": "DE89370400440532013000"}
-_SEATS: Final = [{"category": "std"}]
+_ONE_TICKET: Final = [{"category": "std"}]
 
 
 @dataclass(slots=True)
@@ -86,7 +86,7 @@ async def publish_offers(cluster: Cluster, headers: dict[str, str]) -> Offers:
         event = await ask("POST", "/v1/events", occurrence(slug, 100, TICKET_MINOR) | _TERMS, headers)
         await ask("POST", f"/v1/events/{event['id']}/open", None, headers)
         events.append(event["id"])
-    return Offers(course, workshops, events[0], events[1], await card_holders(dice, ask, headers))
+    return Offers(course, workshops, events[0], events[1], await create_pass_holders(dice, ask, headers))
 
 
 class Business:
@@ -135,7 +135,7 @@ class Business:
             ]
         )
         if random.random() < 0.25:
-            await self._wait(random)
+            await self._wait_for_moment(random)
         await scenario(random)
 
     async def send(self, random: Dice, request: Request, tries: int) -> bool:
@@ -188,7 +188,7 @@ class Business:
     async def _pay_course_online(self, random: Dice) -> None:
         link = await self._book_course(random, "online")
         if link is not None and await self._pay_online(random, link):
-            await self._wait(random)
+            await self._wait_for_moment(random)
             await self.ask(random, f"/v1/registrations/{link}/dates/cancel", {})
 
     async def _pay_course_by_transfer(self, random: Dice) -> None:
@@ -199,22 +199,22 @@ class Business:
         assert content is not None, "the API gave this link"
         path = f"/v1/registrations/{content.registration}/dates/payments"
         price_minor = len(self.offers.course) * TICKET_MINOR
-        await self._wait(random)
+        await self._wait_for_moment(random)
         await self._record_transfer(random, path, price_minor)
         if random.random() < 0.5:
-            await self._wait(random)
+            await self._wait_for_moment(random)
             await self.ask(random, f"/v1/registrations/{link}/dates/cancel", {})
 
     async def _rebook(self, random: Dice) -> None:
         event = random.choice(self.offers.workshops)
         order = await self._register(random, event, "online")
         if order is not None and await self._pay_online(random, order["link"]):
-            await self._wait(random)
+            await self._wait_for_moment(random)
             other = random.choice([other for other in self.offers.workshops if other != event])
             await self.ask(random, f"/v1/registrations/{order['link']}/other-dates", {"event": other})
 
     async def _use_pass(self, random: Dice) -> None:
-        await self._wait(random)
+        await self._wait_for_moment(random)
         await self.offers.passes.visit(self.ask)
 
     async def _buy_gala_online(self, random: Dice) -> None:
@@ -224,11 +224,11 @@ class Business:
         if not payment:
             return
         if random.random() < 0.6:
-            await self._wait(random)
+            await self._wait_for_moment(random)
             body = {"payment": payment, "amount_minor": random.choice([500, 1_000])}
             path = f"/v1/registrations/{order['registration']['id']}/refunds"
             await self.ask(random, path, body, self.headers)
-        await self._wait(random)
+        await self._wait_for_moment(random)
         await self.ask(random, f"/v1/registrations/{order['link']}/cancel", {})
 
     async def _buy_gala_by_transfer(self, random: Dice) -> None:
@@ -238,10 +238,10 @@ class Business:
         path = f"/v1/registrations/{order['registration']['id']}"
         await self._record_transfer(random, f"{path}/payments", TICKET_MINOR)
         if random.random() < 0.4:
-            await self._wait(random)
+            await self._wait_for_moment(random)
         await self.ask(random, f"/v1/registrations/{order['link']}/cancel", {})
         await self.ask(random, f"{path}/refund-account", _BANK_ACCOUNT, self.headers, "PUT")
-        await self._wait(random)
+        await self._wait_for_moment(random)
         await self.send_refunds(random)
 
     async def _run_job(self, random: Dice) -> None:
@@ -249,7 +249,7 @@ class Business:
         concert = self.offers.concert
         for _ in range(2):
             await self._register(random, concert, "transfer")
-        await self._wait(random)
+        await self._wait_for_moment(random)
         operation, body = random.choice(
             [
                 ("actions", {"action": "confirm", "at_once": True}),
@@ -260,12 +260,12 @@ class Business:
         await self.ask(random, f"/v1/events/{concert}/{operation}", body, self.headers)
 
     async def _book_course(self, random: Dice, payment: str) -> str | None:
-        dates = [{"event": event, "seats": _SEATS} for event in self.offers.course]
+        dates = [{"event": event, "seats": _ONE_TICKET} for event in self.offers.course]
         booking = await self.ask(random, "/v1/bookings", self._order(payment) | {"dates": dates})
         return None if booking is None else random.choice(booking["dates"])["link"]
 
     async def _register(self, random: Dice, event: str, payment: str) -> Any:
-        body = self._order(payment) | {"seats": _SEATS}
+        body = self._order(payment) | {"seats": _ONE_TICKET}
         return await self.ask(random, f"/v1/events/{event}/registrations", body)
 
     def _order(self, payment: str) -> dict[str, Any]:
@@ -284,7 +284,7 @@ class Business:
         if payment is None or payment["url"] is None:
             return None
         if random.random() < 0.3:
-            await self._wait(random)
+            await self._wait_for_moment(random)
         if not self._cluster.shop.provider.pay_at(payment["url"]):
             return None
         await self.ask(random, "/payment-notices/stripe/acme", payment["id"])
@@ -296,7 +296,7 @@ class Business:
         body = {"amount_minor": amount_minor, "source": "transfer", "reference": reference}
         await self.ask(random, path, body, self.headers)
 
-    async def _wait(self, random: Dice) -> None:
+    async def _wait_for_moment(self, random: Dice) -> None:
         """Wait until just before one of the next moments, mostly the first."""
         now_s = self._cluster.loop.time()
         coming = [at_s for at_s in self._moments if at_s > now_s]
@@ -311,7 +311,7 @@ class Business:
         key = {"idempotency-key": f"customer-{next(self._numbers):024d}", "prefer": "wait=3"}
         request = Request(path, body, (headers or {}) | key, method)
         self.requests.append(request)
-        if not await self.send(random, request, TRIES) and random.random() < RETURNS_SHARE:
+        if not await self.send(random, request, TRIES) and random.random() < RETRY_AFTER_RECOVERY_SHARE:
             await asyncio.sleep(max(0.0, self._moments[-1] - self._cluster.loop.time()))
             await self.send(random, request, TRIES)
         return request.answer if request.accepted else None

@@ -37,7 +37,7 @@ def _hosts_down(kind: str, cluster: Cluster, random: Dice) -> Generator[None]:
         cluster.crash(host)
     yield
     for host in hosts:
-        cluster.ensure(host)
+        cluster.ensure_running(host)
 
 
 @contextmanager

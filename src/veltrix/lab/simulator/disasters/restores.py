@@ -71,7 +71,7 @@ class _Backup:
         self._claims = Counter(observer.claims)
         self._mails = Counter({notice: cluster.channel.arrived[notice] for notice in cluster.over})
 
-    def put_back(self, *, only_database: bool) -> None:
+    def restore(self, *, only_database: bool) -> None:
         cluster = self._cluster
         engines: Any = cluster.engines
         self._observer.expect_restore(self._claims)
@@ -114,21 +114,21 @@ class Restore:
             cluster.crash(host)
         await asyncio.sleep(DOWN_S)
         self._lost_facts = cluster.facts
-        backup.put_back(only_database=self._only_database)
+        backup.restore(only_database=self._only_database)
         for request in business.requests[requests_before_backup:] if self._only_database else ():
             request.is_forgotten = request.status is None
         # What was answered since the backup is as uncertain now as a request without an answer.
         for request in (*unanswered, *business.requests[requests_before_backup:]):
             request.status = None
         for exchange in self._recorder.exchanges:
-            if exchange.heard_s is not None and exchange.heard_s >= backup.at_s:
-                exchange.heard_s = exchange.status = exchange.answer = None
+            if exchange.received_s is not None and exchange.received_s >= backup.at_s:
+                exchange.received_s = exchange.status = exchange.answer = None
         self._paid = {payment.payment for payment in cluster.shop.payments()}
         operator = cluster.loop.begin("operator")
         self._report = await cluster.loop.spawn(operator, self._run_restore())
         cluster.loop.crash(operator)
         for host in cluster.hosts.values():
-            cluster.ensure(host)
+            cluster.ensure_running(host)
         await asyncio.sleep(POLLED_S)
         await cluster.engines.notices.release(send=True)
         return [] if self._report.can_start else [f"the restore failed: {self._report.reason}"]

@@ -11,7 +11,7 @@ from veltrix.lab.invariants.work import half_bookings, misrecorded_transfers, un
 from veltrix.lab.simulator import checks
 from veltrix.lab.simulator.chance import Chance
 from veltrix.lab.simulator.cluster import NEW_RELEASE, Cluster
-from veltrix.lab.simulator.convergence import LOOK_S, await_convergence, hasten_notices
+from veltrix.lab.simulator.convergence import POLL_INTERVAL_S, await_convergence, hasten_notices
 from veltrix.lab.simulator.disasters.business import Business, publish_offers
 from veltrix.lab.simulator.disasters.outages import OUTAGES, Outage
 from veltrix.lab.simulator.disasters.restores import RESTORES, Restore
@@ -91,7 +91,7 @@ async def run_disaster(
 
     customers = asyncio.gather(*map(serve, plan.visits))
     cluster.buggify.calm = False
-    fault_task = asyncio.create_task(nemesis.rage())
+    fault_task = asyncio.create_task(nemesis.inject_faults())
     await asyncio.sleep(plan.seconds)
     fault_task.cancel()
     await nemesis.heal()
@@ -119,11 +119,11 @@ async def _start(cluster: Cluster) -> dict[str, str]:
         for number in range(random.randint(1, max_hosts)):
             host = cluster.add(f"{kind}-{number}", kind)
             host.release = NEW_RELEASE
-            cluster.ensure(host)
+            cluster.ensure_running(host)
     stored, key = new_api_key("acme", [Scope.WRITE, Scope.ADMIN], cluster.chance.of("api key"), cluster.clock)
     await cluster.access.add(stored)
     while any(host.service is None for host in cluster.hosts.values()):  # noqa: ASYNC110 - time is virtual
-        await asyncio.sleep(LOOK_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
     return {"authorization": f"Bearer {key}"}
 
 

@@ -82,7 +82,7 @@ class Nemesis:
         """The log of the run's fault events, in order."""
         return self._context.story
 
-    async def rage(self) -> None:
+    async def inject_faults(self) -> None:
         """Inject one fault after the other until `calm`."""
         names, shares = list(self.shares), list(self.shares.values())
         while True:
@@ -110,7 +110,7 @@ class Nemesis:
 
     def say(self, event: str) -> None:
         """Append an event to `story`."""
-        self._context.say(event)
+        self._context.record(event)
 
     async def heal(self) -> None:
         """End every fault, and restart every host."""
@@ -122,7 +122,7 @@ class Nemesis:
         cluster = self._cluster
         cluster.network.heal()
         for host in cluster.hosts.values():
-            process = cluster.ensure(host)
+            process = cluster.ensure_running(host)
             cluster.loop.resume(process)
             process.step_s = 0.0
 
@@ -137,7 +137,7 @@ class Nemesis:
 
     def _break(self, host: Host, random: Random) -> None:
         failure = random.choice(["crashed", "paused", "cut", "partly cut", "slow"])
-        process = self._cluster.ensure(host)
+        process = self._cluster.ensure_running(host)
         if failure == "crashed":
             self._cluster.crash(host)
         elif failure == "paused":
@@ -151,4 +151,4 @@ class Nemesis:
             self._cluster.network.cut(host.name, others=others)
             failure = f"cut from {', '.join(others)}"
         self.broken[host.name] = failure
-        self._context.say("stays_broken", f"{host.name} {failure}")
+        self._context.record("stays_broken", f"{host.name} {failure}")

@@ -16,13 +16,13 @@ from veltrix.lab.simulator.faults.scene import Fault, FaultContext
 
 async def cut(context: FaultContext, random: Random, fault: str, *, inward: bool, outward: bool) -> None:
     """Separate a host from some engines for a while."""
-    network, host = context.cluster.network, context.host(random)
+    network, host = context.cluster.network, context.random_host(random)
     others = [name for name in ENGINES if random.random() < 0.6] or [ENGINES[0]]
     direction = "both ways" if inward and outward else "inward" if inward else "outward"
-    context.say(fault, f"{host.name} {direction} from {', '.join(others)}")
+    context.record(fault, f"{host.name} {direction} from {', '.join(others)}")
     network.cut(host.name, inward=inward, outward=outward, others=others)
     try:
-        await context.last(random)
+        await context.sleep_randomly(random)
     finally:
         for other in others:
             network.cuts.discard((host.name, other))
@@ -54,15 +54,15 @@ class Clog(Fault):
     name = "clog"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        network, host = context.cluster.network, context.host(random)
+        network, host = context.cluster.network, context.random_host(random)
         others = [name for name in ENGINES if random.random() < 0.5] or [ENGINES[0]]
         pairs = [(host.name, other) for other in others] + [(other, host.name) for other in others]
         pairs = [pair for pair in pairs if random.random() < 0.7]
-        context.say(self.name, f"{host.name} and {', '.join(others)}")
+        context.record(self.name, f"{host.name} and {', '.join(others)}")
         for pair in pairs:
             network.clog(*pair)
         try:
-            await context.last(random, 1.0)
+            await context.sleep_randomly(random, 1.0)
         finally:
             random.shuffle(pairs)
             for pair in pairs:
@@ -74,9 +74,9 @@ class _NetworkDisturbance(Fault):
 
     async def disturb(self, context: FaultContext, random: Random, **levels: float) -> None:
         """Change the network's behaviour for a while."""
-        context.say(self.name)
-        with context.moved(context.cluster.network.behaviour, **levels):
-            await context.last(random)
+        context.record(self.name)
+        with context.override(context.cluster.network.behaviour, **levels):
+            await context.sleep_randomly(random)
 
 
 class Loss(_NetworkDisturbance):
@@ -127,7 +127,7 @@ class LostAnswers(_NetworkDisturbance):
 NETWORK_FAULTS: Final = (Cut, OneWayCut, Clog, Loss, Delay, Reorder, Duplicate, LostAnswers)
 
 
-AWAY_S: Final = 0.0008
+IN_FLIGHT_S: Final = 0.0008
 """This soon after sending, a message has usually arrived and its answer has not."""
 
 
@@ -142,11 +142,11 @@ class LateWrites(Fault):
     name = "late_writes"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        host = context.host(random, "processing")
+        host = context.random_host(random, "processing")
         if random.random() < 0.6:
-            await _delay_next(context, self.name, "commit", [host])
+            await _delay_next_write(context, self.name, "commit", [host])
         else:
-            await _delay_next(context, self.name, "commit", [host], AWAY_S, LINGER_S)
+            await _delay_next_write(context, self.name, "commit", [host], IN_FLIGHT_S, LINGER_S)
 
 
 class LateTakeOver(Fault):
@@ -156,23 +156,23 @@ class LateTakeOver(Fault):
     share = 0.7
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        owner, hosts = context.host(random, "processing"), context.cluster.hosts.values()
+        owner, hosts = context.random_host(random, "processing"), context.cluster.hosts.values()
         if owner.process is None:
             return
         context.cluster.crash(owner)
         others = [host for host in hosts if host.kind == "processing" and host is not owner]
-        delay_task = asyncio.create_task(_delay_next(context, self.name, "take_over", others))
+        delay_task = asyncio.create_task(_delay_next_write(context, self.name, "take_over", others))
         try:
             await asyncio.sleep(LEASE_TTL_S / 2)
-            context.cluster.ensure(owner)  # it takes over next if there is no third host
+            context.cluster.ensure_running(owner)  # it takes over next if there is no third host
             await delay_task
         finally:
             delay_task.cancel()
-            context.cluster.ensure(owner)
+            context.cluster.ensure_running(owner)
             await asyncio.gather(delay_task, return_exceptions=True)
 
 
-async def _delay_next(
+async def _delay_next_write(
     context: FaultContext,
     fault: str,
     method: str,
@@ -201,7 +201,7 @@ async def _delay_next(
         async def delayed_write(*args: Any) -> Any:
             if not delayed_hosts:
                 delayed_hosts.append(name)
-                context.say(fault, name)
+                context.record(fault, name)
                 if delay_s:
                     context.cluster.loop.call_later(delay_s, isolate, name)
                 else:

@@ -27,10 +27,10 @@ async def crash_once(context: FaultContext, fault: str, host: Host, downtime_s: 
     """Crash a host and start it again after a while."""
     if host.process is None:
         return
-    context.say(fault, host.name)
+    context.record(fault, host.name)
     context.cluster.crash(host)
     await asyncio.sleep(downtime_s)
-    context.cluster.ensure(host)
+    context.cluster.ensure_running(host)
 
 
 class Crash(Fault):
@@ -39,7 +39,7 @@ class Crash(Fault):
     name = "crash"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        await crash_once(context, self.name, context.host(random), random.expovariate(1 / 1.5))
+        await crash_once(context, self.name, context.random_host(random), random.expovariate(1 / 1.5))
 
 
 class Restart(Fault):
@@ -49,8 +49,8 @@ class Restart(Fault):
     share = 0.5
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        host = context.host(random)
-        context.say(self.name, host.name)
+        host = context.random_host(random)
+        context.record(self.name, host.name)
         await context.cluster.restart(host)
 
 
@@ -61,7 +61,7 @@ class CrashLoop(Fault):
     share = 0.5
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        host = context.host(random)
+        host = context.random_host(random)
         for _ in range(random.randint(2, 5)):
             await crash_once(context, self.name, host, 0.2 * random.random())
             await asyncio.sleep(0.5 * random.random())
@@ -77,7 +77,7 @@ class PowerLoss(Fault):
     async def happen(self, context: FaultContext, random: Random) -> None:
         cluster = context.cluster
         server = cluster.engines.servers["log"]
-        context.say(self.name, "log and others")
+        context.record(self.name, "log and others")
         server.down()
         cluster.engines.log.lose_tail()
         crashed = [
@@ -86,11 +86,11 @@ class PowerLoss(Fault):
         for host in crashed:
             cluster.crash(host)
         try:
-            await context.last(random, 1.0)
+            await context.sleep_randomly(random, 1.0)
         finally:
             server.back()
             for host in crashed:
-                cluster.ensure(host)
+                cluster.ensure_running(host)
 
 
 class Pause(Fault):
@@ -99,7 +99,7 @@ class Pause(Fault):
     name = "pause"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        await _pause(context, self.name, context.host(random), random.expovariate(1 / LEASE_TTL_S))
+        await _pause(context, self.name, context.random_host(random), random.expovariate(1 / LEASE_TTL_S))
 
 
 class PausePastLease(Fault):
@@ -108,7 +108,7 @@ class PausePastLease(Fault):
     name = "pause_past_lease"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        host = context.host(random, "processing")
+        host = context.random_host(random, "processing")
         await _pause(context, self.name, host, LEASE_TTL_S * (1.3 + 2 * random.random()))
 
 
@@ -116,7 +116,7 @@ async def _pause(context: FaultContext, fault: str, host: Host, seconds: float) 
     process = host.process
     if process is None or process.paused:
         return
-    context.say(fault, host.name)
+    context.record(fault, host.name)
     context.cluster.loop.pause(process)
     try:
         await asyncio.sleep(seconds)
@@ -130,11 +130,11 @@ class Slow(Fault):
     name = "slow"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        host = context.host(random)
+        host = context.random_host(random)
         if host.process is not None:
-            context.say(self.name, host.name)
-            with context.moved(host.process, step_s=SLOW_STEP_S):
-                await context.last(random)
+            context.record(self.name, host.name)
+            with context.override(host.process, step_s=SLOW_STEP_S):
+                await context.sleep_randomly(random)
 
 
 class RollingUpgrade(Fault):
@@ -146,7 +146,7 @@ class RollingUpgrade(Fault):
 
     async def happen(self, context: FaultContext, random: Random) -> None:
         cluster = context.cluster
-        context.say(self.name)
+        context.record(self.name)
         hosts = list(cluster.hosts.values())
         random.shuffle(hosts)
         for host in hosts:
@@ -157,10 +157,12 @@ class RollingUpgrade(Fault):
             log = SimLog(cluster.engines)
             for partition in range(cluster.partitions):
                 with suppress(PortError):  # then the partition stays under the older rules
-                    await log.append(partition, Record(encode_command(_adoption(partition, cluster.clock))))
+                    await log.append(
+                        partition, Record(encode_command(_adoption_command(partition, cluster.clock)))
+                    )
 
 
-def _adoption(partition: int, clock: Clock) -> Envelope:
+def _adoption_command(partition: int, clock: Clock) -> Envelope:
     """Return the command by which a partition adopts the newest rules."""
     identity = command_id(["", "adopt", "", "system", f"{partition}/{NEWEST}"])
     return Envelope(identity, "", "", AdoptRules(NEWEST), Actor.SYSTEM, clock.now_ms(), "")
@@ -172,15 +174,15 @@ class ClockStep(Fault):
     name = "clock_step"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        host = context.host(random)
+        host = context.random_host(random)
         host.clock.wall_ms += random.randint(-STEP_MS, STEP_MS)
-        context.say(self.name, f"{host.name} {host.clock.wall_ms:+d} ms")
+        context.record(self.name, f"{host.name} {host.clock.wall_ms:+d} ms")
         if host.process is not None and random.random() < 0.7:
             context.cluster.crash(host)
             try:
                 await asyncio.sleep(0.2 * random.random())
             finally:
-                context.cluster.ensure(host)
+                context.cluster.ensure_running(host)
 
 
 class ClockOffset(Fault):
@@ -190,12 +192,12 @@ class ClockOffset(Fault):
     share = 0.3
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        context.say(self.name)
+        context.record(self.name)
         for host in context.cluster.hosts.values():
             host.clock.wall_ms = random.choice([0, 1, 5, 50]) * random.randint(-STEP_MS, STEP_MS)
             if host.process is not None and random.random() < 0.5:
                 context.cluster.crash(host)
-                context.cluster.ensure(host)
+                context.cluster.ensure_running(host)
         context.cluster.engines.log.clock.offset_ms = random.randint(-STEP_MS, STEP_MS)
 
 

@@ -27,26 +27,26 @@ class FaultContext:
         self.mailbox = mailbox
         self.reached: Counter[str] = Counter()
         self.story: list[str] = []
-        self._calm: dict[tuple[int, str], Any] = {}
+        self._originals: dict[tuple[int, str], Any] = {}
         self._levels: dict[tuple[int, str], list[Any]] = {}
-        self._kept: dict[int, Any] = {}  # keeps targets alive, so that their ids are not reused
+        self._targets: dict[int, Any] = {}  # keeps targets alive, so that their ids are not reused
 
-    def say(self, fault: str, details: str = "") -> None:
+    def record(self, fault: str, details: str = "") -> None:
         """Record that a fault happens now."""
         self.reached[fault] += 1
         self.story.append(f"{self.cluster.loop.time():9.3f}  {fault:<18} {details}".rstrip())
 
-    def host(self, random: Random, kind: str = "") -> Host:
+    def random_host(self, random: Random, kind: str = "") -> Host:
         """Return a random host, of this kind if one is given."""
         hosts = [host for host in self.cluster.hosts.values() if not kind or host.kind == kind]
         return random.choice(hosts)
 
-    async def last(self, random: Random, mean_s: float = LONG_S) -> None:
+    async def sleep_randomly(self, random: Random, mean_s: float = LONG_S) -> None:
         """Wait for a random time."""
         await asyncio.sleep(random.expovariate(1 / mean_s))
 
     @contextmanager
-    def moved(self, target: Any, **levels: Any) -> Generator[None]:
+    def override(self, target: Any, **levels: Any) -> Generator[None]:
         """Set attributes for a while.
 
         Where faults overlap the worst value applies: the greatest, or False for what is normally true. The
@@ -54,8 +54,8 @@ class FaultContext:
         """
         for name, level in levels.items():
             key = id(target), name
-            self._kept[id(target)] = target
-            self._calm.setdefault(key, getattr(target, name))
+            self._targets[id(target)] = target
+            self._originals.setdefault(key, getattr(target, name))
             self._levels.setdefault(key, []).append(level)
             setattr(target, name, self._worst(key))
         try:
@@ -69,7 +69,7 @@ class FaultContext:
     def _worst(self, key: tuple[int, str]) -> Any:
         levels = self._levels[key]
         if not levels:
-            return self._calm[key]
+            return self._originals[key]
         return min(levels) if isinstance(levels[0], bool) else max(levels)
 
 
@@ -137,7 +137,7 @@ class UnreliableMailbox:
         loop = self._cluster.loop
         process = loop.process()
         claimed_s, ends_s = self._cluster.engines.claims.get((process.host, notice), (0.0, loop.time()))
-        return loop.time() > ends_s and not process.step_s and process.stood_s <= claimed_s
+        return loop.time() > ends_s and not process.step_s and process.resumed_s <= claimed_s
 
     async def forget(self, notices: list[str]) -> None:
         """Do nothing: sent mails cannot be erased."""

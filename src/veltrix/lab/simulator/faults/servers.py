@@ -17,10 +17,10 @@ class _Down(Fault):
         server = context.cluster.engines.servers[self.server]
         if not server.up:
             return
-        context.say(self.name)
+        context.record(self.name)
         server.down()
         try:
-            await context.last(random, 2.0)
+            await context.sleep_randomly(random, 2.0)
         finally:
             server.back()
 
@@ -44,16 +44,16 @@ class _LosesTail(Fault):
         server = engines.servers[self.server]
         if not (server.up and server.replicated):
             return
-        context.say(self.name)
+        context.record(self.name)
         mark, causes_failover = engine.mark(), False
         try:
-            with context.moved(server, replicated=False):
-                await context.last(random, 2.0)
+            with context.override(server, replicated=False):
+                await context.sleep_randomly(random, 2.0)
                 causes_failover = engines.servers[self.server].up  # another fault may have stopped it
                 if causes_failover:
                     server.down()
                     engine.lose_since(mark)
-            await context.last(random, 0.5)
+            await context.sleep_randomly(random, 0.5)
         finally:
             if causes_failover:
                 server.back()
@@ -118,10 +118,10 @@ class LogNoQuorum(Fault):
 
     async def happen(self, context: FaultContext, random: Random) -> None:
         log = context.cluster.engines.log
-        context.say(self.name)
+        context.record(self.name)
         try:
-            with context.moved(log.behaviour, quorum=False):
-                await context.last(random, 2.0)
+            with context.override(log.behaviour, quorum=False):
+                await context.sleep_randomly(random, 2.0)
         finally:
             log.resume()
 
@@ -132,7 +132,7 @@ class LogLeaderChange(Fault):
     name = "log_leader_change"
 
     async def happen(self, context: FaultContext, random: Random) -> None:
-        context.say(self.name)
+        context.record(self.name)
         context.cluster.engines.log.change_leader()
 
 
@@ -141,9 +141,9 @@ class _ChangedBehaviour(Fault):
 
     async def change(self, context: FaultContext, random: Random, target: Any, **levels: Any) -> None:
         """Change attributes for a while."""
-        context.say(self.name)
-        with context.moved(target, **levels):
-            await context.last(random)
+        context.record(self.name)
+        with context.override(target, **levels):
+            await context.sleep_randomly(random)
 
 
 class LogAmbiguous(_ChangedBehaviour):
@@ -247,7 +247,7 @@ class HandOver(Fault):
     async def happen(self, context: FaultContext, random: Random) -> None:
         resource = f"partition/{random.randrange(context.cluster.partitions)}"
         if context.cluster.elections.hand_over(resource):
-            context.say(self.name, resource)
+            context.record(self.name, resource)
 
 
 class RelayLater(_ChangedBehaviour):

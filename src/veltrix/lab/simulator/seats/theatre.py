@@ -18,7 +18,7 @@ _HALL: Final = "[front]\nA-C: 1-4 _ 5-9\n[back]\nD-F: 1-8 9"
 _ROWS: Final = {"front": "ABC", "back": "DEF"}
 
 
-def _spot(random: Dice, ticket_type: str) -> str:
+def _random_seat(random: Dice, ticket_type: str) -> str:
     return f"/{random.choice(_ROWS[ticket_type])}/{1 + random.randrange(9)}"
 
 
@@ -54,7 +54,7 @@ class Theatre:
         if roll < 0.35 or not self._orders:
             party = [{"category": ticket_type}] * random.choice([1, 2, 2, 3, 5])
             if random.random() < 0.5:
-                party = [ticket | {"spot": _spot(random, ticket_type)} for ticket in party]
+                party = [ticket | {"spot": _random_seat(random, ticket_type)} for ticket in party]
             if created := await self._ask(
                 random, f"{self._path}/registrations", {"contact": contact, "seats": party}
             ):
@@ -66,7 +66,7 @@ class Theatre:
             tickets = order["registration"]["seats"]
             selection = {"seat": random.choice(tickets)["number"]}
             new_seats = [
-                {"seat": ticket["number"], "spot": _spot(random, ticket["category"])}
+                {"seat": ticket["number"], "spot": _random_seat(random, ticket["category"])}
                 for ticket in tickets[:2]
             ]
             actions = {

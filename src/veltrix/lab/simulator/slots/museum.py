@@ -33,7 +33,7 @@ def _event(random: Dice) -> dict[str, Any]:
     }
 
 
-def _choice(random: Dice, ticket_type: str) -> dict[str, Any]:
+def _random_slot(random: Dice, ticket_type: str) -> dict[str, Any]:
     row = random.choice([key for key in _ROWS if _ROWS[key][1] == ticket_type])
     return {"category": ticket_type, "slot": f"{row}/{1 + random.randrange(_SLOTS_EACH)}"}
 
@@ -65,11 +65,11 @@ class Museum:
             family = [
                 other["number"] for other in tickets if other["category"] == ticket["category"] == "std"
             ]
-            swap = {"seat": ticket["number"], "together": family} | _choice(random, ticket["category"])
+            swap = {"seat": ticket["number"], "together": family} | _random_slot(random, ticket["category"])
             await self._ask(random, f"{path}/move", swap)
         elif roll < 0.85:
             await self._ask(
-                random, f"{path}/addons", {"seat": tickets[0]["number"]} | _choice(random, "tour")
+                random, f"{path}/addons", {"seat": tickets[0]["number"]} | _random_slot(random, "tour")
             )
         elif roll < 0.98:
             await self._ask(random, f"{path}/cancel", {"seat": ticket["number"]})
@@ -77,9 +77,9 @@ class Museum:
             await self._ask(random, f"{self._path}/slots/cancel", {"slots": [ticket["slot"]]}, self._headers)
 
     async def _order(self, random: Dice) -> None:
-        entry = _choice(random, "std")
+        entry = _random_slot(random, "std")
         tickets = [
-            entry | {"timed_addons": [_choice(random, "tour") for _ in range(random.randrange(3))]}
+            entry | {"timed_addons": [_random_slot(random, "tour") for _ in range(random.randrange(3))]}
             for _ in range(random.choice([1, 2, 3]))
         ]
         contact = {"name": "Vic", "email": f"visitor{next(self._numbers)}@example.org"}

@@ -15,7 +15,7 @@ from xml.etree.ElementTree import (
     XMLParser,
 )
 
-from veltrix.payments.bank.statements.own_accounts import compact, is_among
+from veltrix.payments.bank.statements.own_accounts import is_among, normalize_account
 from veltrix.payments.bank.statements.transactions import (
     BankTransaction,
     IgnoredRow,
@@ -31,7 +31,7 @@ _PAYERS: Final = ("Dbtr", "UltmtDbtr", "InitgPty")
 _TEXTS: Final = ("Ustrd", "Ref", "AddtlRmtInf")
 
 
-class _Entries(TreeBuilder):
+class _EntryParser(TreeBuilder):
     """Converts statement entries to rows, keeping only one entry in memory and ignoring namespaces."""
 
     def __init__(self, rows_max: int) -> None:
@@ -55,7 +55,7 @@ class _Entries(TreeBuilder):
     def end(self, tag: str) -> Element:
         element = super().end(tag.rpartition("}")[2])
         if element.tag == "Acct" and (account := _text(element, "Id/IBAN") or _text(element, "Id/Othr/Id")):
-            self._own_accounts.add(compact(account))
+            self._own_accounts.add(normalize_account(account))
         elif element.tag == "Ntry":
             self._entry += 1
             rows = list(_rows(element, self._entry))
@@ -72,7 +72,7 @@ class _Entries(TreeBuilder):
 
 def read_camt(raw: bytes, rows_max: int) -> list[StatementRow]:
     """Return all transactions, numbered by their entry. Raises `UnreadableFile`."""
-    entries = _Entries(rows_max)
+    entries = _EntryParser(rows_max)
     parser = XMLParser(target=entries)  # noqa: S314 - see the import
     try:
         # Expat would trust the outdated encoding declaration of a file that was re-saved as UTF-16.

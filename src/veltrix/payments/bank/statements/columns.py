@@ -32,37 +32,39 @@ class StatementField(StrEnum):
     BALANCE = "balance"
 
 
-_WORDS_IN: Final = tomllib.loads((files(__package__) / "bank_words.toml").read_text("utf-8"))
+_VOCABULARY: Final = tomllib.loads((files(__package__) / "bank_words.toml").read_text("utf-8"))
 _HEADINGS: Final = {
-    StatementField(field): frozenset(names.split()) for field, names in _WORDS_IN["headings"].items()
+    StatementField(field): frozenset(names.split()) for field, names in _VOCABULARY["headings"].items()
 }
-_FIELD_OF: Final = {name: field for field, names in _HEADINGS.items() for name in names}
-_MONEY: Final = frozenset({StatementField.AMOUNT, StatementField.CREDIT})
+_FIELD_BY_HEADING: Final = {name: field for field, names in _HEADINGS.items() for name in names}
+_AMOUNT_FIELDS: Final = frozenset({StatementField.AMOUNT, StatementField.CREDIT})
 # Headings that are not in the list are understood by a word in them, such as `Transaction amount`.
-_WORDS_OF: Final = {
+_KEYWORDS: Final = {
     field: _HEADINGS[field] - {"value", "total", "valor", "vs", "label"}
     for field in (StatementField.AMOUNT, StatementField.TEXT)
 }
-_ANYBODY: Final = frozenset({"name", "naam", "payee"})
+_GENERIC_NAME_HEADINGS: Final = frozenset({"name", "naam", "payee"})
 """Headings that mean the payer, unless another column has a more specific heading."""
 _IBAN: Final = "iban"
 """The heading that means the payer's account, unless another column has a more specific one."""
-_OWN_ACCOUNT: Final = frozenset(_WORDS_IN["own_account"].split())
+_OWN_ACCOUNT: Final = frozenset(_VOCABULARY["own_account"].split())
 _OTHER_MONEY: Final = re.compile(
     "fee|gebuhr|entgelt|tax|steuer|ust|vat|original|ursprung|ausland|fremd|foreign|local|exchange|limit|cashback"
 )
-_LINKS: Final = frozenset(["in", "en", "em", "w", "v", "im", "der", "des", "de", "la", "le", "the", "of"])
+_FILLER_WORDS: Final = frozenset(
+    ["in", "en", "em", "w", "v", "im", "der", "des", "de", "la", "le", "the", "of"]
+)
 
 
-def _cells(name: str) -> frozenset[str]:
-    cells = _WORDS_IN["cells"]
+def _cell_values(name: str) -> frozenset[str]:
+    cells = _VOCABULARY["cells"]
     return frozenset([*cells[name].split(), *cells[f"{name}_phrases"]])
 
 
-_IN: Final = _cells("came_in")
-_OUT: Final = _cells("went_out")
-_BOOKED: Final = _cells("booked")
-_NOT_ARRIVED: Final = _cells("not_arrived")
+_CREDIT_WORDS: Final = _cell_values("came_in")
+_DEBIT_WORDS: Final = _cell_values("went_out")
+_BOOKED: Final = _cell_values("booked")
+_NOT_ARRIVED: Final = _cell_values("not_arrived")
 _BALANCE_ROW: Final = re.compile(
     "(?:opening|closing|start|end|final|initial|previous|new) balance|balance (?:brought|carried)|turnover$"
     "|(?:anfangs|end|schluss)saldo|(?:alter|neuer) (?:saldo|kontostand)"
@@ -71,7 +73,7 @@ _BALANCE_ROW: Final = re.compile(
 )
 _WORDS: Final = re.compile(r"[^\W\d_]+")
 _BRACKETS: Final = re.compile(r"\(([^)]*)\)|\[([^]]*)\]")
-_SURE_HEADINGS: Final = 2
+_MIN_KNOWN_HEADINGS: Final = 2
 
 
 class StatementColumn(NamedTuple):
@@ -89,14 +91,14 @@ def read_heading(text: str, default_currency: str) -> StatementColumn:
     words = text.replace("*", "").replace("_", " ").split()
     currencies = [_currency(word.strip("()[].:,"), default_currency) for word in words]
     kept = [word for word, currency in zip(words, currencies, strict=True) if not currency]
-    while len(kept) not in (0, 1, len(words)) and fold_name(kept[-1]) in _LINKS:
+    while len(kept) not in (0, 1, len(words)) and fold_name(kept[-1]) in _FILLER_WORDS:
         kept.pop()
     plain = " ".join(kept)
-    name = _name(plain)
-    field = _FIELD_OF.get(name) or _FIELD_OF.get(_name(_BRACKETS.sub("", plain)))
+    name = _normalize(plain)
+    field = _FIELD_BY_HEADING.get(name) or _FIELD_BY_HEADING.get(_normalize(_BRACKETS.sub("", plain)))
     if field is None and not _OTHER_MONEY.search(name):
         parts = set(_WORDS.findall(fold_name(plain)))
-        field = next((candidate for candidate, words in _WORDS_OF.items() if words & parts), None)
+        field = next((candidate for candidate, words in _KEYWORDS.items() if words & parts), None)
     return StatementColumn(field, next(filter(None, currencies), ""))
 
 
@@ -106,27 +108,27 @@ def _currency(word: str, default_currency: str) -> str:
     return currency_of(word, default_currency) if named else ""
 
 
-def _name(text: str) -> str:
+def _normalize(text: str) -> str:
     return "".join(_WORDS.findall(fold_name(text)))
 
 
 def is_own_account_heading(text: str) -> bool:
-    return _name(text) in _OWN_ACCOUNT
+    return _normalize(text) in _OWN_ACCOUNT
 
 
 def names_counterparty(heading: str) -> bool:
     """Whether the heading of a column of accounts says whose they are."""
-    return _name(_BRACKETS.sub("", heading)) not in ("", _IBAN)
+    return _normalize(_BRACKETS.sub("", heading)) not in ("", _IBAN)
 
 
-def score(row: Sequence[str]) -> int:
+def heading_score(row: Sequence[str]) -> int:
     """Score a row as the header: its number of known fields, or 0 unless it has an amount and one more."""
     cells = [cell for cell in row[: limits.SPREADSHEET_COLUMNS_MAX] if cell.strip()]
     fields = {read_heading(cell, "EUR").field for cell in cells} - {None}
-    return len(fields) if fields & _MONEY and len(fields) >= _SURE_HEADINGS else 0
+    return len(fields) if fields & _AMOUNT_FIELDS and len(fields) >= _MIN_KNOWN_HEADINGS else 0
 
 
-def columns_of(
+def detect_columns(
     heading: Sequence[str], rows: Sequence[Sequence[str]], default_currency: str
 ) -> list[StatementColumn]:
     """Detect each column's field. The cells decide if a heading is missing or ambiguous, like `Valuta`."""
@@ -136,19 +138,25 @@ def columns_of(
         text = heading[index] if index < len(heading) else ""
         cells = {row[index].strip() for row in rows if index < len(row)} - {""}
         column = read_heading(text, default_currency)
-        columns.append(StatementColumn(_fitting(column.field, text, cells), column.currency))
+        columns.append(StatementColumn(_field_for_cells(column.field, text, cells), column.currency))
     accounts = [index for index, column in enumerate(columns) if column.field is StatementField.ACCOUNT]
-    payer_accounts = [index for index in accounts if index >= len(heading) or _name(heading[index]) != _IBAN]
+    payer_accounts = [
+        index for index in accounts if index >= len(heading) or _normalize(heading[index]) != _IBAN
+    ]
     for index in set(accounts) - set(payer_accounts) if payer_accounts else ():  # the organizer's account
         columns[index] = StatementColumn(None)
     payers = [index for index, column in enumerate(columns) if column.field is StatementField.PAYER]
-    specific = [index for index in payers if index >= len(heading) or _name(heading[index]) not in _ANYBODY]
+    specific = [
+        index
+        for index in payers
+        if index >= len(heading) or _normalize(heading[index]) not in _GENERIC_NAME_HEADINGS
+    ]
     for index in set(payers) - set(specific) if specific else ():
         columns[index] = StatementColumn(None)
     return columns
 
 
-def _fitting(field: StatementField | None, heading: str, cells: set[str]) -> StatementField | None:
+def _field_for_cells(field: StatementField | None, heading: str, cells: set[str]) -> StatementField | None:
     """Confirm or correct the field that a column's heading suggests, based on its cells."""
     if not cells or field in (
         StatementField.TEXT,
@@ -160,7 +168,9 @@ def _fitting(field: StatementField | None, heading: str, cells: set[str]) -> Sta
         return field
     words = {fold_name(cell) or cell for cell in cells}
     # A single letter may be anything, such as a country, unless the heading says that it is a direction.
-    if words <= _IN | _OUT and (field or not heading.strip() or any(len(word) > 1 for word in words)):
+    if words <= _CREDIT_WORDS | _DEBIT_WORDS and (
+        field or not heading.strip() or any(len(word) > 1 for word in words)
+    ):
         return StatementField.DIRECTION
     if words <= _BOOKED | _NOT_ARRIVED:
         return StatementField.STATUS
@@ -187,7 +197,7 @@ def read_amount(cell: str, default_currency: str) -> tuple[ParsedNumber, str] | 
     """
     number, currency = parse_number(cell), ""
     for word in number.words if number else ():
-        sign = direction(word)
+        sign = parse_direction(word)
         currency = currency or currency_of(word, default_currency)
         if sign is None and not currency_of(word, default_currency):
             return None
@@ -198,10 +208,10 @@ def read_amount(cell: str, default_currency: str) -> tuple[ParsedNumber, str] | 
     return None if number is None else (number, currency)
 
 
-def direction(text: str) -> int | None:
+def parse_direction(text: str) -> int | None:
     """Return 1 for a credit marker, -1 for a debit marker, and None for any other text."""
     word = fold_name(text) or text.strip()
-    return 1 if word in _IN else -1 if word in _OUT else None
+    return 1 if word in _CREDIT_WORDS else -1 if word in _DEBIT_WORDS else None
 
 
 def has_not_arrived(text: str) -> bool:
@@ -214,9 +224,9 @@ def is_balance(text: str) -> bool:
     return bool(_BALANCE_ROW.match(fold_name(text)))
 
 
-def guessed(rows: Sequence[Sequence[str]]) -> list[StatementColumn]:
+def guess_columns(rows: Sequence[Sequence[str]]) -> list[StatementColumn]:
     """Guess the columns of a file without headings from the format of their cells."""
-    columns = columns_of([], rows, "")
+    columns = detect_columns([], rows, "")
     for index, column in enumerate(columns):
         cells = [row[index].strip() for row in rows if index < len(row) and row[index].strip()]
         if column.field is None and cells:

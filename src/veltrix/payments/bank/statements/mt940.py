@@ -9,7 +9,7 @@ from datetime import date
 from decimal import Decimal
 from typing import Final
 
-from veltrix.payments.bank.statements.own_accounts import accounts_named, is_among
+from veltrix.payments.bank.statements.own_accounts import accounts_in_title, is_among
 from veltrix.payments.bank.statements.transactions import (
     BankTransaction,
     IgnoredRow,
@@ -54,7 +54,7 @@ def read_mt940(text: str) -> list[StatementRow]:
     own_accounts = set[str]()
     for line, tag, value in _tags(text):
         if tag == "25":
-            own_accounts |= accounts_named(value)
+            own_accounts |= accounts_in_title(value)
         elif tag.startswith("60") or tag == "34F":
             match = _BALANCE.match(value) or re.match("()([A-Z]{3})", value)
             currency = match[match.lastindex or 1] if match else currency
@@ -62,7 +62,7 @@ def read_mt940(text: str) -> list[StatementRow]:
             transactions.append(_transaction(line, value, currency))
             undescribed = transactions[-1][0]
         elif tag == "86" and undescribed is not None and not undescribed.other:
-            _describe(undescribed, value)
+            _add_details(undescribed, value)
             undescribed.is_own_account = is_among(undescribed.account, own_accounts)
         elif tag.startswith("62"):
             undescribed = None  # what follows is about the whole statement
@@ -120,7 +120,7 @@ def _day(value_day: str, entry_day: str | None) -> str:
     return min(days, key=lambda day: abs(day - value), default=value).isoformat()
 
 
-def _describe(transaction: BankTransaction, value: str) -> None:
+def _add_details(transaction: BankTransaction, value: str) -> None:
     """Fill in text, payer and account from a :86: field, which is structured or free text."""
     joined = value.replace("\n", "")
     transaction.other = joined

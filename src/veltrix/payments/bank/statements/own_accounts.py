@@ -28,23 +28,23 @@ _ACCOUNT_DIGITS: Final = {5: 11, 8: 10}
 _TITLE_CHARS: Final = 200
 
 
-def compact(account: str) -> str:
+def normalize_account(account: str) -> str:
     return "".join(filter(str.isalnum, account)).upper()
 
 
 def is_among(account: str, own: Container[str]) -> bool:
     """Whether the account is in `own`, which contains IBANs or their national parts."""
-    number = compact(account)
+    number = normalize_account(account)
     return number in own or number[4:] in own
 
 
-def accounts_named(text: str) -> set[str]:
+def accounts_in_title(text: str) -> set[str]:
     """Return the possible accounts in a title such as `Club AT61 1904 … EUR` or `37040044/532013000`."""
     if match := _BANK_AND_NUMBER.fullmatch(text.strip()):
         return {match[1] + match[2].zfill(_ACCOUNT_DIGITS[len(match[1])])}
     return {
         start[:length]
-        for start in _IBAN_START.findall(compact(text[:_TITLE_CHARS]))
+        for start in _IBAN_START.findall(normalize_account(text[:_TITLE_CHARS]))
         for length in range(_IBAN_MIN_CHARS, len(start) + 1)
     }
 
@@ -56,18 +56,18 @@ def own_accounts(rows: Sequence[Sequence[str]], start: int, columns: Sequence[St
     """
     heading, body = rows[start - 1] if start else [], rows[start:]
     titles = (cell for row in rows[: max(start - 1, 0)] for cell in row[: limits.SPREADSHEET_COLUMNS_MAX])
-    own = {account for title in titles for account in accounts_named(title)}
+    own = {account for title in titles for account in accounts_in_title(title)}
     for index, column in enumerate(columns):
         title = _cell(heading, index)
         if column.field is not StatementField.ACCOUNT:
             if is_own_account_heading(title):
-                own.update(compact(_cell(row, index)) for row in body)
+                own.update(normalize_account(_cell(row, index)) for row in body)
         elif not names_counterparty(title):
-            own.update(_doubtful(body, columns, index, has_heading=bool(title)))
+            own.update(_own_accounts_in_column(body, columns, index, has_heading=bool(title)))
     return own - {""}
 
 
-def _doubtful(
+def _own_accounts_in_column(
     rows: Sequence[Sequence[str]], columns: Sequence[StatementColumn], index: int, *, has_heading: bool
 ) -> Iterator[str]:
     """Return the organizer's accounts in a column with an ambiguous heading, such as `IBAN`.
@@ -77,7 +77,7 @@ def _doubtful(
     payers = [position for position, column in enumerate(columns) if column.field is StatementField.PAYER]
     names = defaultdict[str, set[str]](set)
     for row in rows:
-        if account := compact(_cell(row, index)):
+        if account := normalize_account(_cell(row, index)):
             names[account].update(name_key(name) for position in payers[:1] if (name := _cell(row, position)))
     is_leading = not any(column.field for column in columns[:index])
     if payers:

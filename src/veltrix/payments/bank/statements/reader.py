@@ -26,7 +26,7 @@ from veltrix.payments.bank.statements import columns as bank_columns
 from veltrix.payments.bank.statements.camt import read_camt
 from veltrix.payments.bank.statements.mt940 import is_mt940, read_mt940
 from veltrix.payments.bank.statements.own_accounts import is_among
-from veltrix.payments.bank.statements.table import StatementTable, read_table, table_of
+from veltrix.payments.bank.statements.table import StatementTable, detect_table, read_table
 from veltrix.payments.bank.statements.transactions import (
     BankTransaction,
     IgnoredRow,
@@ -45,12 +45,12 @@ from veltrix.spreadsheets.reader_protocol import (
 from veltrix.spreadsheets.workbook_reader import is_workbook, read_workbook
 
 _SHOWN_CHARS: Final = 300
-_LOOKED_AT: Final = 20
+_SAMPLED_ROWS: Final = 20
 _SAMPLES: Final = 3
 _SAMPLE_CHARS: Final = 80
 _ZIP: Final = (b"PK\x03\x04", b"PK\x05\x06")  # the second signature is an empty archive's
 _XML: Final = re.compile(rb"(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff)?[\0\s]*<")
-_OF_WORKBOOKS: Final = frozenset({"[Content_Types].xml", "content.xml"})
+_WORKBOOK_MEMBERS: Final = frozenset({"[Content_Types].xml", "content.xml"})
 
 
 class StatementParseParams(msgspec.Struct):
@@ -123,7 +123,7 @@ def read_bank_file_columns(source: BinaryIO, output: BinaryIO, folder: str) -> N
         overview.rows, overview.file.header_row = len(rows), table.start
         for index, column in enumerate(table.columns):
             heading = table.heading[index].strip() if index < len(table.heading) else ""
-            cells = [row[index].strip() for row in rows[:_LOOKED_AT] if index < len(row)]
+            cells = [row[index].strip() for row in rows[:_SAMPLED_ROWS] if index < len(row)]
             samples = [cell[:_SAMPLE_CHARS] for cell in cells if cell][:_SAMPLES]
             if heading or samples:
                 overview.columns.append(SeenColumn(column_letters(index), heading, samples, column.field))
@@ -183,8 +183,10 @@ def _files(raw: bytes) -> Iterator[bytes]:
         return
     try:
         with zipfile.ZipFile(BytesIO(raw)) as archive:
-            parts = [part for part in archive.infolist() if not part.is_dir() and _is_shown(part.filename)]
-            if any(part.filename in _OF_WORKBOOKS for part in archive.infolist()):
+            parts = [
+                part for part in archive.infolist() if not part.is_dir() and _is_visible_file(part.filename)
+            ]
+            if any(part.filename in _WORKBOOK_MEMBERS for part in archive.infolist()):
                 yield raw
                 return
             if not parts:
@@ -206,7 +208,7 @@ def _estimate_rows(raw: bytes) -> int:
     return raw.count(b"Ntry>") // 2 if _XML.match(raw) else raw.count(b"\n:61:") or raw.count(b"\n")
 
 
-def _is_shown(name: str) -> bool:
+def _is_visible_file(name: str) -> bool:
     return not name.startswith("__MACOSX/") and not name.rpartition("/")[2].startswith(".")
 
 
@@ -222,13 +224,13 @@ def _rows(raw: bytes, params: StatementParseParams) -> Iterable[StatementRow]:
 
 def _table(raw: bytes, params: StatementParseParams) -> StatementTable:
     if is_workbook(raw):
-        rows = read_workbook(raw, params.rows_max, bank_columns.score)[3]
+        rows = read_workbook(raw, params.rows_max, bank_columns.heading_score)[3]
     else:
         text = decode(raw, params.charset)[0]
         if text.lstrip()[:1] == "<" or text.startswith(("%PDF", "{\\rtf")) or is_mt940(text):
             raise UnreadableFile(ReaderFault("", "no_bank_file"))
-        rows = read_delimited(text, params.rows_max, bank_columns.score, damaged=True)[0]
-    return table_of(rows, params.currency, params.columns)
+        rows = read_delimited(text, params.rows_max, bank_columns.heading_score, damaged=True)[0]
+    return detect_table(rows, params.currency, params.columns)
 
 
 def _payment(

@@ -28,8 +28,13 @@ from veltrix.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
 from veltrix.spreadsheets.workbook_reader import NumberCell
 
 Row = Sequence[str]
-_MONEY: Final = (StatementField.AMOUNT, StatementField.CREDIT, StatementField.DEBIT, StatementField.BALANCE)
-_WHEN: Final = (StatementField.DAY, StatementField.STATUS)
+_AMOUNT_FIELDS: Final = (
+    StatementField.AMOUNT,
+    StatementField.CREDIT,
+    StatementField.DEBIT,
+    StatementField.BALANCE,
+)
+_STATUS_FIELDS: Final = (StatementField.DAY, StatementField.STATUS)
 
 
 @dataclass(slots=True)
@@ -46,20 +51,20 @@ class StatementTable:
         return self.rows[self.start - 1] if self.start else []
 
 
-def table_of(rows: list[list[str]], currency: str, chosen: Mapping[str, str]) -> StatementTable:
+def detect_table(rows: list[list[str]], currency: str, chosen: Mapping[str, str]) -> StatementTable:
     """Detect the heading and the columns. `chosen`, a field per column letter, overrides the detection."""
     candidates = range(min(len(rows), limits.SPREADSHEET_HEADER_ROWS_MAX))
-    heading_index = max(candidates, key=lambda index: bank_columns.score(rows[index]), default=0)
-    if rows and bank_columns.score(rows[heading_index]):
+    heading_index = max(candidates, key=lambda index: bank_columns.heading_score(rows[index]), default=0)
+    if rows and bank_columns.heading_score(rows[heading_index]):
         table = StatementTable(
             rows,
             heading_index + 1,
-            bank_columns.columns_of(rows[heading_index], rows[heading_index + 1 :], currency),
+            bank_columns.detect_columns(rows[heading_index], rows[heading_index + 1 :], currency),
         )
     else:
-        start = next((index for index, row in enumerate(rows, 1) if row and _names_columns(row)), 0)
+        start = next((index for index, row in enumerate(rows, 1) if row and _may_be_heading(row)), 0)
         start = start if not any(rows[: max(start - 1, 0)]) else 0
-        table = StatementTable(rows, start, bank_columns.guessed([row for row in rows[start:] if row]))
+        table = StatementTable(rows, start, bank_columns.guess_columns([row for row in rows[start:] if row]))
     if chosen:
         fields = {column_index(letters): StatementField(field) for letters, field in chosen.items()}
         width = max(len(table.columns), *fields) + 1
@@ -87,7 +92,7 @@ def _earlier_tables(table: StatementTable) -> Iterator[IgnoredRow]:
     is_in_table = False
     for number, row in enumerate(table.rows[: max(table.start - 1, 0)], start=1):
         text = _joined(row, range(len(row)))
-        if not text or bank_columns.score(row):
+        if not text or bank_columns.heading_score(row):
             is_in_table = bool(text) and not any(map(str.isdigit, text))
         elif is_in_table:
             yield IgnoredRow(number, IgnoreReason.UNREADABLE, text)
@@ -100,7 +105,7 @@ class _RowParser:
 
     def __init__(self, table: StatementTable, currency: str, decimal: str) -> None:
         rows = table.rows[table.start :]
-        self._at = indexes = {
+        self._indexes = indexes = {
             field: [index for index, column in enumerate(table.columns) if column.field is field]
             for field in StatementField
         }
@@ -115,10 +120,10 @@ class _RowParser:
             _first(row, indexes[StatementField.CURRENCY]).upper() for row in rows
         } & MINOR_DIGITS.keys()
         default_currency = written.pop() if len(written) == 1 else self._heading_currency or currency
-        self._decimal = decimal or _point(
-            rows, [index for field in _MONEY for index in indexes[field]], default_currency
+        self._decimal = decimal or _decimal_separator(
+            rows, [index for field in _AMOUNT_FIELDS for index in indexes[field]], default_currency
         )
-        self._days = _Days(rows, indexes[StatementField.DAY])
+        self._days = _DayParser(rows, indexes[StatementField.DAY])
         self._own_accounts = own_accounts(table.rows, table.start, table.columns)
         self._signed = any((amount := self._amount(row)) and amount[0] < 0 for row in rows)
         self._recognized = {index for columns in indexes.values() for index in columns}
@@ -127,16 +132,16 @@ class _RowParser:
         self._old_key_counts: Counter[str] = Counter()
 
     def parse(self, number: int, row: Row) -> StatementRow:
-        indexes, amount, columns = self._at, self._amount(row), range(len(row))
+        indexes, amount, columns = self._indexes, self._amount(row), range(len(row))
         text, payer = _joined(row, indexes[StatementField.TEXT]), _first(row, indexes[StatementField.PAYER])
         is_balance = not payer and bank_columns.is_balance(text)
         if amount is None:
-            reason = IgnoreReason.NO_PAYMENT if is_balance else self._why_no_amount(row)
+            reason = IgnoreReason.NO_PAYMENT if is_balance else self._reason_for_missing_amount(row)
         elif _not_arrived(row, indexes):
             reason = IgnoreReason.NOT_BOOKED
         elif is_balance or not (amount[0] or _first(row, indexes[StatementField.DEBIT])):
             reason = IgnoreReason.NO_PAYMENT
-        elif amount[0] <= 0 or _went_out(row, indexes[StatementField.DIRECTION], signed=self._signed):
+        elif amount[0] <= 0 or _is_outgoing(row, indexes[StatementField.DIRECTION], signed=self._signed):
             return IgnoredRow(number, IgnoreReason.OUTGOING, _joined(row, columns), self._days.read(row))
         elif indexes[StatementField.TEXT] and not text and not payer:  # a balance without a label
             reason = IgnoreReason.NO_PAYMENT
@@ -166,18 +171,18 @@ class _RowParser:
     def _amount(self, row: Row) -> tuple[Decimal, str] | None:
         return _amount(_first(row, self._money), self._decimal, self._likely_currency)
 
-    def _why_no_amount(self, row: Row) -> IgnoreReason:
+    def _reason_for_missing_amount(self, row: Row) -> IgnoreReason:
         """Classify a row without a valid amount. With a day or a payer, it is an unreadable transaction."""
         if _first(row, self._money):
             return IgnoreReason.UNREADABLE
-        if _first(row, self._at[StatementField.DEBIT]):
+        if _first(row, self._indexes[StatementField.DEBIT]):
             return IgnoreReason.OUTGOING
-        if self._days.read(row) or _first(row, self._at[StatementField.PAYER]):
+        if self._days.read(row) or _first(row, self._indexes[StatementField.PAYER]):
             return IgnoreReason.UNREADABLE
         return IgnoreReason.NO_PAYMENT
 
 
-def _names_columns(row: Row) -> bool:
+def _may_be_heading(row: Row) -> bool:
     """Whether a row may be a heading in a language that we do not know."""
     return sum(bool(cell.strip()) for cell in row) > 1 and not any(map(str.isdigit, "".join(row)))
 
@@ -195,7 +200,7 @@ def _money_columns(indexes: Mapping[StatementField, list[int]], rows: Sequence[R
     return (filled or indexes[StatementField.AMOUNT])[:1]
 
 
-def _point(rows: Iterable[Row], money: list[int], currency: str) -> str:
+def _decimal_separator(rows: Iterable[Row], money: list[int], currency: str) -> str:
     """Detect the decimal separator from all amounts. Raises `UnreadableFile` if it is ambiguous."""
     cells = [cell for row in rows for index in money if (cell := _cell(row, index))]
     text_cells = [cell for cell in cells if not isinstance(cell, NumberCell)]
@@ -220,13 +225,13 @@ def _amount(cell: str, separator: str, default_currency: str) -> tuple[Decimal, 
     return number.readings.get(separator, next(iter(number.readings.values()))), currency
 
 
-def _went_out(row: Row, columns: Iterable[int], *, signed: bool) -> bool:
+def _is_outgoing(row: Row, columns: Iterable[int], *, signed: bool) -> bool:
     """Whether a direction column marks the row as a debit.
 
     Raises `UnreadableFile` if the marker is unknown and the amounts are unsigned.
     """
     for cell in filter(None, (_cell(row, index) for index in columns)):
-        sign = bank_columns.direction(cell)
+        sign = bank_columns.parse_direction(cell)
         if sign is None and not signed:
             raise UnreadableFile(ReaderFault("/direction", "unknown_direction", {"given": cell}))
         if sign == -1:
@@ -235,10 +240,14 @@ def _went_out(row: Row, columns: Iterable[int], *, signed: bool) -> bool:
 
 
 def _not_arrived(row: Row, indexes: Mapping[StatementField, list[int]]) -> bool:
-    return any(bank_columns.has_not_arrived(_cell(row, index)) for field in _WHEN for index in indexes[field])
+    return any(
+        bank_columns.has_not_arrived(_cell(row, index))
+        for field in _STATUS_FIELDS
+        for index in indexes[field]
+    )
 
 
-class _Days:
+class _DayParser:
     """Parses booking dates, inferring the order of day and month from the whole column."""
 
     def __init__(self, rows: Sequence[Row], columns: list[int]) -> None:
@@ -268,7 +277,7 @@ def _first(row: Row, columns: Iterable[int]) -> str:
 
 
 _OLD_BALANCES: Final = frozenset({"saldo", "kontostand", "balance", "saldonachbuchung", "runningbalance"})
-_ONCE_PENDING: Final = {
+_PENDING_BY_BOOKED_STATUS: Final = {
     "Umsatz gebucht": "Umsatz vorgemerkt",
     "Gebucht": "Vorgemerkt",
     "COMPLETED": "PENDING",
@@ -284,7 +293,7 @@ def _old_keys(row: Row, key_columns: list[int], seen: Counter[str]) -> Iterator[
     the row as it is, and one for its earlier pending form.
     """
     cells = [row[index].strip() for index in key_columns if index < len(row)]
-    pending = [_ONCE_PENDING.get(cell, cell) for cell in cells]
+    pending = [_PENDING_BY_BOOKED_STATUS.get(cell, cell) for cell in cells]
     for content in dict.fromkeys(("\0".join(cells), "\0".join(pending))):
         seen[content] += 1
         yield blake2b(f"{content}\0{seen[content]}".encode(), digest_size=16).hexdigest()

@@ -84,7 +84,7 @@ class Disputes:
                 )
                 if decided is None:
                     raise Unavailable("the chargeback is not recorded yet")
-                payment.decided(decided)
+                payment.note_decision(decided)
 
 
 def _offsets(withdrawn_minor: int, holdings: Mapping[str, Holding], *, is_lost: bool) -> Counter[str]:

@@ -158,7 +158,7 @@ class ProviderStatements:
         account, now_ms = await self._accounts.of(organizer), self._clock.now_ms()
         async for record in self._payments.scan(organizer):
             payment = record.value
-            is_suspect = payment.has_test_id or (account and account.at(payment.account_id).test)
+            is_suspect = payment.has_test_id or (account and account.resolve(payment.account_id).test)
             if is_suspect and payment.stage is Stage.PAID and payment.mode is PaymentMode.UNKNOWN:
                 await self._payments.change(
                     record, msgspec.structs.replace(payment, looked_ms=0), due_ms=now_ms
@@ -197,7 +197,10 @@ class ProviderStatements:
             await self._throttle(organizer)
             return await send()
 
-        provider, account = self._accounts.providers[stored.provider].intercepted(throttled), stored.opened
+        provider, account = (
+            self._accounts.providers[stored.provider].intercepted(throttled),
+            stored.credentials,
+        )
         if not progress.after:
             progress.current, progress.listed = (
                 _Reading(self._clock.now_ms(), await provider.balances(account)),

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.payments.online.check.steps import CHECK_PAYMENT, Check, CheckRun, CheckState, Step
 from veltrix.payments.online.check.transcript import ProviderExchange
-from veltrix.payments.online.test_mode_provider import PRACTICE
+from veltrix.payments.online.test_mode_provider import TEST_MODE_PROVIDER
 from veltrix.ports.access import Scope
 from veltrix.ports.paging import all_events
 from veltrix.ports.registration import Ports
@@ -165,7 +165,7 @@ class AccountChecks:
 
     async def _account(self, organizer: str) -> StoredProviderAccount:
         account = await self._accounts.of(organizer)
-        if account is None or account.provider == PRACTICE:
+        if account is None or account.provider == TEST_MODE_PROVIDER:
             raise Problem("no_payment_account")
         return account
 

@@ -17,7 +17,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.payments.online.accounts import SecretCheck, StoredProviderAccount
-from veltrix.payments.online.check.transcript import ProviderExchange, record
+from veltrix.payments.online.check.transcript import ProviderExchange, record_exchange
 from veltrix.payments.online.provider_limits import trial_price_minor
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_books import BookedProvider
@@ -91,8 +91,8 @@ class CheckRun:
     def __init__(
         self, provider: BookedProvider, account: StoredProviderAccount, check: Check, now_ms: int
     ) -> None:
-        self._provider = provider.intercepted(partial(record, check.transcript))
-        self._account, self._key = account, account.opened
+        self._provider = provider.intercepted(partial(record_exchange, check.transcript))
+        self._account, self._key = account, account.credentials
         self._check = check
         self._now_ms = now_ms
         self._is_mollie = account.provider == "mollie"
@@ -100,11 +100,12 @@ class CheckRun:
 
     async def start(self) -> None:
         steps: list[tuple[str, _Action]] = [
-            (permission.value, partial(self._use, permission)) for permission in Permission
+            (permission.value, partial(self._check_permission, permission)) for permission in Permission
         ]
-        steps += [("webhook", self._webhook)]
+        steps += [("webhook", self._check_webhook)]
         steps += [
-            (f"method/{name}", partial(self._method, name)) for name in self._key.methods or [self._cards]
+            (f"method/{name}", partial(self._check_method, name))
+            for name in self._key.methods or [self._cards]
         ]
         for name, action in steps:
             step = await self._run(name, action)
@@ -117,11 +118,11 @@ class CheckRun:
         if not self._account.test:
             return
         for name, action in (
-            ("test_payment", partial(self._paid, "refunded", "pay")),
-            ("test_refund", self._refund),
-            ("test_dispute", self._dispute),
-            ("test_webhook", self._delivery),
-            ("test_balance", self._balance),
+            ("test_payment", partial(self._require_paid, "refunded", "pay")),
+            ("test_refund", self._check_refund),
+            ("test_dispute", self._check_dispute),
+            ("test_webhook", self._check_webhook_delivery),
+            ("test_balance", self._check_balance),
         ):
             step = self._check.steps.get(name)
             if step is None or step.state is not CheckState.PASSED:
@@ -151,7 +152,7 @@ class CheckRun:
             return "permission"
         return "method" if step.startswith("method/") else "unexpected"
 
-    async def _use(self, permission: Permission) -> None:
+    async def _check_permission(self, permission: Permission) -> None:
         """Probe a permission, and decode the lists that need it."""
         provider, key, check = self._provider, self._key, self._check
         await provider.probe(key, permission)
@@ -166,7 +167,7 @@ class CheckRun:
                 if (await provider.payout(key, payout.id)).is_itemized:
                     await provider.movements(key, payout.id)
 
-    async def _webhook(self) -> None:
+    async def _check_webhook(self) -> None:
         account = self._account
         if account.provider == "stripe" and not account.notice_secret:
             raise _NotPassed("no_webhook")
@@ -201,12 +202,12 @@ class CheckRun:
         )
         return await self._provider.open(self._key, opening)
 
-    async def _method(self, method: str) -> None:
+    async def _check_method(self, method: str) -> None:
         checkout = await self._open(method, method)
         await self._provider.close(self._key, checkout.id)
         await self._provider.look(self._key, checkout.id)
 
-    async def _paid(self, name: str, instruction: str = "") -> ProviderPayment:
+    async def _require_paid(self, name: str, instruction: str = "") -> ProviderPayment:
         """Return the named test payment, opening it if needed. Raises `_NotPassed` until it is paid."""
         checkouts = self._check.checkouts
         payment = await self._provider.look(self._key, checkouts[name]) if name in checkouts else None
@@ -219,14 +220,14 @@ class CheckRun:
             )
         return payment
 
-    def _not_yet(self, reason: str) -> _NotPassed:
+    def _wait_or_fail(self, reason: str) -> _NotPassed:
         """Return a waiting outcome, or a failure with this reason once the wait has timed out."""
         waited_ms = self._now_ms - self._check.waiting_ms.setdefault(reason, self._now_ms)
         is_late = waited_ms >= limits.ACCOUNT_CHECK_PATIENCE_MS
         return _NotPassed(reason) if is_late else _NotPassed("wait", CheckState.WAITING)
 
-    async def _refund(self) -> None:
-        payment, check = await self._paid("refunded"), self._check
+    async def _check_refund(self) -> None:
+        payment, check = await self._require_paid("refunded"), self._check
         price_minor = trial_price_minor(check.currency)
         order = RefundOrder(
             f"{check.id}-refund", 1, f"{check.id}-refunded", payment.reference, price_minor, check.currency
@@ -241,18 +242,18 @@ class CheckRun:
         if sent != [(order.id, payment.paid_minor)]:
             raise _NotPassed("unexpected", detail=", ".join(refund.detail for refund in refunds))
 
-    async def _dispute(self) -> None:
-        payment = await self._paid("disputed", "pay_disputed")
+    async def _check_dispute(self) -> None:
+        payment = await self._require_paid("disputed", "pay_disputed")
         if payment.test_url and not payment.disputed:
             raise _NotPassed("charge_back", CheckState.WAITING, url=payment.test_url)
         if not payment.withdrawn_minor:
-            raise self._not_yet("no_dispute")
+            raise self._wait_or_fail("no_dispute")
 
-    async def _delivery(self) -> None:
+    async def _check_webhook_delivery(self) -> None:
         if not self._check.webhooks & {f"{self._check.id}-{name}" for name in self._check.checkouts}:
-            raise self._not_yet("no_delivery")
+            raise self._wait_or_fail("no_delivery")
 
-    async def _balance(self) -> None:
+    async def _check_balance(self) -> None:
         """Check that the new transactions include the test payment and add up to the new balance."""
         check, after, payments = self._check, "", set[str]()
         unexplained = Counter(await self._provider.balances(self._key))
@@ -266,4 +267,4 @@ class CheckRun:
             if new != page.items or not (after := page.after):
                 break
         if any(unexplained.values()) or f"{check.id}-refunded" not in payments:
-            raise self._not_yet("unbalanced")
+            raise self._wait_or_fail("unbalanced")

@@ -40,7 +40,7 @@ class ProviderExchange(msgspec.Struct):
     response: Annotated[str, Meta(description="The response as JSON; empty if it was none", examples=["{}"])]
 
 
-async def record(transcript: list[ProviderExchange], request: str, send: Send) -> tuple[int, bytes]:
+async def record_exchange(transcript: list[ProviderExchange], request: str, send: Send) -> tuple[int, bytes]:
     status, body = await send()
     try:
         response = msgspec.json.encode(_redacted(msgspec.json.decode(body))).decode()

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from tests.support.console.browsing import signed_in
 from tests.support.outages import in_simulated_time
 from tests.support.payments.restores import balance, restorable_shop
-from tests.support.platform import strong_key
+from tests.support.platform import new_idempotency_key
 
 MARCH, APRIL = "2031-03", "2031-04"
 SELLER = {
@@ -73,7 +73,8 @@ async def test_purchases_with_a_test_key_leave_no_trace_in_the_books(provider, k
         door = shop.platform.client(await shop.platform.new_key("check-in"))
         assert (
             await door.post(
-                f"/v1/events/{shop.event}/check-ins", json={"ticket": ticket, "scan_id": strong_key()}
+                f"/v1/events/{shop.event}/check-ins",
+                json={"ticket": ticket, "scan_id": new_idempotency_key()},
             )
         ).is_success
 

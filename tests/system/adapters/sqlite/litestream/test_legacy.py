@@ -61,7 +61,8 @@ class ReplicatedLog:
     def __init__(self, directory, storage, network):
         self.log, self.storage, self.network = directory / "data" / LOG, storage, network
         files = {
-            name: ReplicatedFile(self.log.with_name(name), storage, 50) for name in (LOG, "documents.db")
+            name: ReplicatedFile(self.log.with_name(name), storage, checkpoint_pages=50)
+            for name in (LOG, "documents.db")
         }
         self.replica = Replica(files, retention_s=YEARS_S)
         self.log.parent.mkdir()
@@ -198,7 +199,7 @@ async def test_a_wal_restart_breaks_a_running_snapshot(replica, monkeypatch):
     assert pending == [True, True]
     assert replica.uploads(SNAPSHOT)
     assert not replica.has_complete(SNAPSHOT)
-    write_manifest(replica.log, Manifest(0, {}))
+    write_manifest(replica.log, Manifest(at_ms=0, transactions={}))
     await replica.run()
     replica.check_restore()
 
@@ -275,4 +276,4 @@ def test_veltrix_and_litestream_refuse_a_wrong_host_key(replica):
     with pytest.raises(Unavailable, match="host key"):
         storage.names("")
     with pytest.raises(Unavailable, match="ssh-keyscan -t ecdsa"):
-        Litestream({LOG: ReplicatedFile(replica.log, storage, 50)}).uploads(LOG)
+        Litestream({LOG: ReplicatedFile(replica.log, storage, checkpoint_pages=50)}).uploads(LOG)

@@ -113,7 +113,7 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
         return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
     seat = Ticket(context.event_state.next_seat, body.category, price_with(None, category), category.currency)
     after = after_change(context, found)
-    after.set_seats((*found.seats, seat))
+    after.set_tickets((*found.seats, seat))
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
     fact.reason = TICKET_ADDED
     return accepted(fact)

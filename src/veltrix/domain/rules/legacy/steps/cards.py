@@ -145,9 +145,9 @@ def cancel_8(context: Context, body: Cancel) -> Decided:
     if found is None or context.by_registrant or cards_of(spec, found):
         return decided
     for after in (fact.registration for fact in decided.facts if fact.registration is not None):
-        stay = {seat.number for seat in after.active_seats()} if after.status in ACTIVE else set()
+        stay = {seat.number for seat in after.active_tickets()} if after.status in ACTIVE else set()
         set_promised(
-            spec, found, after, {seat.number for seat in found.active_seats()} - stay, context.now_ms
+            spec, found, after, {seat.number for seat in found.active_tickets()} - stay, context.now_ms
         )
     return decided
 

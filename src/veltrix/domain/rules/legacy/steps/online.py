@@ -244,7 +244,7 @@ def _hold_until(after: Registration, until_ms: int) -> None:
         after.hold_deadline_ms = until_ms
         return
     first_ms = after.hold_deadline_ms
-    after.set_seats(
+    after.set_tickets(
         tuple(
             replace(seat, addon=replace(seat.addon, until_ms=until_ms))
             if seat.addon is not UNSET and seat.held_until_ms is not None and seat.held_until_ms == first_ms

@@ -40,7 +40,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
         if body.seat in others:
             return refused(Refusal.UNKNOWN_SEAT, f"ticket {body.seat} was passed on")
         return decided
-    own = [seat for seat in found.active_seats() if seat.number not in others]
+    own = [seat for seat in found.active_tickets() if seat.number not in others]
     if not own:
         return accepted()
     after = after_change(context, found)

@@ -106,7 +106,9 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not change the registration")
     after = after_change(context, found, status=RegistrationStatus.CONFIRMED)
     after.external_ref = body.external_ref or found.external_ref
-    after.set_seats(tuple(seat if seat.held_until_ms is None else given_addon(seat) for seat in found.seats))
+    after.set_tickets(
+        tuple(seat if seat.held_until_ms is None else given_addon(seat) for seat in found.seats)
+    )
     return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
 
 
@@ -172,7 +174,7 @@ def _with_ends(context: Context, found: Registration, new_end_ms: Callable[[int]
     for index, seat in enumerate(seats):
         if seat.addon and seat.held_until_ms is not None:
             seats[index] = replace(seat, addon=replace(seat.addon, until_ms=new_end_ms(seat.held_until_ms)))
-    after.set_seats(tuple(seats))
+    after.set_tickets(tuple(seats))
     return after
 
 
@@ -194,7 +196,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
     if first_ms > 0:
         return refused(Refusal.HOLD_NOT_DUE, f"the hold stands for {first_ms} ms more")
     after = after_change(context, found)
-    after.set_seats(
+    after.set_tickets(
         tuple(
             seat if seat.held_until_ms is None or left_ms(seat.held_until_ms) > 0 else expired_addon(seat)
             for seat in found.seats
@@ -244,7 +246,7 @@ def after_payment(context: Context, after: Registration, amount_minor: int, pers
         for pool, count in context.event_state.need_of(_categories(after.tickets())):
             free[pool] -= count
     if after.status is RegistrationStatus.CONFIRMED:
-        after.set_seats(_with_paid_addons(context, after, free if amount_minor > 0 else None))
+        after.set_tickets(_with_paid_addons(context, after, free if amount_minor > 0 else None))
     fact = context.fact(kind, after)
     fact.reason = reason
     return fact
@@ -255,11 +257,11 @@ def after_repricing(context: Context, fact: Fact) -> Decided:
     once, a whole registration by a second fact."""
     after = fact.registration
     assert after is not None
-    after.set_seats(_with_paid_addons(context, after))
+    after.set_tickets(_with_paid_addons(context, after))
     if not is_paid(after):
         return accepted(fact)
     confirmed = after_change(context, after, status=RegistrationStatus.CONFIRMED)
-    confirmed.set_seats(_with_paid_addons(context, confirmed))
+    confirmed.set_tickets(_with_paid_addons(context, confirmed))
     return accepted(fact, context.fact(FactKind.REGISTRATION_CONFIRMED, confirmed))
 
 

@@ -86,7 +86,7 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
         if promised is not None and context.state.rules_version >= PROMISES_KEPT:
             lets_off = False  # less is kept of the price already
     if lets_off:
-        after.set_seats(_let_off(after))
+        after.set_tickets(_let_off(after))
     if own_minor or not others_minor:
         fact = after_payment(context, after, own_minor, body.person)
     else:
@@ -224,7 +224,7 @@ def _owes(context: Context, found: Registration) -> int:
         return max(0, methods.total_minor(found) - paid_minor)
     if found.status not in (RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED):
         return 0
-    price_minor = sum(seat.price_minor for seat in found.active_seats())
+    price_minor = sum(seat.price_minor for seat in found.active_tickets())
     if found.status is RegistrationStatus.EXPIRED:
         paid = after_change(context, found, payment=replace(payment_of(found), paid_minor=price_minor))
         if not can_return(context, paid, found.person):
@@ -316,7 +316,7 @@ def _reconsider_hold(context: Context, after: Registration) -> bool:
     if after.status is RegistrationStatus.HELD:
         after.hold_number += 1
         after.hold_deadline_ms = until_ms
-    after.set_seats(tuple(_held_until(seat, until_ms) for seat in after.seats))
+    after.set_tickets(tuple(_held_until(seat, until_ms) for seat in after.seats))
     return True
 
 
@@ -392,7 +392,7 @@ def _expire_addons(context: Context, found: Registration, expired: Fact) -> Deci
     if not stays:
         return accepted(expired)
     after = after_change(context, found, payment=replace(payment_of(found), overdue=True))
-    after.set_seats(tuple(seats))
+    after.set_tickets(tuple(seats))
     if all(had.active == has.active for had, has in zip(found.seats, seats, strict=True)):
         return accepted(_held_longer(context, after))
     return accepted(context.fact(FactKind.ADDON_EXPIRED, after))

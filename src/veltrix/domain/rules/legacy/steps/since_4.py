@@ -224,7 +224,7 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
             event, found, seat, seat.price_minor, context.now_ms, context.state.rules_version
         )
     after = after_change(context, found)
-    after.set_seats((*(each for each in found.seats if each.number != seat.number), seat))
+    after.set_tickets((*(each for each in found.seats if each.number != seat.number), seat))
     return accepted(context.fact(FactKind.ADDON_CHOSEN, after, seat=seat.number))
 
 
@@ -260,7 +260,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
     if body.seat is None:
         if context.envelope.seat is not None:
             return refused(Refusal.UNKNOWN_SEAT, "a ticket's link cancels only that ticket; name its seat")
-        going = found.active_seats()
+        going = found.active_tickets()
     else:
         seat = active_seat(found, body.seat)
         if seat is None or not _may_change(context, seat):
@@ -422,7 +422,7 @@ def _split(context: Context, body: Transfer, found: Registration, ticket: Ticket
     numbers = {seat.number: number for number, seat in enumerate(going, context.event_state.next_seat)}
     taken = tuple(_as_received(seat, numbers[seat.number], numbers[ticket.number]) for seat in going)
     old = after_change(context, found)
-    old.set_seats(
+    old.set_tickets(
         tuple(
             replace(seat, active=False, passed_on=True) if seat.number in numbers else seat
             for seat in found.seats
@@ -440,7 +440,7 @@ def _split(context: Context, body: Transfer, found: Registration, ticket: Ticket
         context.now_ms,
         source=found.source,
     )
-    new.set_seats(taken)
+    new.set_tickets(taken)
     if found.payment is not UNSET:
         # What is only held has not been paid yet, so it keeps no money.
         unpaid_last = context.state.rules_version >= _UNPAID_LAST

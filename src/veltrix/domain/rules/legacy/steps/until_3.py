@@ -181,12 +181,12 @@ def cancel(context: Context, body: Cancel) -> Decided:
         return accepted()
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
-    going = found.active_seats() if body.seat is None else [active_seat(found, body.seat)]
+    going = found.active_tickets() if body.seat is None else [active_seat(found, body.seat)]
     if any(seat is None for seat in going):
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
     if context.by_registrant and any(seat and seat.checked_in_ms is not None for seat in going):
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be given back")
-    if len(going) == len(found.active_seats()):
+    if len(going) == len(found.active_tickets()):
         after = after_change(context, found, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
         return accepted(context.fact(FactKind.REGISTRATION_CANCELLED, after))
     seats = tuple(replace(seat, active=False) if seat in going else seat for seat in found.seats)
@@ -242,10 +242,10 @@ def transfer(context: Context, body: Transfer) -> Decided:
         fact.person = body.person
         fact.previous = found
         return accepted(fact)
-    if any(seat.checked_in_ms is not None for seat in found.active_seats()):
+    if any(seat.checked_in_ms is not None for seat in found.active_tickets()):
         return refused(Refusal.SEAT_CHECKED_IN, "a registration with a checked-in seat cannot change hands")
     if body.person != found.person:
-        over_limit = person_refused(context, body.person, len(found.active_seats()))
+        over_limit = person_refused(context, body.person, len(found.active_tickets()))
         if over_limit is not None:
             return over_limit
     seats = tuple(replace(seat, holder=seat.holder + 1, box=None) for seat in found.seats)

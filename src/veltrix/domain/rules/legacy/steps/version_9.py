@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Final
 
 from veltrix.domain.commands import Command, ReturnMoney, Transfer
-from veltrix.domain.events.event import Event, EventStatus, Told
+from veltrix.domain.events.event import Event, EventStatus, SeriesAnnouncement
 from veltrix.domain.facts import MONEY_RETURNS, REFUND_OWED, FactKind
 from veltrix.domain.outcomes import Decided
 from veltrix.domain.rules.context import Context
@@ -69,7 +69,11 @@ def return_money(context: Context, body: ReturnMoney) -> Decided:
     """As before. If a series has told of the money of all cancelled dates, no date tells of its own."""
     decided, event = online.return_money(context, body), context.event
     series = event.spec.series
-    if event.status is EventStatus.CANCELLED and series is not None and series.told is Told.REFUNDS:
+    if (
+        event.status is EventStatus.CANCELLED
+        and series is not None
+        and series.told is SeriesAnnouncement.REFUNDS
+    ):
         for fact in decided.facts:
             fact.reason = MONEY_RETURNS if fact.reason == REFUND_OWED else fact.reason
     return decided

@@ -30,7 +30,7 @@ FLAWLESS = {
 }
 
 
-def configured(file: Path | None = None, **variables: str | None) -> Loaded:
+def load_valid_config(file: Path | None = None, **variables: str | None) -> Loaded:
     """Load the valid configuration with overrides, named without `VELTRIX_`. None removes a variable."""
     changed = {f"VELTRIX_{name.upper()}": value for name, value in variables.items()}
     environ = {name: value for name, value in (FLAWLESS | changed).items() if value is not None}

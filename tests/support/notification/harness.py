@@ -56,7 +56,7 @@ from veltrix.processing.batch import Entry, decide_batch
 
 NOW_MS = 1_800_000_000_000
 ORGANIZER = "org_1"
-TERM = Term(1, 1)
+TERM = Term(epoch=1, revision=1)
 SIGNER = Signer(b"s" * 32)
 SENDER = SenderIdentity("Autumn Tickets", "no-reply@tickets.example", "https://tickets.example")
 TEXTS = built_in_texts()  # compiled once for all tests
@@ -83,10 +83,10 @@ def event_spec(**changes: Any) -> EventSpec:
         time_zone="Europe/Berlin",
         starts_local="2027-10-01T10:00",
         ends_local="2027-10-01T18:00",
-        pools=(PoolSpec("main", 10),),
+        pools=(PoolSpec("main", capacity=10),),
         categories=(
-            TicketType("std", text("Standard", "Normal"), ("main",), 4900),
-            TicketType("stu", text("Student", "Studierende"), ("main",), 1950),
+            TicketType("std", text("Standard", "Normal"), ("main",), price_minor=4900),
+            TicketType("stu", text("Student", "Studierende"), ("main",), price_minor=1950),
         ),
         waitlist=Waitlist(50),
     )
@@ -167,13 +167,13 @@ class NotificationHarness:
 
     async def begin(self) -> NotificationHarness:
         """Take ownership of the partition, and return self."""
-        await self.ledger.take_over(0, TERM, "stage", LogIdentity("topic", 1, 0))
+        await self.ledger.take_over(0, TERM, "stage", LogIdentity("topic", partitions=1, generation=0))
         return self
 
     async def now_ms(self) -> int:
         return self.clock.ms
 
-    def parts(self, stores: NotificationStores | None = None, **changes: Any) -> NotificationComponents:
+    def new_process(self, stores: NotificationStores | None = None, **changes: Any) -> NotificationComponents:
         """Wire up components as `NotificationService` does. Each call simulates another process.
 
         Without `stores`, no circuit breaker or budget delays a notice. `changes` accepts `budget`, `hold`,
@@ -203,7 +203,7 @@ class NotificationHarness:
             changes.get("entropy") or SeededRandomBytes(),
             metrics,
             throttle,
-            PlanningHorizon(self.notices, self.ledger, stores, 1, self.clock),
+            PlanningHorizon(self.notices, self.ledger, stores, partitions=1, clock=self.clock),
             60.0,
             breakers=breakers,
             budgets=budgets,
@@ -227,7 +227,7 @@ class NotificationHarness:
         )
         return NotificationComponents(planner, fan_outs, dispatcher)
 
-    async def ask(
+    async def submit(
         self, body: Command, event: str = "", *, actor: Actor = Actor.ORGANIZER, identity: str = ""
     ) -> list[NumberedFact]:
         """Decide and commit a command, without publishing its facts."""
@@ -255,11 +255,11 @@ class NotificationHarness:
 
     async def event(self, spec: EventSpec | None = None) -> str:
         """Create and open an event; returns its id."""
-        facts = await self.ask(CreateEvent(spec or event_spec(), "key_hash"))
-        await self.ask(OpenEvent(), facts[0].fact.event)
+        facts = await self.submit(CreateEvent(spec or event_spec(), "key_hash"))
+        await self.submit(OpenEvent(), facts[0].fact.event)
         return facts[0].fact.event
 
-    async def box(self, event: str, person: Person) -> EncryptedPayload:
+    async def encrypt_person(self, event: str, person: Person) -> EncryptedPayload:
         """Encrypt personal data with a new key from the vault."""
         [(key_id, key)] = await self.vault.reserve(1)
         command = command_id(["stage", str(next(self.numbers))])
@@ -270,16 +270,18 @@ class NotificationHarness:
     ) -> Registration:
         """Register one ticket of each type, and return the registration."""
         person = Person(name, fields.pop("email", address_of(name)), locale, **fields)
-        body = Register(person_of(name), await self.box(event, person), categories or ("std",), 1)
-        facts = await self.ask(body, event, actor=Actor.REGISTRANT)
+        body = Register(
+            person_of(name), await self.encrypt_person(event, person), categories or ("std",), form_version=1
+        )
+        facts = await self.submit(body, event, actor=Actor.REGISTRANT)
         registration = facts[0].fact.registration
         assert registration is not None
         return registration
 
     async def transfer(self, registration: Registration, name: str, seat: int | None = None) -> None:
         """Hand a registration, or one seat, to another person."""
-        box = await self.box(registration.event, Person(name, address_of(name)))
-        await self.ask(Transfer(registration.id, person_of(name), box, seat), registration.event)
+        box = await self.encrypt_person(registration.event, Person(name, address_of(name)))
+        await self.submit(Transfer(registration.id, person_of(name), box, seat), registration.event)
 
     async def view(self, event: str) -> Event:
         """Return the current state of an event."""

@@ -14,10 +14,10 @@ from veltrix.ports.notification.channel import Sent
 
 _GONE: Final = 410
 _SECONDS: Final = re.compile(r"[0-9]{1,9}", re.ASCII)
-_UNSHOWABLE: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+_CONTROL_CHARACTERS: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 
 
-def meaning(status: int) -> Sent:
+def classify_status(status: int) -> Sent:
     """Classify an HTTP status: 2xx is success, 410 a permanent failure, and any other is temporary.
 
     Redirects are temporary failures. They are not followed, because their target was not validated.
@@ -43,4 +43,4 @@ def retry_after_s(value: str | None, now_s: float) -> float | None:
 
 def excerpt(content: bytes) -> str:
     """Decode the start of a response body as printable text."""
-    return _UNSHOWABLE.sub("\N{REPLACEMENT CHARACTER}", content.decode("utf-8", "replace"))
+    return _CONTROL_CHARACTERS.sub("\N{REPLACEMENT CHARACTER}", content.decode("utf-8", "replace"))

@@ -15,7 +15,7 @@ from itertools import product
 from typing import Final
 
 from veltrix.adapters.sqlite.blocks import Blocks
-from veltrix.adapters.sqlite.finding import Newest
+from veltrix.adapters.sqlite.decision_index import UnindexedDecisions
 from veltrix.adapters.sqlite.schema import BLOCK_SHIFT
 from veltrix.adapters.sqlite.snapshots import Snapshots
 from veltrix.domain import limits
@@ -30,7 +30,7 @@ _PAUSE_S: Final = 0.002
 _PATTERNS: Final = [
     1 << a | 1 << 8 + b | 1 << 16 + c | 1 << 24 + d for a, b, c, d in product(range(8), repeat=4)
 ]
-_GIVES: Final = frozenset({"register", "transfer"})
+_KINDS_THAT_ASSIGN_HOLDER: Final = frozenset({"register", "transfer"})
 
 
 class KeyFilter:
@@ -41,7 +41,7 @@ class KeyFilter:
 
     def __init__(self, expected: int) -> None:
         self._parts: list[tuple[array[int], int]] = []
-        self._room = self._capacity = 0
+        self._free_capacity = self._capacity = 0
         self._grow(expected)
 
     def __contains__(self, key: str) -> bool:
@@ -56,9 +56,9 @@ class KeyFilter:
         """Add a key, and return whether it may have been present already."""
         if key in self:
             return True
-        if self._room <= 0 and self._capacity < limits.LEDGER_KEYS_REMEMBERED:
+        if self._free_capacity <= 0 and self._capacity < limits.LEDGER_KEYS_REMEMBERED:
             self._grow(3 * self._capacity)
-        self._room -= 1
+        self._free_capacity -= 1
         code = hash(key)
         words, mask = self._parts[-1]
         words[code & mask] |= _PATTERNS[code >> 48 & 4_095]
@@ -67,21 +67,21 @@ class KeyFilter:
     def _grow(self, extra_keys: int) -> None:
         size = 1 << (min(extra_keys, limits.LEDGER_KEYS_REMEMBERED) * 3 // 4).bit_length()
         self._parts.append((array("I", bytes(4 * size)), size - 1))
-        self._room = self._capacity = size * 4 // 3
+        self._free_capacity = self._capacity = size * 4 // 3
 
 
-class Known:
+class LedgerKeyFilters:
     """Bloom filters of the commands and people in a ledger that only this process writes.
 
     Until the stored keys are loaded, every command and person counts as possibly present.
     """
 
-    def __init__(self, blocks: Blocks, newest: Newest) -> None:
+    def __init__(self, blocks: Blocks, newest: UnindexedDecisions) -> None:
         self.blocks = blocks
         self.newest = newest
         self._complete = False
-        self._commands = self._people = self._again = KeyFilter(1)
-        self._reading: asyncio.Task[None] | None = None
+        self._commands = self._people = self._repeat_holders = KeyFilter(1)
+        self._load_task: asyncio.Task[None] | None = None
 
     def commands_among(self, commands: Collection[str]) -> Collection[str]:
         """Return the commands that may have been decided before."""
@@ -93,7 +93,7 @@ class Known:
 
     def holds_several(self, person: str) -> bool:
         """Whether the person may have been given more than one registration."""
-        return not self._complete or person in self._again
+        return not self._complete or person in self._repeat_holders
 
     def add(self, decisions: Iterable[Decision]) -> list[str]:
         """Add the keys of a batch. Return the commands that it treats as new but that may be duplicates."""
@@ -107,7 +107,7 @@ class Known:
                 possible_duplicates.append(decision.command)
             if (
                 decision.person is not None
-                and decision.kind in _GIVES
+                and decision.kind in _KINDS_THAT_ASSIGN_HOLDER
                 and decision.outcome is Outcome.ACCEPTED
             ):
                 self._add_person(decision.person)
@@ -117,9 +117,9 @@ class Known:
         """Start reloading the stored keys in the background, because another process may have written."""
         await self.close()
         with snapshots.now() as connection:
-            blocks = json.loads(self.blocks.listed(connection))
+            blocks = json.loads(self.blocks.as_json(connection))
         expected = max(1, len(blocks)) << BLOCK_SHIFT
-        self._commands, self._people, self._again = (KeyFilter(expected) for _ in range(3))
+        self._commands, self._people, self._repeat_holders = (KeyFilter(expected) for _ in range(3))
         # Read unindexed decisions now: they may move to a block that the task has already scanned.
         with snapshots.now() as connection:
             for command, holder in self.newest.all(connection):
@@ -127,16 +127,16 @@ class Known:
                     self._commands.add(command)
                 else:
                     self._add_person(holder)
-        self._reading = asyncio.create_task(self._read(snapshots, blocks))
+        self._load_task = asyncio.create_task(self._load_blocks(snapshots, blocks))
 
     async def close(self) -> None:
         """Cancel the background load."""
         self._complete = False
-        if self._reading is not None:
-            self._reading.cancel()
-            await asyncio.gather(self._reading, return_exceptions=True)
+        if self._load_task is not None:
+            self._load_task.cancel()
+            await asyncio.gather(self._load_task, return_exceptions=True)
 
-    async def _read(self, snapshots: Snapshots, blocks: list[int]) -> None:
+    async def _load_blocks(self, snapshots: Snapshots, blocks: list[int]) -> None:
         loaders: tuple[tuple[str, Callable[[str], object]], ...] = (
             (_COMMANDS, self._commands.add),
             (_HOLDERS, self._add_person),
@@ -154,4 +154,4 @@ class Known:
 
     def _add_person(self, person: str) -> None:
         if self._people.add(person):
-            self._again.add(person)
+            self._repeat_holders.add(person)

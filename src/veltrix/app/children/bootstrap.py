@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 
 from veltrix.adapters.sqlite import DocumentsFile, SqliteLedger, SqliteVault
-from veltrix.app.children.link import Far, Handler, Link
+from veltrix.app.children.link import Handler, Link, RemotePort
 from veltrix.app.sqlite_documents import SqliteDocuments
 from veltrix.observability.merged import values_of
 from veltrix.observability.metrics import Metrics
@@ -23,27 +23,27 @@ from veltrix.ports.system import Clock
 class SharedLedger(SqliteLedger):
     """A ledger that reads the file directly, but uses the Bloom filters of the main process."""
 
-    far: Far
+    remote: RemotePort
 
     async def may_hold_several(self, people: Sequence[str]) -> set[str]:
-        repeat_holders: set[str] = await self.far.may_hold_several(people)
+        repeat_holders: set[str] = await self.remote.may_hold_several(people)
         return repeat_holders
 
 
 class SharedVault(SqliteVault):
     """A vault that reads the file directly and forwards writes to the main process, the only writer."""
 
-    far: Far
+    remote: RemotePort
 
     async def reserve(self, count: int) -> list[tuple[str, bytes]]:
-        keys: list[tuple[str, bytes]] = await self.far.reserve(count)
+        keys: list[tuple[str, bytes]] = await self.remote.reserve(count)
         return keys
 
     async def destroy(self, key_ids: Sequence[str]) -> None:
-        await self.far.destroy(key_ids)
+        await self.remote.destroy(key_ids)
 
 
-class SharedDocuments(Far):
+class SharedDocuments(RemotePort):
     """A document store that reads the file directly and forwards writes to the main process."""
 
     def __init__(self, link: Link, file: DocumentsFile, directory: Path) -> None:
@@ -53,14 +53,14 @@ class SharedDocuments(Far):
         self.documents, self.latest = local.documents, local.latest
 
 
-def inherited(descriptor: int) -> socket.socket:
+def inherited_socket(descriptor: int) -> socket.socket:
     """Wrap an inherited file descriptor in a non-blocking socket."""
     sock = socket.socket(fileno=descriptor)
     sock.setblocking(False)
     return sock
 
 
-async def connected(
+async def connect_to_parent(
     descriptor: int, handlers: Mapping[str, Handler], metrics: Metrics, stop: asyncio.Event
 ) -> Link:
     """Connect to the main process, which can read `metrics` and set `stop`. Exit if the link is lost."""
@@ -72,18 +72,18 @@ async def connected(
         "stop": lambda _: stop.set(),
     }
     link = Link({**handlers, **common}, lambda: os._exit(0))
-    await loop.create_connection(lambda: link, sock=inherited(descriptor))
+    await loop.create_connection(lambda: link, sock=inherited_socket(descriptor))
     return link
 
 
-async def ledger_and_vault(
+async def open_ledger_and_vault(
     directory: Path, link: Link, clock: Clock, stack: AsyncExitStack
 ) -> tuple[SharedLedger, SharedVault]:
     """Open the ledger and the vault that the main process writes. `stack` closes them."""
     ledger = await SharedLedger.open(directory / "ledger.db", clock=clock, read_only=True)
     stack.push_async_callback(ledger.close)
-    ledger.far = Far(link, "queries")
+    ledger.remote = RemotePort(link, "queries")
     vault = await SharedVault.open(directory / "vault.db")
     stack.push_async_callback(vault.close)
-    vault.far = Far(link, "vault")
+    vault.remote = RemotePort(link, "vault")
     return ledger, vault

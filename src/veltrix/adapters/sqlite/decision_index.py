@@ -26,19 +26,19 @@ _PARTITIONS: Final = "SELECT partition, next_offset FROM partitions"
 _SINCE: Final = f"SELECT id, {FIRST}, command, {HOLDER}, person FROM decisions WHERE id >= ? AND id < ?"
 
 
-def newest_from(partition: int, next_offset: int) -> int:
+def first_unindexed_id(partition: int, next_offset: int) -> int:
     """Return the partition's lowest decision id that the index tables do not cover yet."""
     return key_of(partition, next_offset & ~(STEP - 1))
 
 
-def filling(partition: int, old_offset: int, new_offset: int) -> list[tuple[str, tuple[int, int]]]:
+def index_statements(partition: int, old_offset: int, new_offset: int) -> list[tuple[str, tuple[int, int]]]:
     """Return the statements and parameters that index the batches completed by `new_offset`, if any."""
-    values = newest_from(partition, old_offset), newest_from(partition, new_offset)
+    values = first_unindexed_id(partition, old_offset), first_unindexed_id(partition, new_offset)
     return [] if values[0] == values[1] else [(statement, values) for statement in FILL_RANGE]
 
 
 @dataclass(slots=True)
-class _Part:
+class _PartitionCache:
     """The unindexed decisions of one partition, with ids from `start` up to but excluding `end`."""
 
     start: int
@@ -47,15 +47,15 @@ class _Part:
     people: defaultdict[str, list[tuple[int, int]]] = field(default_factory=lambda: defaultdict(list))
 
 
-class Newest:
+class UnindexedDecisions:
     """In-memory index of the decisions that the index tables lack. Each lookup first reads new rows."""
 
     def __init__(self) -> None:
-        self._parts: dict[int, _Part] = {}
+        self._parts: dict[int, _PartitionCache] = {}
 
     def of_commands(self, connection: sqlite3.Connection, commands: Collection[str]) -> str:
         """Return the id of each command's first decision, as a JSON array for use in queries."""
-        self._read(connection)
+        self._refresh(connection)
         return str(
             [
                 cache.commands[command]
@@ -72,7 +72,7 @@ class Newest:
 
         With `holder`, include only decisions that gave the person a registration.
         """
-        self._read(connection)
+        self._refresh(connection)
         matches = [
             cache.people[person]
             for cache in self._parts.values()
@@ -85,7 +85,7 @@ class Newest:
         """Yield `(command, "")` for each command and `("", person)` for each registration given to a
         person.
         """
-        self._read(connection)
+        self._refresh(connection)
         for cache in self._parts.values():
             yield from ((command, "") for command in cache.commands)
             yield from (
@@ -95,12 +95,12 @@ class Newest:
                 if is_holder
             )
 
-    def _read(self, connection: sqlite3.Connection) -> None:
+    def _refresh(self, connection: sqlite3.Connection) -> None:
         for partition, next_offset in connection.execute(_PARTITIONS).fetchall():
-            start, end = newest_from(partition, next_offset), key_of(partition, next_offset)
+            start, end = first_unindexed_id(partition, next_offset), key_of(partition, next_offset)
             cache = self._parts.get(partition)
             if cache is None or cache.start != start:
-                cache = self._parts[partition] = _Part(start, start)
+                cache = self._parts[partition] = _PartitionCache(start, start)
             if cache.end < end:
                 for key, is_first, command, is_holder, person in connection.execute(_SINCE, (cache.end, end)):
                     if is_first:
@@ -110,7 +110,7 @@ class Newest:
                 cache.end = end
 
 
-def of_commands(commands_query: str, blocks: str, newest: str) -> str:
+def by_commands_query(commands_query: str, blocks: str, newest: str) -> str:
     """Build a query for the id of each command's first decision.
 
     `commands_query` selects the command ids as the column `it`. `blocks` and `newest` are SQL expressions for
@@ -123,7 +123,7 @@ def of_commands(commands_query: str, blocks: str, newest: str) -> str:
     """
 
 
-def of_people(people_query: str, blocks: str, newest: str, *, holder: bool = False) -> str:
+def by_people_query(people_query: str, blocks: str, newest: str, *, holder: bool = False) -> str:
     """Build a query for the ids of the decisions about some people; see `by_commands_query`.
 
     With `holder`, include only decisions that gave the person a registration.

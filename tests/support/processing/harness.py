@@ -218,7 +218,7 @@ class ProcessingHarness:
             offset = appended.offset
         return offset
 
-    async def append_asked(self, start: int = 0) -> int:
+    async def append_partition_commands(self, start: int = 0) -> int:
         """Append the test partition's commands from index `start`, and return the last offset."""
         return await self.append(*(envelope for envelope, _ in self.partition.log[start:]))
 

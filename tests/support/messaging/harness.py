@@ -36,7 +36,9 @@ class MessageHarness:
             mail=[self.mailbox],
             clock=platform.clock,
             entropy=platform.entropy,
-            settings=NotificationConfig("http://house", "Acme <acme@example.org>", platform.signer, 1),
+            settings=NotificationConfig(
+                "http://house", "Acme <acme@example.org>", platform.signer, partitions=1
+            ),
             withheld=WithheldMailStore(platform.documents, platform.signer, platform.entropy),
             stores=NotificationStores(
                 platform.notification_settings, platform.notices, platform.notices, Any, b"t" * 32
@@ -82,10 +84,10 @@ class MessageHarness:
 async def message_harness(sending: bool = True, **changes: Any):
     """Yield a harness with an open event of capacity three."""
     async with running_platform() as platform:
-        office = MessageHarness(platform, await platform.open_event(**changes))
+        harness = MessageHarness(platform, await platform.open_event(**changes))
         if sending:
-            await office.notification.start()
+            await harness.notification.start()
         try:
-            yield office
+            yield harness
         finally:
-            await office.notification.stop()
+            await harness.notification.stop()
