@@ -22,6 +22,10 @@ def paths_for(query):
         ("upgrading", "operators/updating.md#update-"),
         ("waiting list", "organizers/tickets.md#keep-a-waitlist"),
         ("postpone", "organizers/reschedule.md"),
+        ("smaller room", "organizers/reschedule.md#move-to-a-smaller-room"),
+        ("reduce seats", "organizers/reschedule.md#move-to-a-smaller-room"),
+        ("give ticket away", "organizers/people.md#transfer-a-ticket"),
+        ("five-visit pass", "organizers/series.md#sell-a-pass"),
         ("idempotency", "api/basics.md#idempotency"),
     ],
 )

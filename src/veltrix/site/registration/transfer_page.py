@@ -16,9 +16,9 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canoni
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.event import QuestionScope
+from veltrix.domain.events.event import EventStatus, QuestionScope
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus, Ticket
-from veltrix.domain.outcomes import Outcome
+from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.lookup import active_addons
 from veltrix.domain.slots.schedule import as_scheduled, party_schedule
 from veltrix.domain.statement import unpaid_minor
@@ -100,12 +100,12 @@ class TicketTransferPages:
             waits=waitlisted,
         )
 
-    @html_page("GET", "/o/{offer}", "offerPage", Audience.RECEIVER, "offer_over")
+    @html_page("GET", "/o/{offer}", "offerPage", Audience.RECEIVER, "offer_over", Refusal.EVENT_CANCELLED)
     async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the offered ticket, and the form to accept it."""
         return await self._render_offer(request, {"key": self._pages.new_idempotency_key()})
 
-    @html_page("POST", "/o/{offer}", "acceptForm", Audience.RECEIVER, "offer_over")
+    @html_page("POST", "/o/{offer}", "acceptForm", Audience.RECEIVER, "offer_over", Refusal.EVENT_CANCELLED)
     async def accept(self, request: HttpRequest) -> HttpResponse:
         """Accept the ticket, and redirect to the new holder's page."""
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
@@ -203,6 +203,8 @@ class TicketTransferPages:
     ) -> HttpResponse:
         pages, token = self._pages, request.params["offer"]
         access, ticket = await self._offers.resolve_offer(token)
+        if access.entry.event.status is EventStatus.CANCELLED:
+            raise Problem(Refusal.EVENT_CANCELLED.value)
         await pages.load_branding(request, access.entry.event.organizer, access.entry.event.id)
         event, language = pages.translated(request, access.entry.event), pages.language(request)
         page_view = event_view(event, language, self._clock.now_ms())

@@ -93,6 +93,16 @@ async def test_person_has_one_row_with_all_dates_and_amount_due():
         assert "€75" in await ada.open(f"/console/series/{series}/money")
 
 
+async def test_money_tab_marks_a_cancelled_date_instead_of_counting_its_tickets():
+    async with running_console() as (platform, _, browser):
+        ada, (series, events) = await browser(), await create_pottery_series(platform, **PRICED)
+        for event in events[:2]:
+            assert (await platform.register(event, person("Bo") | {"payment": "at_door"})).is_success
+        await platform.organizer.post(f"/v1/events/{events[1]}/cancel")
+        page = await ada.open(f"/console/series/{series}/money")
+        assert re.findall(r"1\sticket|Cancelled", page) == ["1 ticket", "Cancelled"]
+
+
 async def test_a_dialog_changes_only_its_own_options():
     async with running_console() as (platform, _, sign_in):
         ada, (series, _) = await sign_in(), await create_pottery_series(platform)

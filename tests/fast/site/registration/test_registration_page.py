@@ -153,6 +153,20 @@ async def test_accepting_an_offer_transfers_the_ticket_and_ends_the_offer():
         assert "This offer has ended" in ended.text
 
 
+async def test_offer_for_a_cancelled_event_shows_the_cancellation_instead_of_a_ticket():
+    async with running_platform() as platform:
+        created, path = await conference(platform)
+        offered = await submit_form(platform, f"{path}/offer", seat=number_of(created, "conf"))
+        url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
+        assert url is not None
+        form_data = Outline(await read(platform, url[1])).hidden | {"name": "Fay", "email": "fay@example.org"}
+        await platform.organizer.post(f"/v1/events/{created['registration']['event']}/cancel")
+        for page in (await platform.public.get(url[1]), await platform.public.post(url[1], data=form_data)):
+            assert page.status_code == 409
+            assert "The event is cancelled" in page.text
+            assert "Accept ticket" not in page.text
+
+
 async def test_a_place_on_the_waitlist_is_not_offered_as_a_ticket():
     async with running_platform() as platform:
         event = await platform.open_event(**CONFERENCE, payment={"at_door": True})
