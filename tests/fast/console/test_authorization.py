@@ -29,7 +29,8 @@ from veltrix.web.authentication import has_scope, new_api_key
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation
 
-pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
+pytestmark = pytest.mark.timeout(300)  # the long timeout also schedules this file early
+# The buyer, two attendees in the buyer's order, the recipient of a ticket transfer, and a staff note.
 CONTACT, GUEST, OTHER_GUEST, RECEIVER, NOTE = "Adalind", "Gustave", "Halfdan", "Rosalba", "Notabene"
 PEOPLE = {CONTACT, GUEST, OTHER_GUEST, RECEIVER}
 RIGHTS_CHANGING_OPERATIONS = ("console_openDoor", "transferRegistration", "console_signOut")
@@ -46,6 +47,7 @@ ACCESS_DENIED_CODES = {
     "address_link_over",
     "tickets_link_over",
 }
+# Request bodies that replace an operation's documented example.
 BODIES = {
     "replayNotices": {"statuses": ["dead"]},
     "releaseNotices": {"statuses": ["unknown"]},
@@ -89,6 +91,7 @@ class Visitor:
             and self._has(operation.scope)
         ):
             return True
+        # Every visitor knows a ticket code, as if from a photo, and so counts as its finder.
         return bool((self.audience | Audience.FINDER) & open_to)
 
     def _has(self, scope: Scope) -> bool:
@@ -200,7 +203,10 @@ class Scenario:
         body = person(CONTACT, metadata={"from": CONTACT}) | {"seats": [{"category": "std"}, *seats]}
         created = (await platform.register(self.event, body, prefer="wait=10")).json()
         self.link, self.ref = created["link"], created["registration"]["id"]
-        photo = {"code": short_event(self.event), "ticket": created["registration"]["seats"][0]["ticket"]}
+        ticket_code_params = {
+            "code": short_event(self.event),
+            "ticket": created["registration"]["seats"][0]["ticket"],
+        }
         path = f"/v1/registrations/{self.ref}"
         await platform.organizer.patch(f"{path}/note", json={"text": NOTE, "tags": [NOTE]})
         job = await platform.organizer.post(f"/v1/events/{self.event}/exports", json={"format": "csv"})
@@ -213,8 +219,8 @@ class Scenario:
             "job": job.json()["id"],
             "organizer": "acme",
             "door": door.json()["id"],
-        } | photo
-        self.public_params = {"event": self.event} | photo
+        } | ticket_code_params
+        self.public_params = {"event": self.event} | ticket_code_params
 
     def holder(self, link: str, audience: Audience, *visible_names: str) -> Visitor:
         """Return a visitor who has the link of a registration or ticket."""
@@ -252,6 +258,7 @@ async def contact(scenario: Scenario) -> Visitor:
 
 async def guest(scenario: Scenario) -> Visitor:
     """Return an attendee whom the contact registered, and who may see only their own data."""
+    # The link is for ticket number 2 and its first holder.
     return scenario.holder(scenario.platform.signer.ticket_link(scenario.ref, 2, 1), Audience.GUEST, GUEST)
 
 

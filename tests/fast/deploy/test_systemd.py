@@ -3,6 +3,6 @@
 from tests.support.deploy.tools import DEPLOY
 
 
-def test_metrics_can_read_proc():
-    """Without /proc/stat there are no metrics of memory, open files and restarts, nor their alerts."""
+def test_service_unit_does_not_restrict_proc_with_proc_subset():
+    """`ProcSubset` would hide /proc/stat, which the metrics for memory, open files and restarts need."""
     assert "ProcSubset" not in (DEPLOY / "systemd" / "veltrix.service").read_text()

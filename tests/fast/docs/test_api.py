@@ -1,4 +1,7 @@
-"""The API manual names every operation, and says correctly who may call it."""
+"""Checks that the API manual (docs/api) lists every operation with the API key scope that it requires.
+
+The operations are read from the routing table of a running in-process service.
+"""
 
 from __future__ import annotations
 
@@ -44,9 +47,12 @@ async def test_scope_columns_match_the_declared_access():
     for methods, path, scopes in re.findall(
         r"^\| `([A-Z, ]+) (/v1/[^`]+)` \| ([^|]+) \|", manual(), re.MULTILINE
     ):
-        names, words = methods.split(", "), scopes.strip().split("; ")
-        words += words[-1:] * (len(names) - len(words))
-        documented |= {(method, path): word for method, word in zip(names, words, strict=True)}
+        method_names, scope_labels = methods.split(", "), scopes.strip().split("; ")
+        # A table row lists one scope per method. The last scope also applies to any remaining methods.
+        scope_labels += scope_labels[-1:] * (len(method_names) - len(scope_labels))
+        documented |= {
+            (method, path): label for method, label in zip(method_names, scope_labels, strict=True)
+        }
     assert documented
     assert documented == {route: declared.get(route) for route in documented}
 

@@ -1,4 +1,7 @@
-"""Checks docs/operators/cluster.md against the settings with which a local cluster is started."""
+"""Checks docs/operators/cluster.md against the settings with which a local cluster is started.
+
+An engine is an external server that the cluster depends on: Kafka, etcd, Patroni or PostgreSQL.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +32,7 @@ def engine_settings() -> dict[str, dict[str, str]]:
 
 
 def test_documented_settings_match_the_generated_configuration():
+    # The columns are engine, setting, value and reason.
     rows = list(pages.rows(pages.section(pages.read(CLUSTER), "Engine settings")))
     actual = engine_settings()
     documented = {(row[0], pages.code(row[1])): pages.code(row[2]) for row in rows}

@@ -1,4 +1,7 @@
-"""Checks that every command, option and setting named in the documentation exists."""
+"""Checks that every command, option and setting named in the documentation exists.
+
+`unknown` returns the first word of a command line that the CLI does not recognize, or an empty string.
+"""
 
 from __future__ import annotations
 

@@ -82,12 +82,13 @@ def test_pages_that_the_code_names_exist():
     anchors = {
         page.relative_to(ROOT).as_posix(): {"", *pages.headings(pages.read(page))} for page in pages.pages()
     }
+    # One known reference proves that the search works.
     assert ("deploy/prometheus/veltrix.rules.yml", "docs/runbooks.md", "veltrixlag") in named
     assert [(path, name, anchor) for path, name, anchor in named if anchor not in anchors.get(name, ())] == []
 
 
-def test_updating_has_a_section_for_every_earlier_release():
-    """The release notes are emptied after a release, so its steps need a lasting place that they link to."""
+def test_update_guide_has_a_section_for_every_earlier_release():
+    """The release notes are emptied after each release, so upgrade steps must be kept in the update guide."""
     releases = {folder.name for folder in (ROOT / "tests" / "released").glob("*.*.*/")}
     sections = set(
         re.findall(r"^## From (\S+)$", pages.read(pages.DOCS / "operators/updating.md"), re.MULTILINE)

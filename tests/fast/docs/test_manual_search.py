@@ -1,4 +1,4 @@
-"""The manual's search understands its readers' words, and lists guides first."""
+"""Tests the search of the built-in manual: synonyms, whole-word matching and the ranking of results."""
 
 import pytest
 

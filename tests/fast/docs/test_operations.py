@@ -10,6 +10,7 @@ from veltrix.adapters.postgres.roles import ROLES
 from veltrix.observability.catalogue import CATALOGUE
 
 OPERATORS = pages.DOCS / "operators"
+# `logged()` maps each log message in the source to its level. These messages have no fixed level.
 LEVEL_VARIES = {"clock_wrong", "notice_not_delivered"}
 
 
@@ -27,5 +28,6 @@ def test_documented_metrics_and_labels_exist():
     named = re.findall(r"`(veltrix_[a-z_]+|process_[a-z_]+)(?:\{(\w+)=|`)", text)
     assert named
     for name, label in named:
+        # Names of database roles have the same prefix as metrics.
         assert name in known or name in ROLES, name
         assert not label or label in known[name].labels, f"{name}{{{label}}}"

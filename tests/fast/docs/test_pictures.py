@@ -31,7 +31,7 @@ def test_each_picture_has_a_scene_and_each_scene_is_shown():
 
 
 def test_pictures_are_small_and_described():
-    """Each version of a picture stays in the repository, and some readers cannot see it."""
+    """Every version of a picture stays in the Git history, and screen readers need the alternative text."""
     for file, alt in shown_pictures():
         assert file.stat().st_size <= BYTES_MAX, file.name
         assert len(alt.split()) >= 5, file.name

@@ -17,7 +17,7 @@ GUARANTEE_SECTIONS = [
     ("docs/contributors/guarantees.md", "In a cluster"),
     ("docs/contributors/guarantees.md", "Notices"),
 ]
-# Through these fixtures and tables a test reaches real engines.
+# Names that show that a test uses real engines (Kafka, PostgreSQL or etcd) rather than in-memory fakes.
 _ENGINES = re.compile(
     r"kafka_broker|postgres_server|etcd_server|engine_tools|support\.cluster|on_kafka|on_postgres|on_etcd"
 )
@@ -61,6 +61,7 @@ def test_every_guarantee_cites_a_test_or_states_that_it_has_none(page, heading):
 def test_cluster_guarantees_cite_tests_on_real_engines():
     rows = pages.rows(pages.section(pages.read(ROOT / "docs/contributors/guarantees.md"), "In a cluster"))
     suites = {row[0]: {file for file, _ in _TEST_REFERENCE.findall(row[-1])} for row in rows}
+    # Guard against a table that was not parsed completely.
     assert len(suites) > 15
     untested = [
         guarantee for guarantee, files in suites.items() if not any(uses_real_engines(file) for file in files)

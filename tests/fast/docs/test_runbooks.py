@@ -1,4 +1,7 @@
-"""docs/runbooks.md has a section for each alert, and each section says what an operator needs."""
+"""Checks that docs/runbooks.md has a section with a check and a fix for each Prometheus alert.
+
+The metrics and log messages that the sections mention must exist in the code.
+"""
 
 from __future__ import annotations
 
@@ -44,6 +47,7 @@ def test_the_log_messages_to_check_exist():
     checks = re.findall(r"\*\*Check\*\*: (.+?)\*\*Fix", pages.read(RUNBOOKS), re.DOTALL)
     in_logs = " ".join(check for check in checks if re.search(r"\blogs?\b", check))
     named = set(re.findall(r"`(?!veltrix_)([a-z]+_[a-z_]+)`", in_logs))
+    # One known message proves that the extraction works.
     assert "appends_fail" in named
     assert named - logged().keys() <= {"notice_not_delivered"}  # logged at a level that varies
 

@@ -1,4 +1,8 @@
-"""The manual has short lines, describes only the current product, and spares organizers the internals."""
+"""Checks the style of the documentation.
+
+Lines must be short, and pages must not mention commits or earlier releases. Pages for organizers must not
+contain technical details: JSON, or version numbers of the business rules.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ NAMES = [page.relative_to(ROOT).as_posix() for page in pages.pages()]
 ABOUT_RELEASES = {"docs/operators/updating.md", "docs/operators/new.md", "docs/organizers/after-an-update.md"}
 
 _ONE_LINK = re.compile(r"(?:[-*] |\d+\. )?\(?(?:!?\[[^\]]*\]\([^)\s]+\)|<img [^>]*>|<?https?://\S+)[).,;:]*")
-# Ids in examples are longer or have a prefix; numbers have no letter, and words have no digit.
+# A commit hash: 7 to 12, or 40, hex characters with both a letter and a digit, and without an id prefix.
 _COMMIT = re.compile(
     r"(?<![\w#.-])(?!ed25519)(?=[a-f]*\d)(?=\d*[a-f])(?:[\da-f]{7,12}|[\da-f]{40})(?![\w…-])"
 )

@@ -1,4 +1,7 @@
-"""Checks that docs/api/templates.md lists all template kinds, variables and filters."""
+"""Checks that docs/api/templates.md lists all kinds, variables and filters of the e-mail templates.
+
+Variables that contain personal data must be marked "(personal)".
+"""
 
 from __future__ import annotations
 

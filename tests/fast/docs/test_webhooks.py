@@ -1,4 +1,8 @@
-"""Runs the signature verification snippets of docs/api/webhooks.md against real signatures."""
+"""Runs the signature verification snippets of docs/api/webhooks.md against real signatures.
+
+`code(name)` returns the snippet with that label. A snippet stores the verified payload in `fact`. The schemes
+v1a and v2a use public keys, and v2a also signs the endpoint id.
+"""
 
 from __future__ import annotations
 

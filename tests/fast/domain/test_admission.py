@@ -2,6 +2,13 @@
 checkout's availability and price, except where organizers may override them.
 
 A ticket has "lapsed" when its day or time slot is over or cancelled.
+
+Each `by_*` function obtains tickets by one path and returns their (type, price in cents). Its `meanwhile`
+callback changes the festival just before the tickets would be granted. With `prorated`, late joiners pay only
+for the remaining days.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). A
+rules version is a numbered revision of the business rules; old versions stay in use for replay and upgrades.
 """
 
 from __future__ import annotations
@@ -46,11 +53,12 @@ def noon_ms(day):
     return int(datetime.fromisoformat(f"2027-{day}T12:00Z").timestamp() * 1000)
 
 
+# A ticket lottery that is seeded by `SECRET` alone, without a public randomness beacon.
 DRAW = Draw(closes_ms=noon_ms("04-28"), commitment=protocol.commitment(SECRET, None), beacon=False)
 
 
 class Festival:
-    """Three Saturdays. The tickets `first` and `timed` and the add-on `tour` are for 1 May only."""
+    """A festival on 1, 8 and 15 May. The tickets `first` and `timed` and the add-on `tour` are for 1 May."""
 
     def __init__(self, capacity=9, rules=limits.NEWEST_RULES, *, slots=True, **settings):
         rows = [
@@ -224,7 +232,7 @@ def test_a_lapsed_party_that_does_not_fit_blocks_no_newcomer():
 
 
 def test_a_long_lapsed_waitlist_ends_in_bounded_decisions():
-    """Another command continues the first decision."""
+    """One decision handles a limited number of waiting orders, and sets `more` if others remain."""
     festival = Festival(1, waitlist=Waitlist(2 * limits.PROMOTIONS_PER_DECISION))
     for _ in range(limits.PROMOTIONS_PER_DECISION + 2):
         festival.order("first")
@@ -345,6 +353,7 @@ def test_a_promoted_late_joiner_keeps_list_price_and_code_and_is_refunded_only_o
     assert festival.ask(commands.ChangeEvent(replace(event.spec, categories=raised), event.version)).facts
     first_day_passes(festival)
     festival.ask(commands.Cancel(holder))
+    # Two thirds of the original 9,000, less the code's 1,000. Cancelling one of the two days halves that.
     for day, price_minor in (("day-1", 5000), ("day-2", 2500)):
         festival.ask(commands.CancelDay(day, refund=True))
         festival.ask(commands.RefundDay(order, day))
@@ -370,6 +379,7 @@ def test_an_upgrade_costs_the_checkouts_total_as_its_preview_says():
     preview = if_moved(event, order, order.seats[1], event.spec.category("all"), festival.partition.now_ms)
     festival.ask(commands.Move(order.id, seat=2, category="all"))
     assert festival.places(order.id) == festival.places(festival.order("first", "all"))
+    # 9,000 for `all`, plus half of 4,000 for `first`.
     assert preview.total_minor() == 11_000
 
 
@@ -440,6 +450,7 @@ def run_random_commands(seed, rules=limits.NEWEST_RULES, *, clear_caches=False):
 
 
 def test_random_commands_admit_no_lapsed_ticket_with_warm_or_empty_caches(full):
+    """The `full` fixture is true when pytest runs with `--full`."""
     for seed in range(200 if full else 12):
         assert run_random_commands(seed) == (run_random_commands(seed, clear_caches=True)[0], []), seed
 

@@ -1,4 +1,10 @@
-"""Tests of the rules for applications, which are registrations that need the organizer's approval."""
+"""Tests of the rules for applications, which are registrations that need the organizer's approval.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). The
+sender is the organizer by default. An approved order with a price is "held": its seats are reserved until the
+payment deadline. `category(key, *pools)` builds a ticket type, and `addon_to=()` declares an add-on for any
+ticket type.
+"""
 
 from dataclasses import replace
 from random import Random
@@ -43,6 +49,7 @@ ONLINE = PaymentTerms(online=OnlinePayment())
 BOTH = replace(ONLINE, transfer=BankTransfer("We", "DE02", days=14))
 PRICED = (category("std", price_minor=5_000),)
 BY_LINK = {"actor": Actor.REGISTRANT, "holder": 1}
+# A placeholder for the encrypted personal data that commands carry.
 BOX = dummy_payload("cmd_" + "0" * 32)
 
 
@@ -213,6 +220,7 @@ def test_ending_an_event_notifies_open_applications_even_if_approval_was_disable
         partition.submit(commands.Decline(applicant, "ann"), event)
     partition.now_ms = partition.event(event).spec.ends_ms()
     (ended,) = partition.submit(commands.EndEvent(), event).facts
+    # `fan_out` returns the kind of bulk notification that a fact triggers, if any.
     assert fan_out(ended) is (NoticeKind.APPLICATION_LAPSED if is_open else None)
 
 

@@ -1,4 +1,8 @@
-"""Tests of the rules for deleting and archiving events."""
+"""Tests of the rules for deleting and archiving events.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
+`fan_out` returns the kind of notification that a fact triggers for an event's registrants, or None.
+"""
 
 from dataclasses import replace
 
@@ -32,9 +36,9 @@ def test_the_slug_of_a_deleted_draft_is_free(partition):
 
 def test_cancelled_event_can_be_deleted_only_without_registrations(partition):
     """Registrants still need the page that explains the cancellation."""
-    for people, refusal in ((0, None), (1, Refusal.NOT_DELETABLE)):
+    for registration_count, refusal in ((0, None), (1, Refusal.NOT_DELETABLE)):
         event = partition.create(event_spec())
-        if people:
+        if registration_count:
             partition.registered(event, "std")
         assert partition.submit(commands.DeleteEvent(), event).decision.refusal is Refusal.NOT_DELETABLE
         partition.submit(commands.CancelEvent(), event)

@@ -1,6 +1,7 @@
-"""Tests that a rules version ignores commands and fields that were introduced in a later version.
+"""Tests that a version of the business rules ignores commands and fields introduced in a later version.
 
-The tests simulate this by declaring existing commands and fields as new in version 12.
+The rules are versioned so that old command logs replay unchanged. `NEW_COMMANDS` and `NEW_FIELDS` record the
+version of each addition; the tests patch them to declare existing commands and fields as new in version 12.
 """
 
 from dataclasses import replace
@@ -16,6 +17,7 @@ from veltrix.domain.rules_versions import NEW_COMMANDS, NEW_FIELDS
 
 
 def test_a_new_command_is_unknown_before_its_version(monkeypatch):
+    """`steps` maps each command type that a version knows to its handler."""
     monkeypatch.setitem(NEW_COMMANDS, commands.MoveDay, 12)
     assert rules_of(12).steps.keys() - rules_of(11).steps.keys() == {
         kind for kind, version in NEW_COMMANDS.items() if version == 12
@@ -24,7 +26,7 @@ def test_a_new_command_is_unknown_before_its_version(monkeypatch):
 
 @pytest.mark.parametrize(("version", "seats_left"), [(10, 0), (11, 0), (12, 1)])
 def test_a_new_field_of_a_command_is_ignored_before_its_version(monkeypatch, version, seats_left):
-    """If the `seat` field is ignored, the whole registration is cancelled."""
+    """`seat=1` cancels one of two tickets. If the field is ignored, the whole registration is cancelled."""
     monkeypatch.setitem(NEW_FIELDS, commands.Cancel, {"seat": 12})
     partition = under_rules(version)
     event = partition.create(event_spec())
@@ -35,7 +37,7 @@ def test_a_new_field_of_a_command_is_ignored_before_its_version(monkeypatch, ver
 
 @pytest.mark.parametrize("version", [10, 11, 12])
 def test_a_new_field_within_an_event_is_ignored_before_its_version(monkeypatch, version):
-    """Only an event that uses the field needs the version."""
+    """Only an event that sets the field (here the tax rate) needs version 12."""
     monkeypatch.setitem(NEW_FIELDS, TicketType, {"tax_bp": 12})
     plain, partition = event_spec(), under_rules(version)
     taxed = replace(

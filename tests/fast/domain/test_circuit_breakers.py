@@ -1,5 +1,8 @@
-"""Tests of the circuit breakers and rate limits for delivery targets (webhook endpoints and the mail
-relay).
+"""Tests the circuit breakers and rate limits for delivery targets: webhook endpoints and the SMTP relay.
+
+`failed`, `succeeded`, `probing` and the other transitions take a `Target` and usually a time in milliseconds,
+and return the updated target. An open breaker pauses delivery and then allows one trial delivery, the probe.
+`probing` starts a probe with a deadline, and `unprobed` abandons it.
 """
 
 from __future__ import annotations
@@ -35,10 +38,10 @@ def target_after_failures(times: int, now_ms: int = 1_000) -> Target:
 
 
 def test_only_enough_consecutive_failures_open_the_breaker():
-    almost = target_after_failures(limits.BREAKER_FAILURES - 1)
-    assert (almost.state, almost.blocked_until_ms) == (TargetState.CLOSED, 0)
-    assert failed(succeeded(almost, 1_000), 1_000, "again").state is TargetState.CLOSED
-    opened = failed(almost, 1_000, "connection refused")
+    below_threshold = target_after_failures(limits.BREAKER_FAILURES - 1)
+    assert (below_threshold.state, below_threshold.blocked_until_ms) == (TargetState.CLOSED, 0)
+    assert failed(succeeded(below_threshold, 1_000), 1_000, "again").state is TargetState.CLOSED
+    opened = failed(below_threshold, 1_000, "connection refused")
     assert (opened.state, opened.blocked_until_ms) == (TargetState.OPEN, 1_000 + PAUSE_MS)
     assert (opened.why, opened.since_ms) == ("connection refused", 1_000)
 
@@ -99,6 +102,7 @@ def test_throttling_blocks_until_the_latest_requested_time_without_counting_as_f
 )
 def test_a_rate_is_never_exceeded(rate: float, burst: int, asks: list[tuple[int, int]]):
     """Any interval allows at most the burst plus rate times duration, plus one for rounding."""
+    # `paced_ms` is the rate limiter's state. Each item of `asks` is (wait in ms, messages to send).
     now_ms, paced_ms = 1_000_000, 0.0
     sent: list[tuple[int, int]] = []
     for wait_ms, requested in asks:

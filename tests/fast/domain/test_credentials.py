@@ -1,6 +1,9 @@
 """Tests of signed tokens: registration links, ticket codes and command receipts.
 
 Links and ticket codes are signed for a holder version, which rises with each ticket transfer.
+
+A token's `tag` is its truncated HMAC, and `seat` is a ticket's number. A receipt identifies a submitted
+command by its id and its position (partition and offset) in the command log.
 """
 
 from __future__ import annotations
@@ -162,6 +165,7 @@ def test_nonzero_padding_bits_in_the_last_character_are_rejected(registration: s
 @example("T1" + "a" * 23)
 @example("d1" + "a" * 10_000)
 def test_arbitrary_text_is_rejected_without_raising(text: str):
+    """The examples have the prefixes of links (r1), ticket codes (T1) and receipts (d1)."""
     assert verify_link(SIGNER, text, 1) is None
     assert verify_ticket(SIGNER, text, EVT, 1) is None
     assert SIGNER.read_receipt(text) is None

@@ -1,4 +1,8 @@
-"""Tests of the rules for check-in lists, which admit a ticket separately for each day, workshop or bar."""
+"""Tests of the rules for check-in lists, which admit a ticket separately for each day, workshop or bar.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). A
+scan names a ticket's number and its holder version, which is 1 until the ticket is transferred.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +18,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import Visits
 from veltrix.domain.outcomes import Refusal
 
+# `day-2` opens after an hour, `rust` requires the workshop add-on, and `bar` admits a ticket twice.
 LISTS = (
     CheckInList("day-1", text("Day 1")),
     CheckInList("day-2", text("Day 2"), window=Window(NOW_MS + 3_600_000)),

@@ -1,4 +1,9 @@
-"""Checks the ticket lottery's ("draw") hashing and ordering against the protocol's published test vectors."""
+"""Checks the ticket lottery's ("draw") hashing and ordering against the protocol's published test vectors.
+
+The operator first publishes a commitment (hash) to a secret. The seed that orders the entries combines that
+secret, the hash of the entry list and, optionally, the signature of a round of the public randomness beacon
+drand (`QUICKNET`), which has one round every three seconds. The imported constants are the test vectors.
+"""
 
 from collections import Counter
 
@@ -38,9 +43,9 @@ def test_draw_uses_the_first_beacon_round_at_least_30_seconds_after_closing(clos
 
 
 def test_every_entry_is_equally_likely_to_be_first():
-    """Of 2,000 seeds each of five entries expects 400, with a standard deviation of 18."""
-    firsts = Counter(protocol.drawn_order(f"{number:064x}", LINES)[0] for number in range(2_000))
-    assert all(330 < firsts[entry] < 470 for entry in LINES)
+    """Over 2,000 seeds, each of five entries should be first 400 times, with a standard deviation of 18."""
+    win_counts = Counter(protocol.drawn_order(f"{number:064x}", LINES)[0] for number in range(2_000))
+    assert all(330 < win_counts[entry] < 470 for entry in LINES)
 
 
 def test_secret_of_the_wrong_length_is_rejected():

@@ -1,7 +1,11 @@
-"""Tests that nothing can change the winners of a draw (ticket lottery) without showing in its published
-files.
+"""Tests that nothing can change the winners of a draw (ticket lottery) without showing in its proof.
 
-The draw's randomness comes from a future round of a public beacon, fetched from a relay.
+`PartitionDraw` runs a draw in memory; its first argument is the capacity. The draw is open for 600 seconds
+and then due. `close` fixes the entry list, `reveal` discloses the secret seed, and `finish` assigns the
+seats. Further randomness comes from a future round of a public beacon, fetched from a relay server.
+
+Facts are the state changes that commands record. A rules version is a numbered revision of the business
+rules; old versions stay in use for replay and upgrades.
 """
 
 from copy import deepcopy
@@ -28,6 +32,7 @@ from veltrix.lab.invariants.draws import check_draws, check_winners, fixed_lists
 from veltrix.ops.draw_verification import verify
 from veltrix.schemas.draw_weaknesses import Weakness, weaknesses_of
 
+# A placeholder for the encrypted personal data that commands carry.
 BOX = dummy_payload("cmd_" + "0" * 32)
 EVENT_SETTINGS = {
     "pools": (PoolSpec("main", capacity=4), PoolSpec("side", capacity=1)),
@@ -228,6 +233,7 @@ def test_draw_begun_under_rules_12_keeps_protocol_2_after_an_upgrade():
     assert draw.submit(commands.Cancel(late), Actor.REGISTRANT).facts[0].kind == "registration.cancelled"
     proof = draw_proof(draw.finish()[-1].event_after, 0, "")
     assert (proof.protocol, proof.removals) == ("veltrix-draw-2", None)
+    # The published entry list: a header, then each entry's id and number of tickets.
     file = f"seats 4\noutside 0\n{protocol.entry_id(late)} 1\n"
     assert proof.list_hash == protocol.list_hash(file.encode())
 

@@ -2,6 +2,10 @@
 
 People request an entry and verify it by e-mail. Closing fixes the list of entries. Revealing the committed
 secret, together with a round of a public randomness beacon, determines their order.
+
+`PartitionDraw` runs a draw in memory, by default for three seats and closing after 600 seconds. `request`
+creates an unverified entry, `enter` a verified one, and `finish` completes the draw and returns its facts
+(recorded state changes). An entry's `place` is its drawn position, and "box" is a sample mailbox.
 """
 
 from dataclasses import replace
@@ -38,6 +42,7 @@ from veltrix.lab.invariants.capacity import check_seats
 from veltrix.lab.invariants.draws import check_draws, expected_order
 
 PAID = {"categories": (category("std", price_minor=5_000),), "payment": PaymentTerms(online=OnlinePayment())}
+# A placeholder for the encrypted personal data that commands carry.
 BOX = dummy_payload("cmd_" + "0" * 32)
 
 
@@ -317,8 +322,8 @@ def test_the_terms_are_fixed_by_the_first_entry():
     assert change_event(draw, draw=too_late).decision.refusal is Refusal.INVALID_CHANGE
 
 
-def test_giving_up_is_not_allowed_before_verifiers_accept_it():
-    """The limit may only be stricter than the protocol."""
+def test_beacon_timeout_is_at_least_the_delay_that_the_protocol_requires():
+    """Verifiers would not accept a draw that stopped waiting for the beacon sooner."""
     assert limits.BEACON_GIVE_UP_AFTER_MS >= protocol.GIVE_UP_DELAY_MS
 
 
@@ -418,6 +423,7 @@ def run_random_draw(seed, mode):
 
 
 async def replay(log, *, reloads):
+    """Decide the logged commands into a new ledger (database), optionally reloading state before each."""
     ledger = MemoryLedger()
     owner = await gateway(ledger)
     await owner.decide(owner.envelope(commands.AdoptRules(limits.NEWEST_RULES)))

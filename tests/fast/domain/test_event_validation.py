@@ -1,4 +1,9 @@
-"""Tests of event validation, with one example for each validation error (`Fault`)."""
+"""Tests of event validation, with one example for each validation error (`Fault`).
+
+`check_spec` validates an event's settings (`EventSpec`), and `check_change` an edit of them. `recorded`
+formats a fault as it is stored. Odd values such as 51 or 2161 are one beyond a limit in `limits`. A category
+is a ticket type, a pool a shared capacity, a `card` a multi-visit pass, and a draw a ticket lottery.
+"""
 
 from __future__ import annotations
 
@@ -78,6 +83,7 @@ def form_changes(*questions: Question, **changes: Any) -> dict[str, Any]:
 YES_NO_QUESTION = Question("a", VALID_SPEC.title, QuestionKind.YES_NO)
 DEPENDENT = Question("b", VALID_SPEC.title, only_if=Condition("a", ("true",)))
 
+# (overrides of VALID_SPEC, the faulty field, part of the fault's text or code)
 INVALID_CASES: list[tuple[dict[str, Any], str, str]] = [
     (form_changes(DEPENDENT, YES_NO_QUESTION), "form.questions.b.only_if", "condition_answer"),
     (
@@ -500,6 +506,7 @@ def test_all_faults_are_reported_together():
 
 
 OTHER_QUESTION = Question("diet", text("Diet"))
+# (overrides of VALID_SPEC, whether a draft may still be changed so, the field, part of the fault's text)
 FORBIDDEN_CHANGES: list[tuple[dict[str, Any], bool, str, str]] = [
     ({"slug": "other"}, False, "slug", "is fixed"),
     (form_changes(version=1), False, "form.version", "must not fall"),

@@ -1,6 +1,11 @@
-"""Tests of e-mail address corrections in group registrations, whose handling changed in rules version 8.
+"""Tests correcting a mistyped e-mail address in a group registration.
 
-A friend is an attendee with their own ticket link in a registration that the contact made.
+The contact placed the order; a friend is an attendee with their own ticket link (`by_ticket`). Links and
+ticket codes are signed for a holder version, which starts at 1 and is raised to invalidate them.
+`link_holders()` lists the versions whose links still work. `Transfer(corrects=True)` corrects the contact's
+address, and `ChangeAnswers` a friend's.
+
+The behaviour changed in version 8 of the business rules. Older versions must keep theirs for replay.
 """
 
 from __future__ import annotations
@@ -45,7 +50,9 @@ def test_corrected_friend_address_receives_a_new_ticket(version, person, notice_
 @pytest.mark.parametrize("friends", [True, False])
 @pytest.mark.parametrize("version", [VERSION_7, VERSION_8, NEWEST_RULES])
 def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(version, friends):
-    """Under old rules, a known link stays valid. The contact can still cancel what the friend claims."""
+    """`friends` says whether the correction names the friend's ticket, whose link old rules then keep
+    valid.
+    """
     partition = under_rules(version)
     event = partition.create(conference())
     party = registration_after(partition.register(event, "std", "std"))
@@ -65,9 +72,12 @@ def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(versio
     claim = commands.ChangeAnswers(party.id, "friend", dummy_payload("cmd_" + "2" * 32), form_version=1)
     claimed = registration_after(by_ticket(partition, corrected, corrected.seats[1], claim))
     after_cancel = registration_after(submit_as_buyer(partition, claimed, commands.Cancel(party.id)))
-    kept = version == VERSION_7 and not friends
-    assert [ticket.active for ticket in after_cancel.seats] == ([False, True] if kept else [True, True])
-    assert (after_cancel.status == "cancelled") is not kept
+    friend_keeps_ticket = version == VERSION_7 and not friends
+    # Cancelling a whole registration changes its status, but not its tickets' `active` flags.
+    assert [ticket.active for ticket in after_cancel.seats] == (
+        [False, True] if friend_keeps_ticket else [True, True]
+    )
+    assert (after_cancel.status == "cancelled") is not friend_keeps_ticket
 
 
 @pytest.mark.parametrize(
@@ -83,6 +93,7 @@ def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     corrected, ticket = fact.registration, fact.registration.seats[1]
     assert (ticket.holder, ticket.link_holders()[-1], ticket.is_transferred) == (holder, 1, False)
     notices = [(NoticeKind.CONFIRMED, "new"), (NoticeKind.TICKET, "ben")]
+    # Ben is notified only if his code changed, that is, at holder version 2.
     assert [(addressee.kind, addressee.recipient) for addressee in addressees(fact)] == notices[:holder]
     change = commands.ChangeAnswers(party.id, "benjamin", dummy_payload("cmd_" + "2" * 32), form_version=1)
     changed = registration_after(by_ticket(partition, corrected, ticket, change))

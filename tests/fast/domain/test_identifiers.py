@@ -1,4 +1,9 @@
-"""Ids derive from the command, sort by time and contain their partition."""
+"""Tests the derivation of ids, which must be deterministic so that replaying commands reproduces them.
+
+An entity's id consists of a prefix for its kind, its creation time, its partition (shard of the command log)
+and a hash of the command that created it. A notice is one outgoing notification about a fact (recorded
+change).
+"""
 
 from __future__ import annotations
 
@@ -64,6 +69,7 @@ def test_ids_are_stable():
     """Ids are stored in ledgers and links, so their derivation must never change."""
     assert command_id(["org", "POST", "evt", "public", "key"]) == "cmd_c332c809a5e36a79dbb4722c27b52239"
     assert entity_id(EVENT, 1_800_000_000_000, 3, "cmd_1") == "evt_01a3185c500000030c4a4f5df0a84025"
+    # The arguments are partition, fact number, recipient, channel and an optional time.
     assert notice_id(3, 17, "a1", "email") == "ntc_efb356de142bcf9aaec6a1e4bb1fd1c7"
     assert notice_id(3, 17, "a1", "email", 1_800_000_000_000) == "ntc_01a3185c5000cf9aaec6a1e4bb1fd1c7"
 
@@ -85,7 +91,7 @@ def test_id_needs_exactly_32_lowercase_hex_digits(text: str):
 def test_arrival_numbers_sort_by_generation_then_offset(
     generation: int, offset: int, other_generation: int, other_offset: int
 ):
-    """An arrival number packs log generation and offset into 63 bits."""
+    """An arrival number orders requests. It packs the log's generation and the offset in it into 63 bits."""
     arrival = arrival_number(generation, offset)
     assert split_arrival(arrival) == (generation, offset)
     assert arrival < 2**63

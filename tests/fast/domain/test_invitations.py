@@ -1,4 +1,8 @@
-"""Tests that an invitation admits one registration, with at most the allowed number of companions."""
+"""Tests that an invitation admits one registration, with at most the allowed number of companions.
+
+The rules run in an in-memory `Partition`. Its `register` returns the decision, whereas `registered` asserts
+success and returns the registration id. Each "std" argument orders one standard ticket.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +25,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.domain.validation.event import check_spec
 
+# Invitation number 50, for Ada and one companion.
 ADA_INVITATION = Invited(50, companions=1)
 
 
@@ -46,6 +51,7 @@ def test_too_many_companions_are_refused_without_consuming_the_invitation():
 
 @pytest.mark.parametrize("capacity", [10, 1])
 def test_invitation_is_in_use_until_its_registration_is_cancelled(capacity):
+    """With a capacity of 1, Ada is only waitlisted, which uses the invitation too."""
     partition, event = create_invitation_only_event(capacity=capacity, waitlist=Waitlist(5))
     partition.registered(event, invitation=Invited(49))
     first = partition.registered(event, invitation=ADA_INVITATION)
@@ -92,7 +98,7 @@ def test_series_cannot_be_invitation_only():
 
 
 def test_invitations_need_rules_11():
-    """Older rules would admit everybody."""
+    """Versions of the business rules before 11 ignore invitations, and would admit everybody."""
     assert oldest_rules_for(CreateEvent(event_spec(invited_only=True), "")) == 11
     assert (
         oldest_rules_for(

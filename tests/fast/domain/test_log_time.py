@@ -2,6 +2,9 @@
 
 t(n) = max(t(n-1), min(append time, stamp + 5 s)), where the stamp is the registration service's clock as
 recorded in the command. Without a stamp, t(n) = t(n-1).
+
+The append time is the command log's own clock, so one clock that runs ahead cannot advance log time.
+`Partition` is an in-memory shard of that log: `now_ms` is its append time, and `judge` decides a command.
 """
 
 from __future__ import annotations
@@ -69,6 +72,7 @@ def test_log_clock_that_is_a_year_off_shifts_log_time_by_at_most_the_tolerance()
 
 @pytest.mark.parametrize("refusal", [Refusal.MALFORMED, Refusal.QUARANTINED])
 def test_malformed_or_quarantined_record_does_not_advance_log_time(refusal: Refusal):
+    """A record is quarantined if deciding it raised an error. Creating the event takes offsets 0 and 1."""
     partition = Partition()
     partition.create(event_spec())
     partition.advance_time(60)

@@ -1,4 +1,10 @@
-"""Model-based tests: the rules must agree with a naive reference model on random command sequences."""
+"""Model-based tests: the rules must agree with a naive reference model on random command sequences.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). Both
+are compared with the model's, as is the resulting state. A promotion gives freed seats to a waitlisted order;
+one decision makes a limited number of them. The model covers the features of version 4 of the business rules
+(add-ons and payments), and later versions are tested on that subset.
+"""
 
 from __future__ import annotations
 
@@ -148,16 +154,16 @@ class RulesMachine(RuleBasedStateMachine):
             if seated is None or not (promoted or (fact.kind in NEWLY_SEATED and seated.version == 1)):
                 continue
             event = self.model.events[fact.event]
-            claim = event.find(seated.id)
-            assert claim is not None
-            place = next((place for place in claim.items if place.number == fact.seat), None)
-            arrival = claim.arrival if place is None else place.requested_offset
+            model_order = event.find(seated.id)
+            assert model_order is not None
+            item = next((item for item in model_order.items if item.number == fact.seat), None)
+            arrival = model_order.arrival if item is None else item.requested_offset
             needs = event.pool_demand(
-                [ticket.category for ticket in claim.tickets()] if place is None else [place.category]
+                [ticket.category for ticket in model_order.tickets()] if item is None else [item.category]
             )
             for other in waiters(event):
                 if other.arrival < arrival:
-                    assert other.needs - needs, f"{claim.id} passed {other.registration.id}"
+                    assert other.needs - needs, f"{model_order.id} passed {other.registration.id}"
 
     def _check_snapshots(self, judgement: Judgement) -> None:
         """Assert that applying only the facts to a replica reproduces the state."""
@@ -199,11 +205,11 @@ def check_seats(state: EventState, model_event: ModelEvent) -> None:
 
 
 def check_registrations(state: EventState, model_event: ModelEvent) -> None:
-    assert set(state.registrations) == {claim.id for claim in model_event.registrations}
-    for claim in model_event.registrations:
-        registration = state.registrations[claim.id]
+    assert set(state.registrations) == {model_order.id for model_order in model_event.registrations}
+    for model_order in model_event.registrations:
+        registration = state.registrations[model_order.id]
         assert registration is not None
-        assert summarize_registration(registration) == summarize_claim(claim)
+        assert summarize_registration(registration) == summarize_claim(model_order)
 
 
 def check_waitlist(state: EventState, model_event: ModelEvent) -> None:
@@ -239,9 +245,9 @@ def check_waitlist(state: EventState, model_event: ModelEvent) -> None:
 def check_people_and_codes(state: EventState, model_event: ModelEvent) -> None:
     """Assert that the counters behind per-person and access code limits match the model."""
     for person, counts in state.people.items():
-        claims = model_event.of_person(person)
-        assert counts.registrations == len(claims)
-        assert counts.seats == sum(len(claim.tickets()) for claim in claims)
+        model_orders = model_event.of_person(person)
+        assert counts.registrations == len(model_orders)
+        assert counts.seats == sum(len(model_order.tickets()) for model_order in model_orders)
     for name in (*CODE_NAMES, *(code.hash for code in CODES)):
         assert times_used(state.code_uses, name) == use_count(model_event, name)
 
@@ -307,30 +313,30 @@ def summarize_registration(registration: Registration) -> tuple[object, ...]:
     )
 
 
-def summarize_claim(claim: ModelRegistration) -> tuple[object, ...]:
+def summarize_claim(model_order: ModelRegistration) -> tuple[object, ...]:
     """Return the model's registration in the format of `summarize_registration`."""
     return (
-        claim.arrival,
-        claim.status,
-        claim.person,
-        claim.key_id,
-        claim.version,
-        claim.holder,
-        claim.holds,
-        claim.deadline,
-        claim.ref,
-        None if claim.method is None else (claim.method, claim.paid),
+        model_order.arrival,
+        model_order.status,
+        model_order.person,
+        model_order.key_id,
+        model_order.version,
+        model_order.holder,
+        model_order.holds,
+        model_order.deadline,
+        model_order.ref,
+        None if model_order.method is None else (model_order.method, model_order.paid),
         [
             (
-                *(place.number, place.category, place.price, place.active, place.holder, place.checked_in_ms),
-                place.key_id,
-                place.person,
-                place.transferred,
-                place.code
-                if place.ticket is None
-                else (place.ticket, place.requested_offset, place.addon, place.held_until_ms),
+                *(item.number, item.category, item.price, item.active, item.holder, item.checked_in_ms),
+                item.key_id,
+                item.person,
+                item.transferred,
+                item.code
+                if item.ticket is None
+                else (item.ticket, item.requested_offset, item.addon, item.held_until_ms),
             )
-            for place in claim.items
+            for item in model_order.items
         ],
     )
 
@@ -347,7 +353,7 @@ class OldRulesMachine(RulesMachine):
     rules_version = 3
 
 
-# Explaining a failure traces every line for minutes; the shrunken steps say enough.
+# Skip Hypothesis' explain phase, which traces every line for minutes. The shrunk example is enough.
 without_explaining = settings(phases=[phase for phase in Phase if phase is not Phase.explain])
 
 

@@ -1,4 +1,11 @@
-"""The rules for passes, which are tickets for several visits to occurrences of a series."""
+"""Tests the rules for passes (`card` in stored names): tickets for several visits to a series of events.
+
+Passes are sold through an event of their own (`PASS_SALE`), and each visit books one occurrence of the
+series. Withdrawal is the buyer's right to revoke the purchase within 14 days.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). Its
+clock starts on 15 January 2027. Amounts (`_minor`) are in cents.
+"""
 
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -60,11 +67,11 @@ def record_payment(partition, registration, amount_minor=9_000):
 
 def use_visits(partition, card, *visits, starts_ms=0):
     """Use the pass for each visit, and return the last judgement."""
-    judged = [
+    judgements = [
         partition.submit(commands.UsePass(card.id, visit, "evt_1", starts_ms), card.event, actor=Actor.SYSTEM)
         for visit in visits
     ]
-    return judged[-1]
+    return judgements[-1]
 
 
 def return_visit(partition, card, visit):
@@ -107,6 +114,7 @@ def test_held_pass_cannot_be_used(partition: Partition):
         holds=None,
         categories=(category("card", card=PassTerms(visits=3, months=1, ticket="std")),),
     )
+    # An order that is part of a multi-date booking is only reserved ("held") at first.
     held = registration_after(partition.register(partition.create(spec), "card", booking="bok_1"))
     assert held.status is RegistrationStatus.HELD
     assert use_visits(partition, held, "v1").decision.refusal is Refusal.NOT_CONFIRMED
@@ -132,12 +140,12 @@ def test_only_the_organizer_can_correct_visits_and_expiry(partition: Partition, 
 def test_withdrawal_refunds_unused_visits(partition: Partition, card):
     """Three of ten visits cost 27 of 90 euros. A visit that is returned later is refunded too."""
     use_visits(partition, card, "v1", "v2", "v3")
-    judged = submit_as_buyer(partition, card, commands.Withdraw(card.id))
-    after = registration_after(judged)
+    judgement = submit_as_buyer(partition, card, commands.Withdraw(card.id))
+    after = registration_after(judgement)
     assert (after.status, after.total_minor()) == (RegistrationStatus.CANCELLED, 2_700)
     assert after.payment_state() is PaymentState.REFUND_OWED
-    assert judged.facts[0].reason == WITHDRAWN
-    assert [addressee.kind for addressee in addressees(judged.facts[0])] == [NoticeKind.WITHDRAWN]
+    assert judgement.facts[0].reason == WITHDRAWN
+    assert [addressee.kind for addressee in addressees(judgement.facts[0])] == [NoticeKind.WITHDRAWN]
     assert use_visits(partition, card, "v4").decision.refusal is Refusal.NOT_ACTIVE
     assert registration_after(return_visit(partition, card, "v3")).total_minor() == 1_800
     assert submit_as_buyer(partition, card, commands.Withdraw(card.id)).decision.refusal is None
@@ -208,20 +216,20 @@ def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
     event = partition.create(OCCURRENCE)
     registration = registration_after(partition.register(event, visit=PassVisit("v", "reg_1")))
     box = replace(registration.box, key_id="key_2")
-    judged = submit_as_buyer(
+    judgement = submit_as_buyer(
         partition, registration, commands.Transfer(registration.id, "bo", box, registration.seats[0].number)
     )
-    previous = judged.facts[0].registration
+    previous = judgement.facts[0].registration
     assert (previous.status, has_visit(previous)) == (RegistrationStatus.CANCELLED, True)
 
 
 def transfer_pass(partition, registration):
     """Transfer the first pass, and return the previous and the new holder's registrations."""
     seat, box = registration.tickets()[0].number, replace(registration.box, key_id="key_2")
-    judged = partition.submit(
+    judgement = partition.submit(
         commands.Transfer(registration.id, f"after {registration.person}", box, seat), registration.event
     )
-    return [fact.registration for fact in judged.facts]
+    return [fact.registration for fact in judgement.facts]
 
 
 def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, card):
@@ -237,6 +245,7 @@ def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, c
     partition.submit(commands.CorrectPass(third.id, more=0), card.event)
     refusal = submit_as_buyer(partition, third, commands.Withdraw(third.id)).decision.refusal
     assert refusal is Refusal.ORGANIZER_MUST_CHANGE
+    # The correction was reset to zero, and one of the two used visits is now returned.
     assert visits_left(PASS_SALE, registration_after(return_visit(partition, third, "v1"))) == 9
 
 

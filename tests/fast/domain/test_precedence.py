@@ -2,6 +2,10 @@
 
 Each case function sets up a state in which the given reasons apply, sends one command and returns the
 judgement. `REASONS_BY_CASE` lists the reasons that each case can produce.
+
+`R` is the `Refusal` enum, and a judgement is the result of deciding a command in an in-memory `Partition`. In
+stored names, a seat is a ticket, a category a ticket type, a spot a reserved seat, a card a pass, and
+practice is test mode. Holder version 7 stands for an outdated link or ticket code; the valid one is 1.
 """
 
 from __future__ import annotations
@@ -124,6 +128,7 @@ def end_event(reasons: Reasons) -> Judgement:
 
 
 def _party(reasons: Reasons) -> tuple[str, ...]:
+    """Return the ticket types to order, including an invalid one for each reason that needs it."""
     party = ["std", "std"]
     if R.CATEGORY_NOT_ON_SALE in reasons:
         party.insert(0, "late")
@@ -626,6 +631,7 @@ NEWER_REASONS = {
     *(R.ORGANIZER_MUST_CHANGE, R.PRACTICE_TICKET),
     *(R.NOT_INVITED, R.INVITATION_USED, R.SLOT_NOT_OFFERED),
 }
+# Further reasons to skip under rules version 1. `set(R)` skips the whole case.
 NEWER_REASONS_BY_CASE: dict[Case, set[R]] = {
     register_unpaid: set(R),
     change_seats: set(R),
@@ -750,4 +756,5 @@ def test_every_adjacent_pair_of_reasons_is_covered_or_declared_impossible():
         and not any(set(pair) <= group for group in EXCLUSIVE)
     ]
     assert not missing
+    # The first four reasons concern log records that cannot be decoded or decided.
     assert {refusal for listed in REASONS_BY_CASE.values() for refusal in listed} == set(PRECEDENCE[4:])

@@ -1,4 +1,8 @@
-"""Tests of pay-what-you-want prices and of ticket types that require an access code."""
+"""Tests of pay-what-you-want prices and of ticket types that require an access code.
+
+The rules run in an in-memory `Partition`. `prices` has the buyer's chosen price in cents for each ticket, or
+None for the default. An order's tickets are in `seats`.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +18,7 @@ from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, EventSpec, PaymentTerms
 from veltrix.domain.outcomes import Refusal
 
+# The discount is in hundredths of a percent. `locks=False` means that a code does not itself restrict sales.
 HALF = AccessCode("half", discount=Discount(DiscountKind.PERCENT, value=5_000), locks=False)
 STAFF = AccessCode("staff", categories=("crew",), locks=False)
 
@@ -66,7 +71,7 @@ def test_organizers_may_go_below_the_minimum(partition: Partition):
 
 
 def test_older_rules_ignore_a_chosen_price():
-    """Logs from before the upgrade must replay unchanged."""
+    """`CHOSEN_PRICES` is the rules version that added the feature. Older logs must replay unchanged."""
     partition = under_rules(CHOSEN_PRICES - 1)
     event = partition.create(flexible_price_spec())
     assert registration_after(partition.register(event, "std", prices=(1_000,))).total_minor() == 2_500

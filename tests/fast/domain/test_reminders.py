@@ -1,4 +1,9 @@
-"""Tests that event reminders are sent once per start time and lead time, and never after the start."""
+"""Tests that event reminders are sent once per start time and lead time, and never after the start.
+
+An event's `reminders` are lead times in hours. Commands go to an in-memory `Partition`, which returns a
+decision and its facts (recorded state changes). A reminder is one such fact, which `fan_out` maps to a mail
+to the attendees.
+"""
 
 from __future__ import annotations
 
@@ -39,6 +44,7 @@ def spec_starting_in(hours: float, **changes: Any) -> EventSpec:
     )
 
 
+# Run under the version of the business rules that introduced reminders, and under the newest.
 both_rules = pytest.mark.parametrize("rules", [Since.REMINDERS, limits.NEWEST_RULES])
 
 
@@ -92,7 +98,7 @@ def test_draft_cancelled_and_started_events_send_no_reminder(rules: int):
 
 
 def test_rules_without_reminders_refuse_the_command_as_unknown():
-    """Releases of that time could not decode the command, and a replay must match their decision."""
+    """`Partition()` uses rules version 1. Its releases could not decode `Remind`, and replays must match."""
     partition = Partition()
     event = partition.create(spec_starting_in(30))
     partition.now_ms += 10 * HOUR_MS
@@ -155,22 +161,22 @@ def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
     partition = partition_with_rules(rules)
     event = partition.create(spec_starting_in(50))
     start_version, covered, last_ms = 0, set[tuple[int, int]](), -1
-    for verb, value in [*steps, ("call-off", None) if cancels else ("remind", None), ("remind", None)]:
+    for action, value in [*steps, ("call-off", None) if cancels else ("remind", None), ("remind", None)]:
         spec = partition.event(event).spec
-        if verb == "wait":
+        if action == "wait":
             assert isinstance(value, int)
             partition.now_ms += value
-        elif verb == "move":
+        elif action == "move":
             assert isinstance(value, int)
             moved = spec_starting_in(value, reminders=spec.reminders)
             partition.submit(commands.ChangeEvent(moved, partition.event(event).version), event)
             start_version += moved.starts_ms() != spec.starts_ms()
-        elif verb == "reminders":
+        elif action == "reminders":
             hours = tuple(value) if isinstance(value, list) else None
             partition.submit(
                 commands.ChangeEvent(replace(spec, reminders=hours), partition.event(event).version), event
             )
-        elif verb == "remind":
+        elif action == "remind":
             hours = limits.REMINDERS_DEFAULT_H if spec.reminders is None else spec.reminders
             due = {
                 lead_h
@@ -189,7 +195,7 @@ def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
                 covered |= new
                 last_ms = partition.now_ms
         else:
-            partition.submit(STATUS_COMMANDS[verb], event)
+            partition.submit(STATUS_COMMANDS[action], event)
     assert (partition.event(event).status is EventStatus.CANCELLED) == cancels
 
 
@@ -197,17 +203,17 @@ def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
 @given(st.lists(STEPS, max_size=25))
 def test_replica_built_from_facts_has_the_same_reminder_state(rules: int, steps: list[tuple[str, object]]):
     partition, replica = Partition(), Partition().state
-    judged = [partition.submit(commands.AdoptRules(rules), actor=Actor.SYSTEM)]
-    judged.append(partition.submit(commands.CreateEvent(spec_starting_in(50), "key_hash")))
-    event = judged[-1].decision.event
-    judged.append(partition.submit(commands.OpenEvent(), event))
-    for verb, value in steps:
-        if verb == "wait":
+    judgements = [partition.submit(commands.AdoptRules(rules), actor=Actor.SYSTEM)]
+    judgements.append(partition.submit(commands.CreateEvent(spec_starting_in(50), "key_hash")))
+    event = judgements[-1].decision.event
+    judgements.append(partition.submit(commands.OpenEvent(), event))
+    for action, value in steps:
+        if action == "wait":
             assert isinstance(value, int)
             partition.now_ms += value
-        elif verb == "remind":
-            judged.append(partition.submit(commands.Remind(), event, actor=Actor.SYSTEM))
-    for judgement in judged:
+        elif action == "remind":
+            judgements.append(partition.submit(commands.Remind(), event, actor=Actor.SYSTEM))
+    for judgement in judgements:
         for fact in judgement.facts:
             evolve(replica, fact)
     copy = replica.events[event]

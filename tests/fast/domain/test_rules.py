@@ -2,6 +2,11 @@
 
 A `strict` waitlist makes newcomers queue behind a party that does not fit. A `skip` waitlist lets them take
 seats that no waiting party can use.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). One
+decision promotes at most 64 orders from the waitlist, and sets `more` if others are due. The first argument
+of `event_spec` is the capacity. A created and opened event has version 2, hence `if_version=2`. A holder
+version counts a ticket's owners, and invalidates the links of earlier ones.
 """
 
 from __future__ import annotations
@@ -89,6 +94,7 @@ def test_limits_apply_to_an_event_created_in_the_same_batch(partition: Partition
 def test_deciding_for_a_person_who_was_not_loaded_raises(partition: Partition):
     """Treating that person as a newcomer would bypass the per-person limits."""
     event = partition.create(event_spec(one_per_email=True))
+    # Pretend that the event's state was only partly loaded from the database.
     partition.state_of(event).whole = False
     with pytest.raises(AssertionError, match="is loaded before"):
         partition.register(event, person="ann")
@@ -176,6 +182,7 @@ def test_transfer_fact_includes_the_previous_registration(partition: Partition, 
     assert (fact.person, fact.previous, fact.seat) == ("bob", before, seat)
     after = partition.registration(registration)
     assert (after.person, after.holder) == (("bob", 2) if whole else ("ann", 1))
+    # Since rules version 4, a single transferred ticket becomes a registration of its own.
     splits = not whole and partition.state.rules_version >= VERSION_4
     assert [other.registration.person for other in received] == (["bob"] if splits else [])
     assert after.seats[0].holder == (1 if splits else 2)
@@ -413,6 +420,7 @@ def test_ids_come_from_the_command_and_log_time(partition: Partition):
 
 def test_attendee_can_be_removed_from_a_cancelled_registration(partition: Partition):
     """The remaining data is re-encrypted. That needs the current version, and notifies nobody."""
+    # Removing an attendee needs at least rules version 3.
     partition.submit(commands.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
     event = partition.create(event_spec())
     registration = partition.registered(event, "std", "std")
@@ -436,7 +444,10 @@ def test_attendee_can_be_removed_from_a_cancelled_registration(partition: Partit
 
 
 def test_key_in_use_is_attributed_to_a_guest_only_if_all_its_data_is_theirs(partition: Partition):
-    """Erasing a person destroys the keys that their decisions name, so a refusal must name no key."""
+    """`AttributeKey` marks an encryption key as a guest's, so that erasing the guest destroys it.
+
+    A key that still protects other people's data must be refused, and the refusal must not name the key.
+    """
     partition.submit(commands.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
     event = partition.create(event_spec())
     registration = partition.registration(partition.registered(event))

@@ -1,6 +1,10 @@
 """Tests of the rules for test mode, in which payments use no real money.
 
 Registrations paid that way are deleted when test mode ends.
+
+Stored names call test mode `practice`. Commands go to an in-memory `Partition`, which returns a decision and
+its facts (recorded state changes). `rust` is a paid workshop add-on of the sample conference, and amounts are
+in cents.
 """
 
 import pytest
@@ -30,6 +34,7 @@ def event(partition):
 
 
 def pay_in_test_mode(partition, registration, amount_minor=30_000, payment=FIRST_PAYMENT):
+    """Record a test payment from the provider. `question` names the open payment that it settles."""
     body = commands.RecordPayment(
         registration.id,
         registration.person,
@@ -79,10 +84,10 @@ def test_invoiced_order_cannot_be_paid_in_test_mode(partition: Partition, event:
     held = register_online(partition, event)
     for order in (confirmed, held):
         submit_as_buyer(partition, order, commands.IssueInvoice(order.id, "A-", "en", order.box))
-        begun = submit_as_buyer(
+        open_result = submit_as_buyer(
             partition, order, commands.OpenPayment(order.id, FIRST_PAYMENT, practice=True)
         )
-        assert begun.decision.refusal is Refusal.PAYMENT_REFUSED
+        assert open_result.decision.refusal is Refusal.PAYMENT_REFUSED
         assert pay_in_test_mode(partition, order).decision.refusal is Refusal.PAYMENT_REFUSED
         assert not partition.registration(order.id).is_test_mode
 
@@ -121,10 +126,10 @@ def test_real_and_test_online_payments_cannot_be_mixed(partition: Partition, eve
     submit_as_buyer(
         partition, real_order, commands.ChooseAddOn(real_order.id, real_order.seats[0].number, "rust")
     )
-    begun = submit_as_buyer(
+    open_result = submit_as_buyer(
         partition, real_order, commands.OpenPayment(real_order.id, FIRST_PAYMENT, practice=True)
     )
-    assert begun.decision.refusal is Refusal.PAYMENT_REFUSED
+    assert open_result.decision.refusal is Refusal.PAYMENT_REFUSED
     assert pay_in_test_mode(partition, real_order).decision.refusal is Refusal.PAYMENT_REFUSED
     pay_in_test_mode(partition, test_order)
     submit_as_buyer(

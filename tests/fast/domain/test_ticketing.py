@@ -1,6 +1,13 @@
 """Example tests of the ticketing rules: waitlists, add-ons, access codes, attendees and payment.
 
-The sample event is a conference whose add-ons are two workshops (`rust`, `cook`) and a dinner.
+`conference()` has ten seats by default, for the tickets `std` (€300) and `student` (€100). Its add-ons have
+one place each: the alternative workshops `rust` and `cook` (€50), and a dinner (€40). `with_workshop` orders
+`std` with `rust`, and `addons=` takes (ticket index, add-on) pairs. `category(key, *pools)` builds a ticket
+type that needs a seat in each capacity pool.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
+Amounts (`_minor`) are in cents. A rules version is a numbered revision of the business rules; old versions
+stay in use for replay and upgrades.
 """
 
 from __future__ import annotations
@@ -88,8 +95,8 @@ def test_a_party_waits_only_for_the_pools_that_are_short(partition: Partition):
     """The type `both` needs the conference and the workshop pool. A conference-only ticket overtakes it."""
     both = category("both", "main", "rust")
     event = partition.create(conference(categories=(category("std"), both)))
-    for kind in ("both", "both", "std"):
-        partition.register(event, kind)
+    for ticket_type in ("both", "both", "std"):
+        partition.register(event, ticket_type)
     assert partition.statuses(event) == ["confirmed", "waitlisted", "confirmed"]
 
 
@@ -142,8 +149,8 @@ def test_full_workshop_blocks_the_conference_only_under_old_rules():
     before, after = under_rules(3), under_rules(VERSION_4)
     for partition in (before, after):
         event = partition.create(spec)
-        for kind in ("both", "both", "std"):
-            partition.register(event, kind)
+        for ticket_type in ("both", "both", "std"):
+            partition.register(event, ticket_type)
     [(old, new)] = zip(before.state.events, after.state.events, strict=True)
     assert before.statuses(old) == ["confirmed", "waitlisted", "waitlisted"]
     assert after.statuses(new) == ["confirmed", "waitlisted", "confirmed"]
@@ -152,8 +159,8 @@ def test_full_workshop_blocks_the_conference_only_under_old_rules():
 def test_first_command_after_an_upgrade_promotes_parties_blocked_by_old_rules():
     partition = under_rules(3)
     event = partition.create(conference(categories=(category("std"), category("both", "main", "rust"))))
-    for kind in ("both", "both", "std"):
-        partition.register(event, kind)
+    for ticket_type in ("both", "both", "std"):
+        partition.register(event, ticket_type)
     partition.submit(commands.AdoptRules(VERSION_4), actor=Actor.SYSTEM)
     partition.submit(commands.ContinuePromotions(), event, actor=Actor.SYSTEM)
     assert partition.statuses(event) == ["confirmed", "waitlisted", "confirmed"]
@@ -328,6 +335,8 @@ def test_speaker_code_locks_only_the_speaker_ticket_type(partition: Partition):
 
 def test_a_code_that_lowers_all_prices_unlocks_nothing(partition: Partition):
     """Otherwise whoever reads a newsletter could register as a speaker."""
+    # The discount is in hundredths of a percent. With `locks=False`, tickets can also be bought without the
+    # code.
     sale = AccessCode("sale", discount=Discount(DiscountKind.PERCENT, value=1_000), locks=False)
     event = partition.create(spec_with_speakers(SPEAKERS, sale))
     refused = partition.register(event, "speaker", access_code="sale").decision.refusal

@@ -1,6 +1,10 @@
 """Tests of setting log time (the clock by which commands are decided) back after the system clock ran ahead.
 
 Holds created under the wrong time keep their intended length.
+
+A hold is a seat reservation with a deadline; `Holds(600)` makes it last 600 seconds. Commands go to an
+in-memory `Partition`, which returns a decision and its facts (recorded state changes). Its clock starts at
+`NOW_MS`, and tests advance it to simulate the wrong time.
 """
 
 from __future__ import annotations
@@ -62,6 +66,7 @@ def test_correction_sets_log_time_back_and_reopens_a_sales_window(partition: Par
 def test_one_wrong_clock_cannot_move_log_time_beyond_the_other_two(
     previous: int, clocks: tuple[int, int, int], wrong_index: int, wrong_ms: int
 ):
+    """`corrected_time` takes the previous log time and the readings of three clocks."""
     readings = [*clocks]
     readings[wrong_index] = wrong_ms
     now = corrected_time(previous, *readings)
@@ -164,6 +169,7 @@ def test_waitlist_resumes_if_the_event_only_seemed_to_be_over(partition: Partiti
     over_s = (event_spec().ends_ms() - partition.now_ms) / 1000
     partition.advance_time(over_s)
     partition.submit(commands.Cancel(first), event)
+    # `settled` means that no waitlist promotion is pending.
     assert partition.state_of(event).settled
     set_clocks_back(partition, by_s=over_s)
     assert kinds(partition.submit(commands.OpenEvent(), event)) == [FactKind.REGISTRATION_PROMOTED]
@@ -171,6 +177,7 @@ def test_waitlist_resumes_if_the_event_only_seemed_to_be_over(partition: Partiti
 
 
 def test_cancellation_notice_goes_by_log_order_not_by_time(partition: Partition):
+    """The registration precedes the cancellation in the log, although its timestamp is a day later."""
     partition.advance_time(DAY_S)
     event = partition.create(event_spec())
     early = partition.registered(event)

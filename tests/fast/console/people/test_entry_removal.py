@@ -1,4 +1,8 @@
-"""The confirmation shown before an organizer removes an entry from a draw (ticket lottery)."""
+"""Tests the console's confirmation dialog for cancelling or erasing an entry in a draw (ticket lottery).
+
+Each draw publishes a proof with which anybody can verify the result. Since version 13 of the business rules,
+that proof counts the entries removed before closing, so the dialog must warn the organizer.
+"""
 
 import pytest
 
@@ -9,7 +13,6 @@ from tests.support.site.ticket_form import registrations
 
 @pytest.mark.parametrize(("rules", "action"), [(13, "cancel"), (13, "erase"), (12, "cancel")])
 async def test_removing_an_entry_warns_of_the_public_proof(rules, action):
-    """Under rules version 12, a removal before closing is not published in the proof."""
     async with running_console(rules_version=rules) as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         event, browser = await open_draw(platform), await sign_in()
@@ -18,5 +21,6 @@ async def test_removing_an_entry_warns_of_the_public_proof(rules, action):
         path = f"/console/events/{event}/people/{entry['id']}"
         await browser.open(path)
         confirmation = await browser.client.post(path, data=browser.hidden_fields() | {"action": action})
+    # Only confirmation dialogs have the field `sure`.
     assert 'name="sure"' in confirmation.text
     assert ("public proof" in confirmation.text) == (rules == 13)

@@ -1,4 +1,8 @@
-"""Erasing a person in the console."""
+"""Tests erasing a person's data in the organizer console.
+
+A course is a series of events ("dates") that are booked together, so the person has one registration per
+date.
+"""
 
 from tests.support.console.browsing import running_console
 from tests.support.payments.shop import eventually
@@ -8,24 +12,26 @@ from tests.support.series.courses import create_course_series
 
 async def test_person_is_erased_from_all_dates_of_a_course():
     async with running_console() as (platform, _, sign_in):
-        _, course = await create_course_series(platform)
-        assert (await book(platform, booking(course, "Zenobia", payment="at_door"))).is_success
+        _, event_ids = await create_course_series(platform)
+        assert (await book(platform, booking(event_ids, "Zenobia", payment="at_door"))).is_success
 
         async def people(event):
             return (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
 
         owner, path = (
             await sign_in(),
-            f"/console/events/{course[0]}/people/{(await people(course[0]))[0]['id']}",
+            f"/console/events/{event_ids[0]}/people/{(await people(event_ids[0]))[0]['id']}",
         )
+        # The page that lists the person's stored data has this section.
         assert "Other e-mails" in await owner.open(f"{path}/data")
         await owner.open(path)
         confirmation = (await owner.client.post(path, data=owner.hidden_fields() | {"action": "erase"})).text
-        assert f"This includes {len(course) - 1} other dates" in confirmation
+        assert f"This includes {len(event_ids) - 1} other dates" in confirmation
         await owner.open(path)
+        # Unlike the plain POST above, `send` also accepts the confirmation dialog.
         assert "The data is erased." in await owner.send({"action": "erase"}, path)
 
         async def is_erased():
-            return "Zenobia" not in str([await people(event) for event in course])
+            return "Zenobia" not in str([await people(event) for event in event_ids])
 
         await eventually(is_erased)

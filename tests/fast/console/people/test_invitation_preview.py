@@ -1,11 +1,11 @@
-"""The preview of invitations, for members with limited rights."""
+"""Tests the console's invitation preview for a team member whose access is restricted to one event."""
 
 from tests.support.console.browsing import running_console
 from veltrix.ports.members import Role
 
 
 async def test_a_manager_of_one_event_previews_invitations():
-    """The preview needs the sending forecast of the mail account, which spans all events."""
+    """The preview estimates when the mails will be sent, from data that spans all the organizer's events."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         manager = await sign_in(Role.MANAGER, events=(event,))

@@ -1,10 +1,15 @@
-"""The organizer invites people in the console, sees their answers, reminds and revokes."""
+"""Tests the console pages on which organizers invite people, send reminders and revoke invitations.
+
+`sign_in()` returns a team member's simulated browser, and `platform.organizer` is an API client. `send`
+submits a form and accepts its confirmation dialog (the field `sure`).
+"""
 
 from tests.support.console.browsing import running_console
 from tests.support.platform import person
 from veltrix.events.copies import copy_request_body
 from veltrix.ports.members import Role
 
+# Pasted input: two valid addresses in different formats, and an invalid one.
 ADDRESSES = "Ada Lovelace <ada@example.org>\r\nbob@\r\nGrace\tHopper\tgrace@example.org"
 
 
@@ -21,14 +26,14 @@ async def test_inviting_shows_who_gets_a_mail_first():
         await member.open(path)
         fields = member.hidden_fields() | {"addresses": ADDRESSES, "message": "Do come.", "companions": "1"}
         preview = (await member.client.post(path, data=fields)).text
-        for words in (
+        for expected_text in (
             "Invite 2 people?",
             "Grace Hopper",
             "1 invalid address",
             "bob@",
             "Send 2 invitations",
         ):
-            assert words in preview
+            assert expected_text in preview
         assert await invitations(platform, event) == []
         assert "Do come.</textarea>" in (await member.client.post(path, data=fields | {"change": "1"})).text
         for _ in range(2):
@@ -38,16 +43,17 @@ async def test_inviting_shows_who_gets_a_mail_first():
         assert "Applied and invited" in await member.open(f"/console/events/{event}/people")
         listed = [(item["name"], item["companions"]) for item in await invitations(platform, event)]
         assert listed == [("Grace Hopper", 1), ("Ada Lovelace", 1)]
-        wrong = await member.client.post(path, data=fields | {"companions": "many"})
-        assert (wrong.status_code, 'aria-invalid="true"' in wrong.text) == (422, True)
+        invalid_response = await member.client.post(path, data=fields | {"companions": "many"})
+        assert (invalid_response.status_code, 'aria-invalid="true"' in invalid_response.text) == (422, True)
 
 
-async def test_the_list_filters_reminds_and_revokes():
+async def test_invitation_list_filters_by_answer_and_lets_staff_remind_and_revoke():
     """Reminding and revoking need a confirmation. A viewer can do neither, and sees no personal link."""
     async with running_console() as (platform, _, sign_in):
         event, member = await platform.open_event(), await sign_in()
         path = f"/console/events/{event}/invitations"
         await platform.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
+        # The default registrant is Ada, so only Grace has not answered.
         await platform.register(event)
         page = await member.open(f"{path}?answer=none")
         assert ("Grace Hopper" in page, "Ada Lovelace" in page, "Remind 1 person" in page) == (
@@ -60,8 +66,13 @@ async def test_the_list_filters_reminds_and_revokes():
         reminded = await member.client.post(path, data=csrf | {"sure": "yes"}, follow_redirects=True)
         assert "The reminders are being sent." in reminded.text
         assert "grace@example.org,none" in await member.open(f"{path}?format=csv")
-        viewer = await (await sign_in(Role.VIEWER)).open(path)
-        assert ("Grace Hopper" in viewer, "/i/i1" in viewer, "Remind 1" in viewer) == (True, False, False)
+        viewer_page = await (await sign_in(Role.VIEWER)).open(path)
+        # Personal invitation links begin with /i/i1.
+        assert ("Grace Hopper" in viewer_page, "/i/i1" in viewer_page, "Remind 1" in viewer_page) == (
+            True,
+            False,
+            False,
+        )
         await member.open(path)
         await member.send({"revoke": "2", "who": "Grace Hopper"})
         assert member.confirmation.startswith("Withdraw the invitation of Grace Hopper?")

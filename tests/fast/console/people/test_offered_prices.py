@@ -1,12 +1,13 @@
-"""The prices that the console shows before a ticket is added."""
+"""Tests the price difference shown in the console's dialog for adding a ticket to an order."""
 
 from tests.support.console.browsing import running_console
 from tests.support.platform import person
 
 
 async def test_a_ticket_that_lowers_the_total_shows_the_reduction():
-    """Two tickets cost €50, and three cost €37.50."""
+    """At €25 each, two tickets cost €50. A third halves all prices, so the total falls to €37.50."""
     async with running_console() as (platform, _, sign_in):
+        # Quantity discounts need a recent version of the business rules, which is adopted after startup.
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(
             payment={"at_door": True},

@@ -1,4 +1,8 @@
-"""Refunding a part of an order whose tickets stay valid."""
+"""Tests refunding part of an order in the console while its tickets stay valid.
+
+In the refund form, `cost_less` lowers the price by the refunded amount, and `refund_for` is the number of the
+ticket whose price is lowered (`seat` in the API). Forms take euros, and the API takes cents.
+"""
 
 import re
 
@@ -27,8 +31,8 @@ async def create_paid_order(platform, member):
     await platform.organizer.post(
         f"/v1/registrations/{registration_id}/payments", json={"amount_minor": 26800}
     )
-    await member.open(page := f"/console/events/{event}/people/{registration_id}?open=paid&refund=1")
-    return f"/v1/registrations/{registration_id}", page.partition("?")[0]
+    await member.open(console_path := f"/console/events/{event}/people/{registration_id}?open=paid&refund=1")
+    return f"/v1/registrations/{registration_id}", console_path.partition("?")[0]
 
 
 @pytest.mark.parametrize(
@@ -39,11 +43,11 @@ async def test_refund_lowers_price_of_the_chosen_ticket(seat, amount, prices):
     """No ticket is preselected. An amount beyond the chosen ticket's price lowers the other ticket."""
     async with running_console() as (platform, _, sign_in):
         member = await sign_in()
-        api_path, page = await create_paid_order(platform, member)
-        confirmation = (await member.client.post(page, data=member.hidden_fields() | REFUND)).text
+        api_path, console_path = await create_paid_order(platform, member)
+        confirmation = (await member.client.post(console_path, data=member.hidden_fields() | REFUND)).text
         radios = re.findall(r'<input[^>]*name="refund_for"[^>]*>', confirmation)
         assert [("required" in radio, "checked" in radio) for radio in radios] == [(True, False)] * 2
-        await member.send(REFUND | {"cost_less": "1", "refund_for": seat, "amount": amount}, page)
+        await member.send(REFUND | {"cost_less": "1", "refund_for": seat, "amount": amount}, console_path)
         registration = (await platform.organizer.get(api_path)).json()["registration"]
         assert [ticket["price"]["amount_minor"] for ticket in registration["seats"]] == prices
         assert registration["payment"]["due_minor"] == 0
@@ -68,8 +72,8 @@ async def test_ticket_number_is_accepted_only_for_refund_of_existing_ticket():
 async def test_more_than_was_paid_is_refused_at_the_field():
     async with running_console() as (platform, _, sign_in):
         member = await sign_in()
-        _, page = await create_paid_order(platform, member)
-        text = await member.send(REFUND | {"amount": "500"}, page)
+        _, console_path = await create_paid_order(platform, member)
+        text = await member.send(REFUND | {"amount": "500"}, console_path)
         assert not member.confirmation
         assert re.search(r'aria-invalid="true"[^>]* value="500"', text)
         assert "at most €268" in text
@@ -78,20 +82,23 @@ async def test_more_than_was_paid_is_refused_at_the_field():
 async def test_overview_revenue_deducts_refunds():
     async with running_console() as (platform, _, sign_in):
         member = await sign_in()
-        _, page = await create_paid_order(platform, member)
-        await member.send(REFUND | {"cost_less": "1", "refund_for": "1"}, page)
-        assert figures(await member.open(page.partition("/people")[0]))["Revenue"] == "€218"
+        _, console_path = await create_paid_order(platform, member)
+        await member.send(REFUND | {"cost_less": "1", "refund_for": "1"}, console_path)
+        # €268 paid, less the €50 refund.
+        assert figures(await member.open(console_path.partition("/people")[0]))["Revenue"] == "€218"
 
 
 async def test_error_title_ends_with_period_before_its_detail():
     async with running_console() as (platform, _, sign_in):
         member = await sign_in()
-        _, page = await create_paid_order(platform, member)
-        assert "<b>No such ticket.</b> There" in await member.send({"action": "cancel", "seat": "7"}, page)
+        _, console_path = await create_paid_order(platform, member)
+        assert "<b>No such ticket.</b> There" in await member.send(
+            {"action": "cancel", "seat": "7"}, console_path
+        )
 
 
 async def test_an_online_refund_lowers_the_chosen_ticket_whichever_payment_it_takes():
-    """The second ticket has a payment of its own, and the refund from it is for the first."""
+    """The first €25 ticket is paid manually and the second online. The €5 online refund is for the first."""
     provider = SimulatedProvider()
     async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
@@ -102,12 +109,12 @@ async def test_an_online_refund_lowers_the_chosen_ticket_whichever_payment_it_ta
         order = (await platform.register(event, person(seats=2))).json()
         api_path, link = f"/v1/registrations/{order['registration']['id']}", order["link"]
         await platform.organizer.post(f"{api_path}/payments", json={"amount_minor": 2500})
-        begun = await platform.public.post(
+        payment_response = await platform.public.post(
             f"/v1/registrations/{link}/online-payments",
             json={},
             headers={"idempotency-key": new_idempotency_key()},
         )
-        provider.pay(payment := begun.json()["id"])
+        provider.pay(payment := payment_response.json()["id"])
         await platform.public.get(f"/r/{link}/paid")
         member = await sign_in()
         await member.open(f"/console/events/{event}/people/{order['registration']['id']}")

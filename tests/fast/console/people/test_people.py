@@ -1,5 +1,11 @@
-"""The console's people pages: finding, editing, adding and importing attendees, and recording their
-payments.
+"""The console's people pages: finding, editing, adding and importing attendees, and recording their payments.
+
+`sign_in()` returns a team member's simulated browser, and `platform.organizer` is an API client. `send`
+submits a form and accepts its confirmation dialog (the field `sure`). The dialog's text is then in
+`confirmation`.
+
+The default event has three seats and two ticket types ("categories"): `std` for €25 and `vip` for €99. In
+requests, a `seat` is a ticket, and `addon_to: []` declares an add-on ("extra") for any ticket.
 """
 
 import re
@@ -39,11 +45,11 @@ async def test_person_is_found_by_partial_name_then_edited_charged_and_cancelled
             await platform.register(
                 event, person("x") | {"contact": {"name": name, "email": "x@example.org"}}
             )
-        ada = await sign_in()
-        assert "Bo &lt;b&gt;Bold" in await ada.open(f"/console/events/{event}/people")
-        text = await ada.open(f"/console/events/{event}/people?q=mueller&status=confirmed")
+        owner = await sign_in()
+        assert "Bo &lt;b&gt;Bold" in await owner.open(f"/console/events/{event}/people")
+        text = await owner.open(f"/console/events/{event}/people?q=mueller&status=confirmed")
         (path,) = re.findall(rf'href="(/console/events/{event}/people/reg_\w+)"', text)
-        text = await ada.open(path)
+        text = await owner.open(path)
         assert "Zoë Müller" in text
         assert "€50.00" in text
         for fields, expected in (
@@ -53,10 +59,10 @@ async def test_person_is_found_by_partial_name_then_edited_charged_and_cancelled
             ({"action": "paid", "amount": "20", "refund": "1"}, "\N{MINUS SIGN}€20.00"),
             ({"action": "cancel"}, ">cancelled<"),
         ):
-            assert expected in await ada.send(fields, path), fields
-            assert ada.page.url.query == b"done=saved", fields
-        text = await ada.send({"action": "paid", "amount": "much"}, path)
-        assert ada.page.status_code == 422
+            assert expected in await owner.send(fields, path), fields
+            assert owner.page.url.query == b"done=saved", fields
+        text = await owner.send({"action": "paid", "amount": "much"}, path)
+        assert owner.page.status_code == 422
         assert re.search(r'aria-invalid="true"[^>]* value="much"', text)
         assert "is not an amount: write it like 12.50" in text
 
@@ -70,13 +76,13 @@ async def test_suggested_amount_is_recorded_in_every_currency_and_language(curre
             categories=[{"key": "std", "price": {"amount_minor": minor, "currency": currency}}],
             payment={"at_door": True},
         )
-        ada = await sign_in()
+        owner = await sign_in()
         for language in CONSOLE_LANGUAGES:
             registration_id = (await platform.register(event, person(language))).json()["registration"]["id"]
             path = f"/console/events/{event}/people/{registration_id}?lang={language}"
-            await ada.open(f"{path}&open=paid")
-            (suggested,) = re.findall(r'<input id="amount"[^>]* value="([^"]*)"', ada.page.text)
-            await ada.send({"action": "paid", "amount": suggested}, path)
+            await owner.open(f"{path}&open=paid")
+            (suggested,) = re.findall(r'<input id="amount"[^>]* value="([^"]*)"', owner.page.text)
+            await owner.send({"action": "paid", "amount": suggested}, path)
             payment = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
                 "registration"
             ]["payment"]
@@ -87,21 +93,21 @@ async def test_a_registration_is_only_shown_in_its_event():
     async with running_console() as (platform, _, sign_in):
         first, second = await create_paid_event(platform), await platform.open_event(slug="second")
         registration_id = (await platform.register(first)).json()["registration"]["id"]
-        ada = await sign_in()
-        await ada.open(f"/console/events/{second}/people/{registration_id}")
-        assert ada.page.status_code == 404
+        owner = await sign_in()
+        await owner.open(f"/console/events/{second}/people/{registration_id}")
+        assert owner.page.status_code == 404
 
 
 async def test_adding_person_validates_fields_and_opens_their_page():
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
-        ada = await sign_in()
+        owner = await sign_in()
         path = f"/console/events/{event}/add"
-        await ada.open(path)
-        text = await ada.send({"name": "Grace Hopper", "email": "grace", "category": "vip"})
+        await owner.open(path)
+        text = await owner.send({"name": "Grace Hopper", "email": "grace", "category": "vip"})
         assert re.findall(r'<input id="(\w+)"[^>]*aria-invalid="true"', text) == ["email"]
-        text = await ada.send({"name": "Grace Hopper", "email": "grace@example.org", "category": "vip"})
-        assert "/people/reg_" in ada.page.url.path
+        text = await owner.send({"name": "Grace Hopper", "email": "grace@example.org", "category": "vip"})
+        assert "/people/reg_" in owner.page.url.path
         assert "Grace Hopper" in text
 
 
@@ -111,11 +117,11 @@ async def test_a_bank_file_is_recorded_once():
         event = await create_paid_event(platform)
         registration = (await platform.register(event)).json()["registration"]
         content = f"Date,Amount,Purpose\n2031-01-02,50.00,{registration['payment']['reference']}\n".encode()
-        ada = await sign_in()
+        owner = await sign_in()
         path = f"/console/events/{event}/files"
-        fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await ada.open(path)))
+        fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await owner.open(path)))
         for expected in ("recorded</a>", "already recorded</a>"):
-            response = await ada.client.post(
+            response = await owner.client.post(
                 path,
                 data=fields | {"action": "record", "kind": "payments"},
                 files={"file": ("bank.csv", content)},
@@ -126,29 +132,29 @@ async def test_a_bank_file_is_recorded_once():
 async def test_bank_payment_without_reference_is_reported_as_unmatched():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"at_door": True})
-        ada = await sign_in()
+        owner = await sign_in()
         path = f"/console/events/{event}/files"
-        fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await ada.open(path)))
+        fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await owner.open(path)))
         bank = b"Date,Amount,Purpose\n2031-01-02,50.00,Thanks\n"
-        response = await ada.client.post(
+        response = await owner.client.post(
             path, data=fields | {"action": "record", "kind": "payments"}, files={"file": ("a.csv", bank)}
         )
         assert "Answer questions" in response.text
 
 
 async def test_viewers_see_people_but_change_nothing():
-    """Their pages have no forms, and a form that is sent anyway is refused."""
+    """A viewer's pages have no forms, and a form that is submitted anyway is refused."""
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event)).json()["registration"]["id"]
-        bob = await sign_in(Role.VIEWER)
+        viewer = await sign_in(Role.VIEWER)
         path = f"/console/events/{event}/people/{registration_id}"
-        text = await bob.open(path)
+        text = await viewer.open(path)
         assert "Ada" in text
         assert 'name="action"' not in text
-        (csrf,) = set(re.findall(r'name="csrf" value="([^"]+)"', await bob.open("/console/account")))
-        await bob.send({"action": "cancel", "csrf": csrf}, path)
-        assert bob.page.status_code == 403
+        (csrf,) = set(re.findall(r'name="csrf" value="([^"]+)"', await viewer.open("/console/account")))
+        await viewer.send({"action": "cancel", "csrf": csrf}, path)
+        assert viewer.page.status_code == 403
 
 
 async def test_the_history_shows_no_ids_of_members_without_a_name(monkeypatch):
@@ -157,10 +163,10 @@ async def test_the_history_shows_no_ids_of_members_without_a_name(monkeypatch):
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event, person())).json()["registration"]["id"]
-        ada = await sign_in()
+        owner = await sign_in()
         path = f"/console/events/{event}/people/{registration_id}"
-        await ada.open(path)
-        text = await ada.send({"action": "edit", "name": "Zoë"}, path)
+        await owner.open(path)
+        text = await owner.send({"action": "edit", "name": "Zoë"}, path)
         assert "by the organizer" in text
         assert "mem_" not in text
 
@@ -190,9 +196,9 @@ async def test_person_page_edits_details_extras_note_and_holder_with_history():
         registration_id = (
             await platform.register(event, person(answers={"age": 7, "days": ["sat"]}))
         ).json()["registration"]["id"]
-        ada = await sign_in()
+        owner = await sign_in()
         path = f"/console/events/{event}/people/{registration_id}"
-        await ada.open(path)
+        await owner.open(path)
         form = {"answer.days": "", "answer.age": "7", "answer.news": ""}
         for fields, expected in (
             (
@@ -213,22 +219,22 @@ async def test_person_page_edits_details_extras_note_and_holder_with_history():
             ({"action": "tickets"}, "on their way"),
             ({"action": "transfer", "name": "Bo", "email": "bo@example.org", "seat": ""}, "Bo"),
         ):
-            assert expected in await ada.send(fields, path), fields
-            assert ada.page.status_code == 200, fields
+            assert expected in await owner.send(fields, path), fields
+            assert owner.page.status_code == 200, fields
         for kind in ("Details changed", "Extra added", "Note changed", "Passed on", "The owner"):
-            assert kind in ada.page.text, kind
+            assert kind in owner.page.text, kind
         (row,) = (await platform.organizer.get(f"/v1/events/{event}/registrations?tag=vip")).json()["items"]
         assert row["contact"]["name"] == "Bo"
-        text = await ada.open(f"/console/events/{event}/people?tag=vip&answer=age:")
+        text = await owner.open(f"/console/events/{event}/people?tag=vip&answer=age:")
         assert 'href="?tag=press&amp;answer=age%3A"' in text
-        text = await ada.send({"action": "edit", "name": "Bo", "answer.age": "old"}, path)
-        assert ada.page.status_code == 422
+        text = await owner.send({"action": "edit", "name": "Bo", "answer.age": "old"}, path)
+        assert owner.page.status_code == 422
         assert 'class="error"' in text
         assert 'value="old"' in text, "what was typed is still there"
         version = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()[
             "registration"
         ]["version"]
-        text = await ada.send({"action": "edit", "name": "Bo"}, path)
+        text = await owner.send({"action": "edit", "name": "Bo"}, path)
         assert (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()["registration"][
             "version"
         ] == version
@@ -247,9 +253,9 @@ async def test_every_audit_operation_and_history_fact_has_a_label():
             words = texts(language, "console")
             assert recorded - words["changes"].keys() == set(), language
             assert {kind for kind in FactKind if kind.startswith(("reg", "seat"))} <= words["happened"].keys()
-        ada = await sign_in()
+        owner = await sign_in()
         event = await platform.open_event()
-        text = await ada.open("/console/changes?by=key&operation=openEvent")
+        text = await owner.open("/console/changes?by=key&operation=openEvent")
         assert f'href="/console/events/{event}"' in text
         assert "Event created</strong>" not in text
 
@@ -269,18 +275,18 @@ async def test_cancelling_needs_confirmation_that_counts_mail_recipients():
         guest = {"category": "std", "attendee": {"name": "Bo", "email": "bo@example.org"}}
         response = await platform.register(event, person("Ada") | {"seats": [{"category": "std"}, guest]})
         path = f"/console/events/{event}/people/{response.json()['registration']['id']}"
-        ada = await sign_in()
-        await ada.open(path)
-        form = ada.hidden_fields() | {"action": "cancel", "seat": "1"}
-        confirmation = await ada.client.post(path, data=form)
+        owner = await sign_in()
+        await owner.open(path)
+        form = owner.hidden_fields() | {"action": "cancel", "seat": "1"}
+        confirmation = await owner.client.post(path, data=form)
         assert (confirmation.status_code, 'href="' + path in confirmation.text) == (200, True)
-        assert "Cancel ticket" in await ada.open(path)
-        await ada.send({"action": "cancel", "seat": "1"}, path)
-        assert ada.confirmation.startswith("Cancel this ticket of Ada? 1 person gets an e-mail.")
-        await ada.send({"action": "cancel"}, path)
-        assert ada.confirmation.startswith("Cancel the order of Ada? 2 people get an e-mail.")
-        await ada.send({"action": "note", "text": "calls back"}, path)
-        assert not ada.confirmation
+        assert "Cancel ticket" in await owner.open(path)
+        await owner.send({"action": "cancel", "seat": "1"}, path)
+        assert owner.confirmation.startswith("Cancel this ticket of Ada? 1 person gets an e-mail.")
+        await owner.send({"action": "cancel"}, path)
+        assert owner.confirmation.startswith("Cancel the order of Ada? 2 people get an e-mail.")
+        await owner.send({"action": "note", "text": "calls back"}, path)
+        assert not owner.confirmation
 
 
 async def test_import_allows_missing_answers_and_asks_about_ambiguous_dates():
@@ -290,28 +296,28 @@ async def test_import_allows_missing_answers_and_asks_about_ambiguous_dates():
     ]
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form={"questions": questions})
-        ada = await sign_in()
+        owner = await sign_in()
         content = b"Name,E-Mail,Born,Remark\nAda,a@example.org,10/3/1990,needs a wheelchair place\n"
         upload = await platform.organizer.post(
             f"/v1/events/{event}/uploads", content=content, headers={"content-type": "text/csv"}
         )
         path = f"/console/events/{event}/lists/{upload.json()['id']}"
-        page = await ada.open(path)
+        page = await owner.open(path)
         assert 'name="incomplete" value="1" checked' in page
         chosen = {"column.A": "name", "column.B": "email", "column.C": "answers.born", "column.D": "metadata"}
         chosen |= {"category": "std", "incomplete": "1"}
-        await ada.send(chosen, path)
-        assert ada.page.status_code == 422
-        assert 'id="dates" name="dates" aria-invalid="true"' in ada.page.text
-        page = await ada.send(chosen | {"dates": "month_first"}, path)
+        await owner.send(chosen, path)
+        assert owner.page.status_code == 422
+        assert 'id="dates" name="dates" aria-invalid="true"' in owner.page.text
+        page = await owner.send(chosen | {"dates": "month_first"}, path)
         words = texts("en", "console")["jobs"]
         assert words["mail"].format(count=1) in page
         assert "House rules" in page or "Please answer this question." in page
-        await ada.send({"action": "begin", "mail": ""})
-        await wait_for_job_page(ada)
+        await owner.send({"action": "begin", "mail": ""})
+        await wait_for_job_page(owner)
         orders = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert orders[0]["answers"] == {"born": "1990-10-03"}
-        assert "needs a wheelchair place" in await ada.open(
+        assert "needs a wheelchair place" in await owner.open(
             f"/console/events/{event}/people/{orders[0]['id']}"
         )
 
@@ -328,14 +334,16 @@ async def test_the_preview_of_an_import_says_how_long_tickets_are_reserved(payme
     async with running_console() as (platform, _, sign_in):
         tickets = [{"key": "std", "title": "Standard", "price": {"amount_minor": 900, "currency": "EUR"}}]
         await platform.wait_for_rules_adoption()
-        event, ada = await platform.open_event(payment=payment, categories=tickets), await sign_in()
+        event, owner = await platform.open_event(payment=payment, categories=tickets), await sign_in()
         content, headers = b"Name,E-Mail\nAda,a@example.org\n", {"content-type": "text/csv"}
         upload = await platform.organizer.post(
             f"/v1/events/{event}/uploads", content=content, headers=headers
         )
         path = f"/console/events/{event}/lists/{upload.json()['id']}"
-        await ada.open(path)
-        assert expected in await ada.send({"column.A": "name", "column.B": "email", "category": "std"}, path)
+        await owner.open(path)
+        assert expected in await owner.send(
+            {"column.A": "name", "column.B": "email", "category": "std"}, path
+        )
 
 
 async def test_an_export_of_another_product_is_previewed():
@@ -346,7 +354,7 @@ async def test_an_export_of_another_product_is_previewed():
     async with running_console() as (platform, _, sign_in):
         tickets = [{"key": "std", "title": "Standard", "price": {"amount_minor": 900, "currency": "EUR"}}]
         await platform.wait_for_rules_adoption()
-        event, ada = await platform.open_event(payment={"online": {}}, categories=tickets), await sign_in()
+        event, owner = await platform.open_event(payment={"online": {}}, categories=tickets), await sign_in()
         content = (
             b"name,email,approval_status,ticket_name,amount\nIna Berg,ina@example.org,approved,Early,$7.00\n"
             b"Tom Wolf,tom@example.org,declined,Early,\n"
@@ -356,22 +364,22 @@ async def test_an_export_of_another_product_is_previewed():
             f"/v1/events/{event}/uploads", content=content, headers=headers
         )
         path = f"/console/events/{event}/lists/{upload.json()['id']}"
-        page = await ada.open(path)
+        page = await owner.open(path)
         assert 'name="ticket.D.0"' in page
         assert 'value="pay_later" checked' in page
         chosen = {f"column.{column['column']}": column["field"] for column in upload.json()["columns"]}
-        page = await ada.send(chosen | {"ticket.D.0": "std", "arrangement": "pay_later"}, path)
+        page = await owner.send(chosen | {"ticket.D.0": "std", "arrangement": "pay_later"}, path)
         assert all(text in page for text in ("Ina Berg", "Paid elsewhere $7.00", "Tom Wolf", "declined"))
         assert "again=cancelled" not in page
         assert "reserved for" not in page
         assert 'name="mail" value="1">' in page
-        await ada.send({"action": "begin"})
-        await wait_for_job_page(ada)
-        assert "Left out" in ada.page.text and "Not possible" not in ada.page.text
+        await owner.send({"action": "begin"})
+        await wait_for_job_page(owner)
+        assert "Left out" in owner.page.text and "Not possible" not in owner.page.text
         (job,) = (await platform.organizer.get("/v1/jobs")).json()["items"]
         assert job["order"]["quiet"] is True
         (ina,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert "Paid elsewhere" in await ada.open(f"/console/events/{event}/people/{ina['id']}")
+        assert "Paid elsewhere" in await owner.open(f"/console/events/{event}/people/{ina['id']}")
 
 
 async def test_add_form_includes_required_questions():
@@ -381,13 +389,13 @@ async def test_add_form_includes_required_questions():
     ]
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(form={"questions": questions})
-        ada, path = await sign_in(), f"/console/events/{event}/add"
-        await ada.open(path)
+        owner, path = await sign_in(), f"/console/events/{event}/add"
+        await owner.open(path)
         fields = {"name": "Bo", "email": "bo@example.org", "category": "std", "1.answer.land": "DE"}
-        page = await ada.send(fields, path)
-        assert ada.page.status_code == 422
+        page = await owner.send(fields, path)
+        assert owner.page.status_code == 422
         assert "Please answer this question." in page
-        await ada.send(fields | {"answer.rules": "true"}, path)
+        await owner.send(fields | {"answer.rules": "true"}, path)
         (order,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert (order["answers"], order["seats"][0]["answers"]) == ({"rules": True}, {"land": "DE"})
 
@@ -396,9 +404,9 @@ async def test_added_person_gets_the_selected_extras():
     async with running_console() as (platform, _, sign_in):
         categories = [{"key": "std"}, {"key": "dinner", "addon_to": []}, {"key": "tour", "addon_to": []}]
         event = await platform.open_event(categories=categories, pools=[{"key": "main", "capacity": 9}])
-        ada, path = await sign_in(), f"/console/events/{event}/add"
-        await ada.open(path)
-        await ada.send(
+        owner, path = await sign_in(), f"/console/events/{event}/add"
+        await owner.open(path)
+        await owner.send(
             {"name": "Bo", "email": "bo@example.org", "category": "std", "addon.dinner": "1"}, path
         )
         (order,) = (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
@@ -412,10 +420,10 @@ async def test_concurrent_edits_merge_but_conflicting_note_is_refused():
             "registration"
         ]["id"]
         path = f"/console/events/{event}/people/{registration_id}"
-        ada = await sign_in()
+        owner = await sign_in()
         forms = {}
         for action in ("edit", "note"):
-            page = await ada.open(f"{path}?open={action}")
+            page = await owner.open(f"{path}?open={action}")
             form = next(html for html in page.split("<form")[1:] if f'value="{action}"' in html)
             forms[action] = dict(re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', form))
         await platform.organizer.patch(
@@ -425,12 +433,14 @@ async def test_concurrent_edits_merge_but_conflicting_note_is_refused():
             f"/v1/registrations/{registration_id}/note", json={"text": "Called", "tags": ["press"]}
         )
         fields = forms["edit"] | {"action": "edit", "name": "Ada", "answer.diet": "vegan"}
-        await ada.send(fields, path)
-        assert ada.page.status_code == 200
+        await owner.send(fields, path)
+        assert owner.page.status_code == 200
         view = (await platform.organizer.get(f"/v1/registrations/{registration_id}")).json()
         assert (view["contact"]["name"], view["answers"]) == ("Ada King", {"diet": "vegan"})
-        conflict_page = await ada.send(forms["note"] | {"action": "note", "text": "Wrote", "tags": ""}, path)
-        assert ada.page.status_code == 412
+        conflict_page = await owner.send(
+            forms["note"] | {"action": "note", "text": "Wrote", "tags": ""}, path
+        )
+        assert owner.page.status_code == 412
         assert "Called" in conflict_page
         note = (await platform.organizer.get(f"/v1/registrations/{registration_id}/note")).json()
         assert (note["text"], note["tags"]) == ("Called", ["press"])
@@ -445,20 +455,20 @@ async def test_quick_filters_show_counts_and_search_includes_cancelled():
             ids[name] = response.json()["registration"]["id"]
         await platform.organizer.post(f"/v1/registrations/{ids['Cleo']}/cancel")
         await platform.organizer.post(f"/v1/registrations/{ids['Ada']}/payments", json={"amount_minor": 5000})
-        ada, path = await sign_in(), f"/console/events/{event}/people"
+        owner, path = await sign_in(), f"/console/events/{event}/people"
 
         def listed_names():
-            return [name for name in ids if f">{name}</b>" in ada.page.text]
+            return [name for name in ids if f">{name}</b>" in owner.page.text]
 
-        filters = re.findall(r'<a href="(\?[^"]+)"[^>]*>([^<]+) (\d+)<', await ada.open(path))
+        filters = re.findall(r'<a href="(\?[^"]+)"[^>]*>([^<]+) (\d+)<', await owner.open(path))
         assert listed_names() == ["Ada", "Bo"]
         people = {name: int(number) for _, name, number in filters}
         assert people == {"Everybody": 2, "Unpaid": 1, "std": 1, "vip": 1, "Cancelled": 1}
         for query, name, number in filters:
-            await ada.open(path + query.replace("&amp;", "&"))
+            await owner.open(path + query.replace("&amp;", "&"))
             assert len(listed_names()) == int(number), name
-            assert f'aria-current="page">{name} ' in ada.page.text
-        await ada.open(f"{path}?q=cleo")
+            assert f'aria-current="page">{name} ' in owner.page.text
+        await owner.open(f"{path}?q=cleo")
         assert listed_names() == ["Cleo"]
 
 
@@ -469,19 +479,19 @@ async def test_bulk_actions_apply_to_selected_people_or_else_to_all():
             (await platform.register(event, person(name))).json()["registration"]["id"]
             for name in ("Ada", "Bo")
         ]
-        ada, path = await sign_in(), f"/console/events/{event}/people"
+        owner, path = await sign_in(), f"/console/events/{event}/people"
         for ticked, people in (({}, 2), ({f"chosen.{ids[0]}": "1"}, 1)):
-            await ada.open(path)
-            await ada.send(ticked | {"action": "write"}, path)
-            assert ada.page.url.path.endswith("/messages/new")
-            await ada.open(path)
-            await ada.send(ticked | {"action": "paid"}, path)
-            assert "/jobs/" in ada.page.url.path, "the preview, without choosing the action again"
-            job = (await platform.organizer.get(f"/v1/jobs/{ada.page.url.path.rpartition('/')[2]}")).json()
+            await owner.open(path)
+            await owner.send(ticked | {"action": "write"}, path)
+            assert owner.page.url.path.endswith("/messages/new")
+            await owner.open(path)
+            await owner.send(ticked | {"action": "paid"}, path)
+            assert "/jobs/" in owner.page.url.path, "the preview, without choosing the action again"
+            job = (await platform.organizer.get(f"/v1/jobs/{owner.page.url.path.rpartition('/')[2]}")).json()
             assert (job["order"]["action"], job["total"], job["begun"]) == ("confirm", people, False)
-            await ada.open(path)
-            await ada.send(ticked | {"action": "download"}, path)
-            assert ada.page.content.startswith(b"PK"), "a workbook"
+            await owner.open(path)
+            await owner.send(ticked | {"action": "download"}, path)
+            assert owner.page.content.startswith(b"PK"), "a workbook"
 
 
 async def test_person_page_flags_missing_money_refunds_and_duplicates_with_actions():
@@ -489,31 +499,34 @@ async def test_person_page_flags_missing_money_refunds_and_duplicates_with_actio
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"transfer": transfer})
         registration_id = (await platform.register(event)).json()["registration"]["id"]
-        ada, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
-        text = await ada.open(path)
+        owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
+        text = await owner.open(path)
         assert "€25 has not arrived yet." in text
         assert f'href="{path}?open=paid"' in text
-        assert "They get an e-mail" in await ada.open(f"{path}?open=paid")
+        assert "They get an e-mail" in await owner.open(f"{path}?open=paid")
         await platform.organizer.post(
             f"/v1/registrations/{registration_id}/payments", json={"amount_minor": 2000}
         )
-        assert "€5 is missing.</b> €20 of €25 arrived." in await ada.open(path)
-        text = await ada.send({"action": "remind"}, path)
-        assert ada.confirmation.startswith("Remind Ada of the payment? 1 person gets an e-mail.")
+        assert "€5 is missing.</b> €20 of €25 arrived." in await owner.open(path)
+        text = await owner.send({"action": "remind"}, path)
+        assert owner.confirmation.startswith("Remind Ada of the payment? 1 person gets an e-mail.")
         (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
         assert "€5 " in message["texts"]["en"]["text"]
         assert message["to"] == {"registrations": registration_id}
-        text = await ada.send({"action": "enough"}, path)
-        assert ada.confirmation.startswith("Waive €5 for Ada? 1 person gets an e-mail. The price is reduced")
+        # This action accepts the partial payment as payment in full.
+        text = await owner.send({"action": "enough"}, path)
+        assert owner.confirmation.startswith(
+            "Waive €5 for Ada? 1 person gets an e-mail. The price is reduced"
+        )
         assert "is missing" not in text
         await platform.register(event)
-        text = await ada.open(path)
+        text = await owner.open(path)
         assert "This address has more than one order." in text
-        await ada.send({"action": "cancel"}, path)
-        text = await ada.open(path)
+        await owner.send({"action": "cancel"}, path)
+        text = await owner.open(path)
         assert "Refund €20, or keep it?" in text
         (amount,) = re.findall(r'name="amount" value="([^"]+)">\s*<input type="hidden" name="refund"', text)
-        text = await ada.send({"action": "paid", "amount": amount, "refund": "1"}, path)
+        text = await owner.send({"action": "paid", "amount": amount, "refund": "1"}, path)
         assert "to refund" not in text and "or keep it" not in text
 
 
@@ -521,13 +534,13 @@ async def test_reminder_for_unpaid_door_payment_is_offered_only_after_event(monk
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event)).json()["registration"]["id"]
-        ada, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
-        assert "Send a reminder" not in await ada.open(path)
+        owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
+        assert "Send a reminder" not in await owner.open(path)
         ends_ms = (await platform.service.base.event_cache.latest(event)).event.spec.ends_ms()
         wall_clock.freeze(ends_ms)
-        ada = await sign_in()
-        assert "Send a reminder" in await ada.open(path)
-        await ada.send({"action": "remind"}, path)
+        owner = await sign_in()
+        assert "Send a reminder" in await owner.open(path)
+        await owner.send({"action": "remind"}, path)
         (message,) = (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"]
         assert "€50 " in message["texts"]["en"]["text"]
 
@@ -536,7 +549,7 @@ async def test_refund_lowers_price_only_when_that_option_is_ticked():
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
-        ada, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
+        owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
         refund = {"action": "paid", "amount": "20", "refund": "1"}
 
         async def total_and_due():
@@ -545,19 +558,19 @@ async def test_refund_lowers_price_only_when_that_option_is_ticked():
             ]["payment"]
             return view["total_minor"], view["due_minor"]
 
-        await ada.open(path)
-        await ada.send({"action": "paid", "amount": "50"}, path)
-        await ada.send(refund | {"sure": ""}, path)
+        await owner.open(path)
+        await owner.send({"action": "paid", "amount": "50"}, path)
+        await owner.send(refund | {"sure": ""}, path)
         assert await total_and_due() == (5000, 2000)
-        await ada.send({"action": "paid", "amount": "20"}, path)
-        await ada.open(path)
-        page = await ada.client.post(path, data=ada.hidden_fields() | refund)
+        await owner.send({"action": "paid", "amount": "20"}, path)
+        await owner.open(path)
+        page = await owner.client.post(path, data=owner.hidden_fields() | refund)
         assert 'name="cost_less" value="1" checked' in page.text
-        text = await ada.send(refund | {"cost_less": "1"}, path)
+        text = await owner.send(refund | {"cost_less": "1"}, path)
         assert await total_and_due() == (3000, 0)
         assert "is missing" not in text
-        await ada.send({"action": "cancel"}, path)
-        page = await ada.client.post(path, data=ada.hidden_fields() | refund)
+        await owner.send({"action": "cancel"}, path)
+        page = await owner.client.post(path, data=owner.hidden_fields() | refund)
         assert "cost_less" not in page.text
 
 
@@ -565,15 +578,15 @@ async def test_remainder_after_partial_refund_can_be_kept_as_fee():
     async with running_console() as (platform, _, sign_in):
         event = await create_paid_event(platform)
         registration_id = (await platform.register(event, person("Ada"))).json()["registration"]["id"]
-        ada, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
-        await ada.open(path)
-        await ada.send({"action": "paid", "amount": "50"}, path)
-        await ada.send({"action": "cancel"}, path)
-        text = await ada.send({"action": "paid", "amount": "45", "refund": "1"}, path)
+        owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
+        await owner.open(path)
+        await owner.send({"action": "paid", "amount": "50"}, path)
+        await owner.send({"action": "cancel"}, path)
+        text = await owner.send({"action": "paid", "amount": "45", "refund": "1"}, path)
         assert "Refund €5, or keep it?" in text
         assert 'value="keep"' in text
-        text = await ada.send({"action": "keep", "amount": "5.00"}, path)
-        assert ada.confirmation.startswith("Keep €5 of what Ada paid? 1 person gets an e-mail.")
+        text = await owner.send({"action": "keep", "amount": "5.00"}, path)
+        assert owner.confirmation.startswith("Keep €5 of what Ada paid? 1 person gets an e-mail.")
         assert "to refund" not in text and "or keep it" not in text
 
 
@@ -583,15 +596,15 @@ async def test_personal_data_is_exported_as_page_and_json_then_erased():
         registration = (await platform.register(event, person("Ada", answers={"diet": "vegan"}))).json()[
             "registration"
         ]
-        ada, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
-        text = await ada.open(f"{path}/data")
+        owner, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
+        text = await owner.open(f"{path}/data")
         for part in ("ada@example.org", "<dt>Diet</dt>", "vegan", "Standard"):
             assert part in text, part
-        await ada.open(f"{path}/data?format=json")
-        assert ada.page.json()["events"][0]["registrations"][0]["answers"] == {"diet": "vegan"}
-        await ada.open(path)
-        text = await ada.send({"action": "erase"}, path)
-        assert ada.confirmation.startswith("Erase the data of Ada?")
+        await owner.open(f"{path}/data?format=json")
+        assert owner.page.json()["events"][0]["registrations"][0]["answers"] == {"diet": "vegan"}
+        await owner.open(path)
+        text = await owner.send({"action": "erase"}, path)
+        assert owner.confirmation.startswith("Erase the data of Ada?")
         assert "The data is erased." in text
         assert "ada@example.org" not in text
 
@@ -604,11 +617,13 @@ async def test_erasure_warns_of_money_owed_and_lists_retained_invoices():
         registration = (await platform.register(event, person("Ada") | {"invoice": {}})).json()[
             "registration"
         ]
+        # €219 for a €119 ticket is an overpayment of €100.
         await post_payment(platform, registration["id"], 21900)
-        ada, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
-        await ada.open(path)
-        text = await ada.send({"action": "erase"}, path)
-        assert ada.confirmation.startswith("Erase the data of Ada, who is owed €100?")
+        owner, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
+        await owner.open(path)
+        text = await owner.send({"action": "erase"}, path)
+        assert owner.confirmation.startswith("Erase the data of Ada, who is owed €100?")
+        # Invoices are retained for eight years despite the erasure.
         assert f"PARTY-0001 until 31 December {local_today().year + 8}." in text.replace("\xa0", " ")
 
 
@@ -617,26 +632,27 @@ async def test_cancel_confirmation_shows_amount_paid():
         event = await platform.open_event(**TAXED)
         registration = (await platform.register(event, person("Ada"))).json()["registration"]
         await post_payment(platform, registration["id"], 11900)
-        ada, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
-        await ada.open(path)
-        await ada.send({"action": "cancel"}, path)
-        assert "€119 was paid. Your refund policy applies" in ada.confirmation
+        owner, path = await sign_in(), f"/console/events/{event}/people/{registration['id']}"
+        await owner.open(path)
+        await owner.send({"action": "cancel"}, path)
+        assert "€119 was paid. Your refund policy applies" in owner.confirmation
 
 
 async def test_correcting_email_invalidates_old_link_without_a_transfer():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(one_per_email=True)
         order = (await platform.register(event, person("Hildegard"))).json()
-        ada, path = await sign_in(), f"/console/events/{event}/people/{order['registration']['id']}"
-        await ada.open(path)
-        text = await ada.send({"action": "edit", "name": "Hildegard", "email": "hilde@"}, path)
+        owner, path = await sign_in(), f"/console/events/{event}/people/{order['registration']['id']}"
+        await owner.open(path)
+        text = await owner.send({"action": "edit", "name": "Hildegard", "email": "hilde@"}, path)
         assert 'value="hilde@"' in text
-        assert ada.page.status_code == 422
-        text = await ada.send({"action": "edit", "name": "Hildegard", "email": "hilde@example.org"}, path)
+        assert owner.page.status_code == 422
+        text = await owner.send({"action": "edit", "name": "Hildegard", "email": "hilde@example.org"}, path)
         assert "hilde@example.org" in text
         assert "Address corrected" in text
         assert "Passed on" not in text
         assert (await platform.public.get(f"/v1/registrations/{order['link']}")).status_code == 410
+        # The last recorded change must send the confirmation mail to the corrected address.
         facts = await platform.ledger.facts(0, 0, 100)
         (addressee,) = addressees(facts[-1].fact)
         assert (addressee.kind, addressee.recipient) == ("confirmed", facts[-1].fact.registration.person)
@@ -648,13 +664,13 @@ async def test_ticket_is_added_to_order_unless_sold_out():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 2}])
         registration_id = (await platform.register(event)).json()["registration"]["id"]
-        ada, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
-        await ada.open(path)
-        text = await ada.send({"action": "seats", "category": "vip"}, path)
+        owner, path = await sign_in(), f"/console/events/{event}/people/{registration_id}"
+        await owner.open(path)
+        text = await owner.send({"action": "seats", "category": "vip"}, path)
         assert "€124.00" in text
         assert "Ticket added" in text
-        await ada.send({"action": "seats", "category": "std"}, path)
-        assert ada.page.status_code == 409
+        await owner.send({"action": "seats", "category": "std"}, path)
+        assert owner.page.status_code == 409
 
 
 async def test_cancelling_a_ticket_type_previews_affected_orders_and_refunds():
@@ -686,16 +702,17 @@ async def test_cancelling_a_ticket_type_previews_affected_orders_and_refunds():
 async def test_retention_period_of_answers_can_be_set_and_removed():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
-        ada, path = await sign_in(), f"/console/events/{event}/privacy"
-        assert "until you delete them" in await ada.open(f"/console/events/{event}/settings/advanced")
-        await ada.open(path)
-        text = await ada.send({"delete": "1", "days": "soon"})
+        owner, path = await sign_in(), f"/console/events/{event}/privacy"
+        assert "until you delete them" in await owner.open(f"/console/events/{event}/settings/advanced")
+        await owner.open(path)
+        text = await owner.send({"delete": "1", "days": "soon"})
         assert re.search(r'aria-invalid="true"[^>]*value="soon"', text)
-        text = await ada.send({"delete": "1", "days": "30"}, path)
+        text = await owner.send({"delete": "1", "days": "30"}, path)
+        # The event ends on 1 May 2031.
         assert "31\N{NO-BREAK SPACE}May 2031" in text
         assert (await platform.organizer.get(f"/v1/events/{event}")).json()["answers_kept_days"] == 30
-        await ada.open(path)
-        assert "until you delete them" in await ada.send({"days": "30"})
+        await owner.open(path)
+        assert "until you delete them" in await owner.send({"days": "30"})
 
 
 async def test_extras_are_listed_below_their_ticket():
@@ -724,6 +741,7 @@ async def test_mail_combined_for_several_dates_is_not_shown_as_undeliverable():
         event, owner = await platform.open_event(), await sign_in()
         registration_id = (await platform.register(event)).json()["registration"]["id"]
         await record_mail_notices(platform)
+        # Act as the mail worker: claim the queued mails, and mark each as covered by a combined mail.
         for claim in await platform.notices.claim(10**15, 9, 1000):
             result = Result(claim.notice.id, claim.fence, NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, at_ms=10)
             await platform.notices.finish([result])
@@ -767,8 +785,8 @@ async def test_every_person_dialog_opens_in_each_language_but_not_for_viewers():
             assert 'name="action"' not in await viewer.open(path)
 
 
-async def test_whoever_is_added_and_must_pay_online_has_a_visible_deadline():
-    """Added people have a deadline only under old rules (version 10). Confirming keeps their ticket."""
+async def test_person_added_under_rules_10_sees_a_payment_deadline_until_confirmed():
+    """Unlike the current business rules, version 10 gives people added by staff a payment deadline."""
     async with running_console(rules_version=10) as (platform, _, sign_in):
         event, member = await platform.open_event(payment={"online": {}}), await sign_in()
         await member.open(f"/console/events/{event}/add")

@@ -1,4 +1,9 @@
-"""The form for the recurrence of a series, and its conversion to and from iCalendar recurrence rules."""
+"""Tests the form that sets how an event repeats, and its conversion to and from iCalendar rules.
+
+`rule_of` turns form fields into a rule, and `fields_of` does the reverse. A `Recurrence` consists of the
+first start, the rule, added dates and excluded dates (`without`). Each previewed date has a checkbox
+`on.<start>`.
+"""
 
 import random
 from datetime import timedelta
@@ -23,8 +28,9 @@ WORDS = texts("en", "console")["series"]
 FIRST = "2031-03-18T19:00"
 
 
-def plan_of(fields, calendar):
-    return plan_recurrence(fields, calendar, ZONE, NOW, WORDS, timedelta())
+def plan_of(fields, recurrence):
+    """Return the form's result: `dates` as (start, is ticked) pairs, and `body` for the API request."""
+    return plan_recurrence(fields, recurrence, ZONE, NOW, WORDS, timedelta())
 
 
 @pytest.mark.parametrize(
@@ -48,10 +54,10 @@ def plan_of(fields, calendar):
     ],
 )
 def test_each_repeat_option_gives_expected_dates_by_count_or_end_date(first, fields, expected):
-    calendar = Recurrence(f"{first}T19:00")
-    assert fields["repeat"] in choice_labels(calendar, ZONE, WORDS, "en")
+    recurrence = Recurrence(f"{first}T19:00")
+    assert fields["repeat"] in choice_labels(recurrence, ZONE, WORDS, "en")
     for end in ({"end": "count", "count": "3"}, {"end": "until", "until": expected[-10:]}):
-        assert [start[:10] for start, _ in plan_of(fields | end, calendar).dates] == [
+        assert [start[:10] for start, _ in plan_of(fields | end, recurrence).dates] == [
             first,
             *expected.split(),
         ]
@@ -61,15 +67,20 @@ def test_each_repeat_option_gives_expected_dates_by_count_or_end_date(first, fie
 def test_form_round_trips_through_recurrence_rule(seed):
     rng = random.Random(seed)
     for _ in range(80):
-        calendar, count = Recurrence(random_start(rng)), rng.randint(1, 6)
-        boxes = rng.sample([*(f"day.{day}" for day in DAYS), *position_labels("en")], 4)
-        fields = dict.fromkeys(boxes, "1") | {"end": "count", "count": str(count), "day_numbers": "3, 17"}
-        repeat = rng.choice([name for name in choice_labels(calendar, ZONE, WORDS, "en") if name != "none"])
+        recurrence, count = Recurrence(random_start(rng)), rng.randint(1, 6)
+        checkboxes = rng.sample([*(f"day.{day}" for day in DAYS), *position_labels("en")], 4)
+        fields = dict.fromkeys(checkboxes, "1") | {
+            "end": "count",
+            "count": str(count),
+            "day_numbers": "3, 17",
+        }
+        repeat = rng.choice([name for name in choice_labels(recurrence, ZONE, WORDS, "en") if name != "none"])
         fields |= {"repeat": repeat, "every": rng.choice("135")}
-        restored = fields_of(calendar._replace(rule=rule_of(fields, calendar, ZONE)), ZONE)
+        restored = fields_of(recurrence._replace(rule=rule_of(fields, recurrence, ZONE)), ZONE)
+        # "kept" is the fallback option for a rule that the form cannot express.
         assert restored["repeat"] != "kept"
-        assert plan_of(restored, calendar).dates == plan_of(fields, calendar).dates
-        assert len(plan_of(fields, calendar).dates) == count, (calendar, fields)
+        assert plan_of(restored, recurrence).dates == plan_of(fields, recurrence).dates
+        assert len(plan_of(fields, recurrence).dates) == count, (recurrence, fields)
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -81,20 +92,20 @@ def test_saving_an_unchanged_form_changes_nothing(seed):
         rule = random_rule(rng, first) + rng.choice(["", ";COUNT=5", ";UNTIL=20330301T120000Z"])
         extra_dates = (random_start(rng), first)
         without = (extra_dates[0][:10], random_start(rng), "2029-01-01", "2040-12-24")
-        calendar = Recurrence(first, rule, extra_dates, without)
-        fields = fields_of(calendar, ZONE)
-        listed = plan_of(fields, calendar).dates
-        saved = plan_of(fields | {f"on.{start}": "1" * ticked for start, ticked in listed}, calendar)
+        recurrence = Recurrence(first, rule, extra_dates, without)
+        fields = fields_of(recurrence, ZONE)
+        listed = plan_of(fields, recurrence).dates
+        saved = plan_of(fields | {f"on.{start}": "1" * ticked for start, ticked in listed}, recurrence)
         assert saved.body == {"rule": rule, "dates": list(extra_dates), "without": list(without)}
-        stored = read_recurrence(calendar, ZONE, stored_exceptions=without)
+        stored = read_recurrence(recurrence, ZONE, stored_exceptions=without)
         assert [start for start, ticked in listed if ticked] == starts_of(stored)
 
 
 def test_a_change_keeps_what_the_form_does_not_show():
     """The week start (WKST) is kept, and the other date on an excluded day stays excluded."""
     rule = "FREQ=WEEKLY;WKST=SU;INTERVAL=2;BYDAY=TU,SU;COUNT="
-    calendar = Recurrence(FIRST, f"{rule}4", ("2031-04-01T10:00",), ("2031-04-01",))
-    body = plan_of(fields_of(calendar, ZONE) | {"count": "5", "on.2031-04-01T10:00": "1"}, calendar).body
+    recurrence = Recurrence(FIRST, f"{rule}4", ("2031-04-01T10:00",), ("2031-04-01",))
+    body = plan_of(fields_of(recurrence, ZONE) | {"count": "5", "on.2031-04-01T10:00": "1"}, recurrence).body
     assert (body["rule"], body["without"]) == (f"{rule}5", ["2031-04-01T19:00"])
 
 

@@ -1,4 +1,9 @@
-"""A run is a series of performances that share one URL, one check-in link and one hall (seating plan)."""
+"""Tests a theatre run: a series of performances that share a URL, a check-in link and a seating plan.
+
+Each performance ("date") is an event of its own. In the API, `hall` is the seating plan, `spot` a reserved
+seat such as "/B/1" (row B, seat 1), and a door link lets a helper's phone check people in. `sign_in()`
+returns a team member's simulated browser, and `platform.organizer` is an API client.
+"""
 
 import pytest
 
@@ -13,6 +18,7 @@ IN_LAST_ROW = {"seats": [{"category": "std", "spot": "/B/1"}]}
 
 
 async def create_run(platform, price=None, **settings):
+    """Create six weekly performances with two rows of four seats. Return the series id and event ids."""
     event = await platform.open_event(
         slug="tempest",
         starts_at="2031-03-18T19:00",
@@ -53,7 +59,7 @@ async def test_hall_change_skips_and_reports_date_with_conflicting_sold_seat():
         assert "Last change not applied" in await (await sign_in()).open(f"/console/series/{series}")
 
 
-async def test_address_and_door_link_outlast_the_first_date():
+async def test_public_url_and_check_in_link_still_work_after_the_first_date():
     """The link opens no other event, and revoking it closes all dates."""
     async with running_console() as (platform, _, _):
         (_, events), other = await create_run(platform), await platform.open_event(slug="other")
@@ -65,6 +71,7 @@ async def test_address_and_door_link_outlast_the_first_date():
         assert (await phone.client.get(path.replace(events[0], other))).status_code == 410
         assert f'value="{events[1]}"' in await phone.open(path)
         assert "Change date" in await phone.send({"name": "Tom", "date": events[1]})
+        # The second performance is on 25 March.
         assert "25" in (await phone.client.get(f"/door/{events[1]}/settings")).json()["title"]
         await platform.organizer.delete(f"{doors}/{link['id']}")
         assert (await phone.client.get(f"/door/{events[1]}")).status_code == 403
@@ -80,8 +87,8 @@ async def test_a_hall_is_removed_from_all_dates():
         assert "hall" not in (await platform.organizer.get(f"/v1/events/{events[-1]}")).json()
 
 
-async def test_the_first_address_and_the_poster_lead_to_all_dates():
-    """A URL that names a date or selects tickets does not redirect."""
+async def test_url_of_the_first_date_and_the_poster_lead_to_the_series_page():
+    """A URL that names a date or selects tickets (`n.std=2`: two of type `std`) does not redirect."""
     async with running_console() as (platform, _, sign_in):
         browser, (series, events) = await sign_in(), await create_run(platform)
         await platform.organizer.put(f"/v1/events/{events[0]}/short-address", json={"word": "storm"})
@@ -105,8 +112,8 @@ async def create_moved_sale(platform, paid_by):
         platform, {"amount_minor": 1400, "currency": "EUR"}, payment={"transfer": ACCOUNT}
     )
     body = {"scan_id": "sale", "seats": [{"category": "std"}], "name": "Caller", "paid_by": paid_by}
-    till = platform.client(await platform.new_key("door"))
-    old = (await till.post(f"/v1/events/{events[0]}/door-sales", json=body)).json()["registration"]
+    box_office = platform.client(await platform.new_key("door"))
+    old = (await box_office.post(f"/v1/events/{events[0]}/door-sales", json=body)).json()["registration"]
     moved = await platform.organizer.post(f"/v1/registrations/{old}/other-dates", json={"event": events[1]})
     new = moved.raise_for_status().json()["registration"]
     return f"/events/{events[0]}/people/{old}", f"/events/{events[1]}/people/{new}"
@@ -117,16 +124,16 @@ async def test_the_box_office_prints_and_releases_a_moved_reservation(paid_by):
     """A sale that was paid for the original date cannot be undone on the new one."""
     async with running_console() as (platform, _, _):
         _, new = await create_moved_sale(platform, paid_by)
-        till, path = (
+        box_office, path = (
             platform.client(await platform.new_key("door")),
             "/v1" + new.replace("people", "door-sales"),
         )
-        assert len((await till.get(path)).json()["codes"]) == 1
-        await till.post(f"{path}/undo", json={"scan_id": "undo"})
-        assert (await till.get(path)).json()["status"] == ("confirmed" if paid_by else "cancelled")
+        assert len((await box_office.get(path)).json()["codes"]) == 1
+        await box_office.post(f"{path}/undo", json={"scan_id": "undo"})
+        assert (await box_office.get(path)).json()["status"] == ("confirmed" if paid_by else "cancelled")
 
 
-async def test_a_buyer_without_an_address_is_erased_from_both_dates():
+async def test_buyer_without_email_is_erased_from_both_dates_of_a_moved_sale():
     async with running_console() as (platform, _, sign_in):
         browser, (old, new) = await sign_in(), await create_moved_sale(platform, None)
         page = await browser.open(f"/console{new}")
@@ -137,7 +144,7 @@ async def test_a_buyer_without_an_address_is_erased_from_both_dates():
             assert "Caller" not in await browser.open(f"/console{path}")
 
 
-async def test_a_buyer_with_an_address_is_not_erased_by_registration():
+async def test_buyer_with_email_cannot_be_erased_by_registration_id():
     """Erasing by registration would miss data that is stored under the e-mail address."""
     async with running_console() as (platform, _, _):
         _, events = await create_run(platform)

@@ -1,6 +1,11 @@
-"""Creating and managing a series in the console.
+"""Tests creating and managing a series in the organizer console.
 
-A series repeats an event; each occurrence ("date") is an event of its own.
+A series repeats an event; each occurrence ("date") is an event of its own, created in the background
+(`wait_for_series`). A course is a series sold only as a whole (`only_together`), and a pass (`card` in the
+API) is a ticket for several visits. The payment provider `practice` is test mode.
+
+`sign_in()` returns a team member's simulated browser, and `platform.organizer` is an API client. The
+recurrence form shows a preview until it is submitted with `step=save`.
 """
 
 import re
@@ -74,6 +79,7 @@ async def test_series_is_created_after_previewing_its_dates():
         last = (await platform.organizer.get(f"/v1/events/{occurrences[-1]['event']}")).json()
         assert [access_code["label"] for access_code in last["access_codes"]] == ["Friends"]
         warn = (await platform.organizer.get(f"/v1/series/{series}")).json()["warn"]
+        # The team is warned if fewer than five people have booked three days (the default) before a date.
         assert warn == {"people": 5, "days": 3}
 
 
@@ -131,9 +137,9 @@ async def test_total_price_is_shown_for_series_sold_only_as_a_whole():
         assert (await platform.organizer.post(f"/v1/events/{last}/cancel")).is_success
         assert "Course: €1,400 for 7 dates" in await ada.open(f"/console/series/{series}/calendar")
         assert "Course: €1,400 for 7 dates" in await ada.open(f"/console/events/{last}/tickets")
-        dearer = {"categories": [ticket | {"price": price | {"amount_minor": 25000}}]}
+        price_increase = {"categories": [ticket | {"price": price | {"amount_minor": 25000}}]}
         third = (await dates(platform, series))[2]["event"]
-        assert (await platform.organizer.patch(f"/v1/events/{third}", json=dearer)).is_success
+        assert (await platform.organizer.patch(f"/v1/events/{third}", json=price_increase)).is_success
         assert "Course: €1,450 for 7 dates" in await ada.open(f"/console/series/{series}/calendar")
 
 
@@ -159,6 +165,7 @@ async def test_end_of_unsupported_rule_can_be_changed_without_losing_its_pattern
         await wait_for_series(platform, series)
         await ada.open(f"/console/series/{series}/calendar")
         await ada.send(form_defaults(ada) | {"count": "6"})
+        # The hidden field `for` holds the rule that was previewed.
         assert ada.hidden_fields()["for"] == "FREQ=MONTHLY;BYMONTHDAY=1,15;BYDAY=TU,TH;COUNT=6"
 
 
@@ -173,6 +180,7 @@ async def test_series_page_lists_all_dates_and_event_list_shows_one_entry():
         page = await ada.open(f"/console/series/{series}")
         assert ("Every Tuesday" in page, "19:00 to 21:00" in page) == (True, True)
         assert f'href="/console/events/{second}"' in page
+        # One of the date's three seats is booked.
         assert "1 of 3" in page
         listed = await ada.open("/console")
         assert f'href="/console/series/{series}"' in listed
@@ -386,6 +394,7 @@ async def test_all_drafts_of_a_series_open_at_once():
         assert re.search(r'name="also[^>]* checked', await ada.send(answers)), "the rate is missing"
         assert "going on sale" in await ada.send(answers | {"percent": "19"}), "no further step is needed"
         await wait_for_series(platform, series)
+        # `by_hand` marks a date that was edited individually.
         assert [occurrence["by_hand"] for occurrence in await dates(platform, series)] == [
             False,
             False,
@@ -445,6 +454,7 @@ async def test_the_team_is_warned_once_of_dates_that_few_have_booked():
         ((_, mail),) = mails(platform)
         text = mail.get_body(("plain",)).get_content()
         assert (mail["subject"], f"/console/series/{series}" in text) == ("Low bookings: Pottery", True)
+        # The first date is always listed. Whether the third is within four days depends on the time of day.
         assert text.count("19:00") == 1 + (await dates(platform, series))[2]["too_few"]
 
 
@@ -455,14 +465,14 @@ async def test_member_restricted_to_series_reaches_only_its_dates_including_new_
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         await wait_for_series(platform, series)
-        limited = await sign_in(Role.MANAGER, events=(series,))
+        restricted_member = await sign_in(Role.MANAGER, events=(series,))
         await platform.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-04-20T11:00"]})
         await wait_for_series(platform, series)
         new = (await dates(platform, series))[-1]["event"]
-        assert (await limited.client.get(f"/console/events/{new}")).status_code == 200
-        assert (await limited.client.get(f"/console/series/{series}")).status_code == 200
-        assert (await limited.client.get(f"/console/events/{other}")).status_code == 404
-        listed = await limited.open("/console")
+        assert (await restricted_member.client.get(f"/console/events/{new}")).status_code == 200
+        assert (await restricted_member.client.get(f"/console/series/{series}")).status_code == 200
+        assert (await restricted_member.client.get(f"/console/events/{other}")).status_code == 404
+        listed = await restricted_member.open("/console")
         assert f"/console/series/{series}" in listed
         assert f"/console/events/{other}" not in listed
 
@@ -470,12 +480,14 @@ async def test_member_restricted_to_series_reaches_only_its_dates_including_new_
 async def test_member_restricted_to_one_date_sees_no_series_links():
     async with running_console() as (platform, _, sign_in):
         event = await open_pottery_event(platform)
-        limited = await sign_in(Role.MANAGER, events=(event,))
+        restricted_member = await sign_in(Role.MANAGER, events=(event,))
         await create_weekly_series(platform, event=event)
-        assert f"/console/events/{event}" in await limited.open("/console")
+        assert f"/console/events/{event}" in await restricted_member.open("/console")
         for page in ("", "/tickets", "/settings?done=saved"):
-            assert "/console/series/" not in await limited.open(f"/console/events/{event}{page}"), page
-            assert limited.page.status_code == 200, page
+            assert "/console/series/" not in await restricted_member.open(f"/console/events/{event}{page}"), (
+                page
+            )
+            assert restricted_member.page.status_code == 200, page
 
 
 async def test_saving_a_member_gives_them_no_other_events():
@@ -505,11 +517,11 @@ async def test_restricted_member_keeps_dates_of_dissolved_series():
         other, event = await platform.open_event(), await open_pottery_event(platform)
         series = await create_weekly_series(platform, event=event)
         last = (await dates(platform, series))[-1]["event"]
-        limited = await sign_in(Role.MANAGER, events=(series,))
+        restricted_member = await sign_in(Role.MANAGER, events=(series,))
         assert (await platform.organizer.delete(f"/v1/series/{series}")).status_code == 204
-        listed = await limited.open("/console")
+        listed = await restricted_member.open("/console")
         assert (event in listed, last in listed, other in listed) == (True, True, False)
-        for member in (limited, await sign_in()):
+        for member in (restricted_member, await sign_in()):
             for page in ("", "/tickets"):
                 assert "/console/series/" not in await member.open(f"/console/events/{last}{page}")
                 assert member.page.status_code == 200, page
@@ -578,9 +590,11 @@ async def test_pass_is_offered_sold_and_adjusted_by_organizer():
             json={"amount_minor": 9000, "source": "at_door"},
         )
         assert paid.is_success, paid.text
-        limited = await sign_in(Role.MANAGER, events=(series,))
-        assert "€90.00" in await limited.open(f"/console/series/{series}/money")
-        confirmation = await limited.open(f"/console/series/{series}/later?event={event}&what=cancel")
+        restricted_member = await sign_in(Role.MANAGER, events=(series,))
+        assert "€90.00" in await restricted_member.open(f"/console/series/{series}/money")
+        confirmation = await restricted_member.open(
+            f"/console/series/{series}/later?event={event}&what=cancel"
+        )
         assert "They have 12 visits left." in confirmation
 
 

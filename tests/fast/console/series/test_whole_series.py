@@ -1,4 +1,9 @@
-"""The console manages a series (a repeating event) as a whole: its tickets, settings, people and URL."""
+"""Tests the console pages that manage a series (a repeating event) as a whole.
+
+Each occurrence ("date") is an event of its own. The settings and tickets pages under /console/events/ also
+accept a series id, and then update all dates in the background (`wait_for_series`). `sign_in()` returns a
+team member's simulated browser, and `platform.organizer` is an API client.
+"""
 
 import asyncio
 import re
@@ -66,8 +71,7 @@ async def test_series_setting_applies_to_all_dates_that_do_not_override_it():
         assert venues == ["Quay 12", "The old mill", "Quay 12", "Quay 12", "Quay 12"]
 
 
-async def test_other_pages_of_events_do_not_act_on_a_series():
-    """Those pages redirect to the series. Viewers and members without access to it cannot change it."""
+async def test_event_only_actions_redirect_for_a_series_and_access_is_enforced():
     async with running_console() as (platform, _, sign_in):
         ada, (series, events) = await sign_in(), await create_pottery_series(platform)
         await ada.open(f"/console/events/{series}/settings/venue")
@@ -88,6 +92,7 @@ async def test_person_has_one_row_with_all_dates_and_amount_due():
         page = await ada.open(f"/console/series/{series}/attendees")
         assert (page.count("bo@example.org"), page.count("cy@example.org")) == (1, 1)
         assert re.findall(r">(\d+\s\w+) 2031</a>", page) == ["18\xa0Mar", "1\xa0Apr", "1\xa0Apr"]
+        # Each date costs €25.
         assert re.findall(r"€(\d+) due", page) == ["50", "25"]
         assert "bo@example.org" not in await ada.open(f"/console/series/{series}/attendees?q=cy@")
         assert "€75" in await ada.open(f"/console/series/{series}/money")
@@ -124,6 +129,7 @@ async def test_price_applies_to_all_dates_and_capacity_must_cover_fullest_date()
         for name in ("Bo", "Cy"):
             assert (await platform.register(events[2], person(name))).is_success
         path = f"/console/events/{series}/tickets"
+        # `add=b` would add a batch of single-use codes.
         assert "add=b" not in await ada.open(path)
         await ada.open(f"{path}?edit=t-std")
         price = re.search(r'name="([^"]*price)"', ada.page.text)[1]
@@ -133,6 +139,7 @@ async def test_price_applies_to_all_dates_and_capacity_must_cover_fullest_date()
             (saved,) = (await platform.organizer.get(f"/v1/events/{event}")).json()["categories"]
             assert saved["price"]["amount_minor"] == 3000
         await ada.open(f"{path}?edit=seats")
+        # A capacity of one is below the two tickets sold for the third date.
         await ada.send({"p0.seats": "1"})
         assert ada.page.status_code == 422
 
@@ -184,6 +191,7 @@ async def test_a_new_course_has_one_price_and_asks_for_its_days():
         ada = await sign_in()
         assert "Price for the whole course" not in await ada.open("/console/events/new")
         course = {"kind": "course", "title": "Clay", "begins": DAY["starts_at"], "time_zone": "UTC"}
+        # `look` previews the form without saving.
         assert "Price for the whole course" in await ada.send(course | {"look": "1"})
         page = await ada.send(course | {"price": "18", "currency": "EUR", "at_door": "1"})
         assert "8 dates" in page and "only_together" not in page

@@ -1,4 +1,4 @@
-"""Copying an event to a new date in the console."""
+"""Tests copying an event to a new date in the organizer console."""
 
 from tests.support.console.browsing import running_console
 from veltrix.console.setup.copies import next_times
@@ -7,7 +7,10 @@ PLANNED = ({"when": "before_start", "hours": 24}, {"when": "at", "time": "2031-0
 
 
 async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
-    """Other times move by the same number of days and keep their local hour."""
+    """The copy is 21 days later, so sale windows, check-in lists and scheduled messages move by 21 days.
+
+    They keep their local hour. Other settings, such as `passing_on` (allow ticket transfers), are unchanged.
+    """
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         event = await platform.open_event(
@@ -16,14 +19,16 @@ async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
             time_zone="Europe/Berlin",
             form={"questions": [{"key": "diet", "label": "Diet"}]},
             windows=[{"opens_at": "2031-01-10T09:00:00+01:00"}],
+            # `locks: False` keeps the event open to buyers without a code.
             access_codes=[{"code": "OLD", "label": "Friends", "locks": False}, {"code": "x", "locks": False}],
             check_in_lists=[{"key": "door", "title": "Door", "opens_at": "2031-03-20T18:00:00+01:00"}],
             passing_on=False,
         )
         texts = {"en": {"subject": "Soon", "text": "See you"}}
-        for send in ({}, *({"send": schedule} for schedule in PLANNED)):
+        # The first message has no schedule, so it is not copied.
+        for send_options in ({}, *({"send": schedule} for schedule in PLANNED)):
             response = await platform.organizer.post(
-                f"/v1/events/{event}/messages", json={"texts": texts} | send
+                f"/v1/events/{event}/messages", json={"texts": texts} | send_options
             )
             assert response.status_code == 201, response.text
         branding = {"name": "Sea Club", "colour": "#0a7d5a"}

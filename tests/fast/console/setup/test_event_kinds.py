@@ -1,4 +1,9 @@
-"""Creating appointments, performances, tours and camps from the new-event form, and their console pages."""
+"""Creating appointments, performances, tours and camps from the new-event form, and their console pages.
+
+Constants such as `BLOOD_DRIVE` and `THEATRE` are sample inputs for that form; adding `look=1` previews it
+without saving. A slot such as "tour/2" is the second bookable time in the row "tour", and a host is the
+person whose appointments make up a row. A pool is a capacity that ticket types share.
+"""
 
 import asyncio
 import re
@@ -33,7 +38,7 @@ def tabs(page):
 
 
 @pytest.mark.parametrize(
-    ("typed", "summary", "capacity", "own_tabs"),
+    ("form_input", "summary", "capacity", "expected_tabs"),
     [
         (MEETUP, "50 seats", 50, "Overview People Tickets"),
         (BLOOD_DRIVE, "20 times × 4 places = 80 appointments", 80, "Overview Schedule People"),
@@ -45,22 +50,24 @@ def tabs(page):
         (CAMP, "One ticket for all 10 days", 24, "Overview People Tickets Money"),
     ],
 )
-async def test_each_kind_opens_with_the_capacity_that_its_form_announced(typed, summary, capacity, own_tabs):
+async def test_each_kind_opens_with_the_capacity_that_its_form_announced(
+    form_input, summary, capacity, expected_tabs
+):
     """The console has a working tab for each part of the event, and nothing is unsellable."""
     async with running_console() as (platform, _, sign_in):
         member = await sign_in()
-        assert summary in page_text(await submit(member, typed | {"look": "1"}))
-        event = await create_and_open(platform, member, typed)
+        assert summary in page_text(await submit(member, form_input | {"look": "1"}))
+        event = await create_and_open(platform, member, form_input)
         assert {pool["capacity"] for pool in event["pools"]} == {capacity}
         assert "unsellable" not in (await platform.organizer.get("/v1/tasks")).text
         home = await member.open(member.page.url.path)
-        assert tabs(home) == [*own_tabs.split(), "Messages", "Check-in", "Settings"]
+        assert tabs(home) == [*expected_tabs.split(), "Messages", "Check-in", "Settings"]
         for path in re.findall(r'href="([^"]+)"', home.partition('class="tabs"')[2].partition("</nav>")[0]):
             assert f'href="{path}" aria-current="page"' in await member.open(path)
 
 
 @pytest.mark.parametrize(
-    ("typed", "field", "value"),
+    ("form_input", "field", "value"),
     [
         (BLOOD_DRIVE, "begins", "soon"),
         (BLOOD_DRIVE, "begins", "9999-12-31"),
@@ -81,12 +88,12 @@ async def test_each_kind_opens_with_the_capacity_that_its_form_announced(typed, 
         (CAMP | {"ends": "2032-08-15T16:00"}, "begins", CAMP["begins"]),
     ],
 )
-async def test_a_wrong_input_is_shown_at_its_field_and_creates_nothing(typed, field, value):
+async def test_a_wrong_input_is_shown_at_its_field_and_creates_nothing(form_input, field, value):
     """The form keeps its kind and its other inputs."""
     async with running_console() as (platform, _, sign_in):
-        page = await submit(await sign_in(), typed | {field: value})
+        page = await submit(await sign_in(), form_input | {field: value})
         assert re.findall(r'class="error" id="([\w.]+)-error"', page) == [field]
-        assert (form_of(page)["kind"], form_of(page)["title"]) == (typed["kind"], "Harbour days")
+        assert (form_of(page)["kind"], form_of(page)["title"]) == (form_input["kind"], "Harbour days")
         assert (await platform.organizer.get("/v1/events")).json()["items"] == []
 
 
@@ -103,6 +110,7 @@ async def test_a_parent_books_one_time_with_each_host():
         assert "Appointment" not in await member.open(f"{base}/tickets")
         assert "Subject 1" not in await member.open(f"{base}/programme")
         page = await member.send(form_of(await member.open(f"{base}/slots/new")) | {"titles": "Art"})
+        # 41 hosts with 18 times each.
         assert "2 of 738 booked" in page
         pools = (await platform.organizer.get(f"/v1/events/{event}")).json()["pools"]
         assert [pool["capacity"] for pool in pools] == [738, 738]
@@ -116,6 +124,7 @@ async def test_appointments_that_are_added_to_a_meetup_raise_its_capacity():
         initial = form_of(await member.open(f"/console/events/{event}/slots/new"))
         await member.send(initial | {"kind": "only", "titles": "Donation", "minutes": "15", "capacity": "4"})
         changed = (await platform.organizer.get(f"/v1/events/{event}")).json()
+        # Five hours give 20 slots of 15 minutes, with four places each.
         assert [pool["capacity"] for pool in changed["pools"]] == [80, 80]
         assert changed["programme"][0]["slots"]["once"]
 
@@ -214,6 +223,7 @@ async def test_a_camp_has_its_days_and_asks_only_the_parent(meets, days):
         ] * days
         page = (await platform.public.get(f"/e/{event['id']}?step=details&n.ticket=2")).text
         assert {"s0.attendee", "s1.attendee", "s1.q.born", "q.phone"} <= form_of(page).keys()
+        # €180 for the first child, and 20% less for the second.
         assert "q.guardian" in page and "s1.email" not in page and "€324" in page
 
 
@@ -230,7 +240,7 @@ async def test_a_camp_order_is_edited_with_the_childs_name():
 
 
 async def test_people_and_messages_are_selected_by_slot_or_by_row():
-    """Processes of the last release cannot send such a message, so pinned rules refuse it."""
+    """Sending to a slot is refused during an upgrade (rules version 12), as older processes cannot do it."""
     async with running_console(rules_version=12) as (platform, _, sign_in):
         member, event = await sign_in(), await platform.open_event(**MUSEUM)
         for name, slot in (("Ada", "tour/1"), ("Bo", "tour/2"), ("Cy", "roof/1")):
@@ -245,8 +255,8 @@ async def test_people_and_messages_are_selected_by_slot_or_by_row():
         assert "upgrade_in_progress" in refused.text
 
 
-async def test_guests_without_an_address_are_added_as_distinct_people():
-    """The public still needs an address."""
+async def test_guests_without_email_are_added_as_distinct_people():
+    """Public registration still requires an e-mail address."""
     async with running_console() as (platform, _, sign_in):
         member, event = await sign_in(), await platform.open_event(one_per_email=True)
         for name in ("Ada", "Bo"):

@@ -1,4 +1,4 @@
-"""Long descriptions fit the console's forms, and too long ones get advice."""
+"""Tests the size limits for event descriptions in the console's form and in the API."""
 
 from tests.support.console.browsing import running_console
 from veltrix.domain import limits
@@ -16,7 +16,7 @@ async def test_longest_non_ascii_description_fits_the_form_size_limit():
 
 
 async def test_too_much_text_is_refused_with_advice():
-    """Each description is within its own limit."""
+    """Each translation is within the limit for a description, but together they make the event too large."""
     async with running_console() as (platform, _, _browser):
         description = dict.fromkeys(("en", "de", "fr", "it"), "ä" * limits.DESCRIPTION_MAX_CHARS)
         response = await platform.organizer.patch(

@@ -1,4 +1,9 @@
-"""The console's form for a new event: defaults, validation, preview and opening."""
+"""Tests the console's form for a new event: defaults, validation, preview and opening the sale.
+
+The chosen `kind` (talk, conference and so on) is a template that supplies ticket types ("categories") and
+questions. `event_of` converts form fields to the API request body. `sign_in()` returns a team member's
+simulated browser, and `platform.organizer` is an API client.
+"""
 
 import re
 from datetime import UTC, datetime
@@ -39,7 +44,7 @@ async def test_event_is_created_as_draft_and_opened_in_console():
         assert (created["status"], created["slug"]) == ("open", "muellers-dev-days")
         assert [ticket_type["price"]["amount_minor"] for ticket_type in created["categories"]] == [
             19950,
-            9900,
+            9900,  # the template for talks adds a reduced ticket
         ]
         assert created["pools"] == [{"key": "all", "capacity": 1000}]
         assert "Müller&#39;s Dev Days" in await ada.open("/console")
@@ -78,6 +83,7 @@ def test_the_early_price_ends_two_months_before():
         assert [ticket_type["key"] for ticket_type in created["categories"]][: len(keys)] == keys
     early, regular, *_ = event_of(FIELDS | {"kind": "conference"}, NOW)["categories"]
     assert early["closes_at"] == "2031-04-11T00:00:00+02:00"
+    # The early price is about 20% lower, and the regular ticket goes on sale after it.
     assert (early["price"]["amount_minor"], regular["after"]) == (15900, "early")
 
 
@@ -120,7 +126,7 @@ async def test_mistakes_are_shown_at_their_fields(language):
     async with running_console() as (_, _sign_ins, sign_in):
         ada = await sign_in()
         await ada.open(page)
-        for field, value, fault in (
+        for field, value, error_message in (
             ("title", " ", words["needs_title"]),
             ("begins", "", words["needs_begin"]),
             ("ends", "2031-06-09T08:00", words["ends_before"]),
@@ -131,7 +137,7 @@ async def test_mistakes_are_shown_at_their_fields(language):
             (invalid_field,) = re.findall(r'<input id="(\w+)"[^>]*aria-invalid="true"', text)
             assert invalid_field == field
             assert f'value="{value}"' in text
-            assert fault is None or f">{fault}<" in text
+            assert error_message is None or f">{error_message}<" in text
         assert words["needs_pay"] in await ada.send(FIELDS | {"at_door": ""}, page)
 
 
@@ -141,8 +147,8 @@ async def test_prices_are_read_in_the_language_of_the_page():
         ada = await sign_in()
         await ada.open("/console/events/new")
         text = await ada.send(FIELDS | {"currency": "GBP", "price": "1.250", "seats": "1.5"})
-        faults = dict(re.findall(r'<p class="error" id="([\w.]+)-error">\s*([^<]+?)\s*<', text))
-        assert faults == {
+        error_messages = dict(re.findall(r'<p class="error" id="([\w.]+)-error">\s*([^<]+?)\s*<', text))
+        assert error_messages == {
             "price": "This can mean two amounts: write 1250 for £1,250.00, or 1.25 for £1.25.",
             "seats": "This is not a whole number: write it like 25.",
         }
@@ -165,15 +171,18 @@ async def test_live_preview_shows_input_and_ignores_invalid_values():
         page = await ada.open("/console/events/new")
         assert re.findall(r'name="kind" value="(\w+)"', page) == ["free", "other", "conference"]
         assert "50 seats" in page
-        typed = {"title": "Soirée <b>", "begins": "", "price": "12"}
-        preview = await ada.send(typed, "/console/events/new/preview")
+        form_input = {"title": "Soirée <b>", "begins": "", "price": "12"}
+        preview = await ada.send(form_input, "/console/events/new/preview")
         assert "Soirée &lt;b&gt;" in preview and "€12" in preview
         await ada.open("/console/events/new")
-        await ada.send(typed | {"price": "much"}, "/console/events/new/preview")
+        await ada.send(form_input | {"price": "much"}, "/console/events/new/preview")
         assert ada.page.status_code == 204
         await ada.open("/console/events/new")
         for changes, priced in (({}, True), ({"price": "much", "begins": "soon", "seats": "x"}, False)):
-            preview_card = (await ada.send(typed | changes | {"look": "1"})).partition("data-previewed")[2]
+            # `look` asks for the preview within the full page, without saving.
+            preview_card = (await ada.send(form_input | changes | {"look": "1"})).partition("data-previewed")[
+                2
+            ]
             assert ("Soirée &lt;b&gt;" in preview_card, "€12" in preview_card) == (True, priced)
         assert (await platform.organizer.get("/v1/events")).json()["items"] == []
 

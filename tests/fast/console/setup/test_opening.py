@@ -1,4 +1,9 @@
-"""The checklist that an organizer completes before a sale opens, and previews of a draft event."""
+"""Tests the console's checklist for opening a sale, and previews of a draft event.
+
+`PAID` is an event with a €50 ticket and a free one, and `SELLER` holds the legal details required to sell.
+The field `returning` says whether buyers may cancel. The payment provider `practice` is test mode.
+`sign_in()` returns a team member's simulated browser, and `platform.organizer` is an API client.
+"""
 
 import re
 from dataclasses import replace
@@ -34,8 +39,8 @@ async def test_paid_event_needs_seller_details_once_before_opening():
         assert "Who sells" not in await ada.open(f"/console/events/{other}/opening")
 
 
-async def test_the_form_of_the_last_release_still_opens_an_event():
-    """That form submits seller, VAT and refund terms together."""
+async def test_opening_form_of_the_previous_release_still_opens_an_event():
+    """The previous release submits seller, VAT and refund terms in one form."""
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         event = (await platform.organizer.post("/v1/events", json=PAID)).json()["id"]
@@ -124,6 +129,7 @@ async def test_checklist_warns_of_missing_provider_and_of_test_mode():
         assert "No payment provider is connected" not in text
         assert "no real money moves, and tickets aren’t valid" in text and "Go live" in text
         (member,) = await sign_ins.members.members("acme")
+        # A member who is restricted to one event does not see the test mode warning.
         await sign_ins.members.save(replace(member, events=(event,)))
         assert "no real money moves, and tickets aren’t valid" not in await ada.open(path)
         assert ada.page.status_code == 200
@@ -163,8 +169,8 @@ async def test_price_below_provider_minimum_is_flagged_on_related_pages():
             assert "takes no payments below €0.50, so nobody can pay €0.30 online" in await ada.open(path)
 
 
-async def test_web_addresses_may_lack_their_scheme():
-    """People type www.example.org, and the browser lets them."""
+async def test_urls_are_accepted_without_a_scheme():
+    """People type www.example.org, which browsers would reject in an input of type `url`."""
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         event = (await platform.organizer.post("/v1/events", json=PAID)).json()["id"]

@@ -1,4 +1,8 @@
-"""Editing an event's programme in the console, and showing it on the public page."""
+"""Editing an event's programme in the console, and showing it on the public page.
+
+Form fields are prefixed with their row (`r0`, `r1`), and `was` is the index of the existing item that a row
+edits. `form_of` returns the current field values of a page.
+"""
 
 from __future__ import annotations
 
@@ -16,17 +20,17 @@ TALK = {
 
 
 async def test_programme_table_is_saved_sorted_with_translations_and_without_empty_rows():
-    """The fields are those of release 0.7. Times after midnight sort last."""
+    """Release 0.7 submitted the whole programme as one table. Times after midnight sort last."""
     async with running_console() as (platform, _, sign_in):
         event, member = await platform.open_event(programme=[TALK]), await sign_in()
         await member.open(f"/console/events/{event}/settings/item")
-        typed = {
+        form_input = {
             "r0.was": "0", "r0.title": "Welcome", "r0.time": "09:30", "r0.details": "",
             "r1.title": "Dance", "r1.time": "00:30", "r1.details": "",
             "r2.title": "Dinner", "r2.time": "19:00", "r2.details": "Ship",
             "r3.title": "", "r3.time": "", "r3.details": "",
         }  # fmt: skip
-        assert "Saved." in await member.send(typed, f"/console/events/{event}/programme")
+        assert "Saved." in await member.send(form_input, f"/console/events/{event}/programme")
         programme = (await platform.public.get(f"/v1/events/{event}")).json()["programme"]
         assert [item["title"]["values"][item["title"]["default"]] for item in programme] == [
             "Welcome",
@@ -51,15 +55,16 @@ async def test_item_dialog_keeps_invalid_input_and_can_add_another_item():
 
 
 async def test_concurrent_edits_follow_moved_items_and_refuse_conflicts():
+    """Bo and Cy both edit the lunch item, while Ada removes the item before it."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(programme=[TALK, {"time": "12:00", "title": "Lunch"}])
         ada, bo, cy = await sign_in(), await sign_in(), await sign_in()
         page = await ada.open(f"/console/events/{event}/programme")
-        talk, lunch = re.findall(r'href="([^"]+row=[^"]+)"', page)
-        first, second = form_of(await bo.open(lunch)), form_of(await cy.open(lunch))
-        await ada.send(form_of(await ada.open(talk)) | {"action": "remove"})
-        await bo.send(first | {"r1.title": "Soup"})
-        await cy.send(second | {"r1.title": "Salad"})
+        talk_url, lunch_url = re.findall(r'href="([^"]+row=[^"]+)"', page)
+        bo_form, cy_form = form_of(await bo.open(lunch_url)), form_of(await cy.open(lunch_url))
+        await ada.send(form_of(await ada.open(talk_url)) | {"action": "remove"})
+        await bo.send(bo_form | {"r1.title": "Soup"})
+        await cy.send(cy_form | {"r1.title": "Salad"})
         assert cy.page.status_code == 412
         (item,) = (await platform.public.get(f"/v1/events/{event}")).json()["programme"]
         assert item["title"]["values"] == {"en": "Soup"}

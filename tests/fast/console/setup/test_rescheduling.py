@@ -1,4 +1,9 @@
-"""Rescheduling an event, a whole series, or a row of time slots in the console."""
+"""Rescheduling an event, a whole series, or a row of time slots in the console.
+
+The sample events run on 4 October 2031 from 19:00 to 22:00. `VISITS` has a row of six half-hour slots, of
+which "visit/2" starts at 19:30. `send` submits a form and accepts its confirmation dialog (the field `sure`).
+`settle` lets background jobs finish.
+"""
 
 import pytest
 
@@ -21,59 +26,59 @@ async def first_response(browser, path, **fields):
 async def test_confirmation_lists_everything_that_moves_with_the_event():
     """Nothing changes until it is confirmed. Invalid times are refused before the confirmation."""
     async with running_console() as (platform, _, sign_in):
-        show, browser = await open_event_client(platform, VISITS), await sign_in()
-        await show.order(seats=[{"category": "std", "slot": "visit/2"}])
-        await show.call("POST", "/doors")
-        path = f"{show.console}/settings/time"
+        event_client, browser = await open_event_client(platform, VISITS), await sign_in()
+        await event_client.order(seats=[{"category": "std", "slot": "visit/2"}])
+        await event_client.call("POST", "/doors")
+        path = f"{event_client.console}/settings/time"
         page = await first_response(browser, path, begins="2020-10-04T20:00", ends="2020-10-04T23:00")
         assert 'name="sure"' not in page and "aria-invalid" in page
         page = await first_response(browser, path, **LATER)
         for line in "6 time slots move", "1 booking gets", "1 helper link", "1 reminder", "1 calendar":
             assert line in page
-        assert (await show.slot_starts())["visit/2"] == "2031-10-04T19:30"
+        assert (await event_client.slot_starts())["visit/2"] == "2031-10-04T19:30"
         await browser.send(LATER)
-        assert (await show.slot_starts())["visit/2"] == "2031-10-04T20:30"
+        assert (await event_client.slot_starts())["visit/2"] == "2031-10-04T20:30"
 
 
 async def test_an_unchanged_end_follows_a_start_that_passes_it():
     """Postponing to another day needs only the new start. A later start on the same evening keeps the end."""
     async with running_console() as (platform, _, sign_in):
-        show, browser = await open_event_client(platform), await sign_in()
-        await show.buy()
+        event_client, browser = await open_event_client(platform), await sign_in()
+        await event_client.buy()
         for start, end in ("2031-10-04T20:00", "2031-10-04T22:00"), ("2031-10-05T20:00", "2031-10-05T22:00"):
-            await browser.open(f"{show.console}/settings/time")
+            await browser.open(f"{event_client.console}/settings/time")
             await browser.send({"begins": start, "ends": "2031-10-04T22:00"})
-            event = await show.call("GET")
+            event = await event_client.call("GET")
             assert (event["starts_at"], event["ends_at"]) == (start, end)
 
 
 async def test_all_days_move_with_the_start():
     """The dialog of an event with days asks for no end."""
     async with running_console() as (platform, _, sign_in):
-        show, browser = await open_event_client(platform, DAY_TICKETS), await sign_in()
-        await browser.open(f"{show.console}/settings/time")
+        event_client, browser = await open_event_client(platform, DAY_TICKETS), await sign_in()
+        await browser.open(f"{event_client.console}/settings/time")
         await browser.send({"begins": "2031-04-11T11:00"})
-        assert [day["ends_at"] for day in (await show.call("GET"))["days"]] == [
+        assert [day["ends_at"] for day in (await event_client.call("GET"))["days"]] == [
             "2031-04-11T23:00",
             "2031-04-12T23:00",
         ]
 
 
-async def test_pinned_rules_still_change_the_time():
-    """The dialog falls back to a plain change."""
+async def test_time_can_still_be_changed_under_rules_version_12():
+    """Under these older business rules, the dialog falls back to a plain change of the event."""
     async with running_console(rules_version=12) as (platform, _, sign_in):
-        show, browser = await open_event_client(platform), await sign_in()
-        await show.buy()
-        await browser.open(f"{show.console}/settings/time")
+        event_client, browser = await open_event_client(platform), await sign_in()
+        await event_client.buy()
+        await browser.open(f"{event_client.console}/settings/time")
         await browser.send(LATER)
-        assert (await show.call("GET"))["starts_at"] == LATER["begins"]
+        assert (await event_client.call("GET"))["starts_at"] == LATER["begins"]
 
 
 async def test_slots_follow_on_all_dates_of_a_series():
     """A later start moves the slots. Adding earlier slots afterwards does not move the existing ones."""
     async with running_console() as (platform, _, sign_in):
-        show, browser = await open_event_client(platform, VISITS), await sign_in()
-        body = {"event": show.id, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
+        event_client, browser = await open_event_client(platform, VISITS), await sign_in()
+        body = {"event": event_client.id, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
         series = (await platform.organizer.post("/v1/series", json=body)).json()["id"]
         row = {"title": "Visit", "time": "19:00", "until": "23:30", "minutes": "30", "capacity": "4"}
         await settle()
@@ -88,31 +93,33 @@ async def test_slots_follow_on_all_dates_of_a_series():
 
 @pytest.mark.parametrize(("choice", "refund_minor"), [("unused", 2000), ("1", 4000)])
 async def test_cancelling_after_the_end_refunds_used_tickets_only_by_choice(choice, refund_minor):
+    """One of two €20 tickets was checked in. The event is cancelled 13 days after it ended."""
     async with running_console() as (platform, _, sign_in):
-        show = await open_event_client(platform)
-        order = await show.buy(tickets=2)
-        await show.scan(order)
+        event_client = await open_event_client(platform)
+        order = await event_client.buy(tickets=2)
+        await event_client.scan(order)
         wall_clock.move_to("2031-10-17T10:00")
         await settle()
         browser = await sign_in()
-        page = await first_response(browser, show.console, action="cancel")
+        page = await first_response(browser, event_client.console, action="cancel")
         assert "Refund unused tickets: €20" in page and "1 checked-in ticket: €40" in page
         await browser.send({"action": "cancel", "return_money": choice})
         await settle()
-        assert (await show.call("GET"))["status"] == "cancelled"
-        assert (await show.read(order))["payment"]["refund_minor"] == refund_minor
+        assert (await event_client.call("GET"))["status"] == "cancelled"
+        assert (await event_client.read(order))["payment"]["refund_minor"] == refund_minor
 
 
 async def test_event_that_ended_long_ago_cannot_be_moved_or_cancelled():
+    """Fifteen days after the event is too late, whereas the previous test succeeds after 13."""
     async with running_console() as (platform, _, sign_in):
-        show = await open_event_client(platform)
-        await show.buy()
+        event_client = await open_event_client(platform)
+        await event_client.buy()
         wall_clock.move_to("2031-10-19T10:00")
         await settle()
         browser, times = await sign_in(), {"begins": "2031-11-01T19:00", "ends": "2031-11-01T22:00"}
-        assert "Reschedule" not in await browser.open(show.console)
+        assert "Reschedule" not in await browser.open(event_client.console)
         for path, fields in ("", {"action": "cancel"}), ("/settings/time", times):
-            page = await first_response(browser, show.console + path, **fields)
+            page = await first_response(browser, event_client.console + path, **fields)
             assert 'name="sure"' not in page and 'role="alert"' in page
 
 
@@ -129,26 +136,26 @@ async def test_event_that_ended_long_ago_cannot_be_moved_or_cancelled():
 async def test_shifts_are_created_at_the_times_that_the_dialog_shows(times, day, first, last, count):
     """The night when clocks go back has an extra shift, and the event is extended to cover the last shift."""
     async with running_console() as (platform, _, sign_in):
-        show, browser = await open_event_client(platform, EVENING | times), await sign_in()
+        event_client, browser = await open_event_client(platform, EVENING | times), await sign_in()
         fields = {"kind": "extra", "titles": "Bar", "capacity": "3", "minutes": "60"}
         fields |= {"day": day, "time": first[11:], "until": last[11:]}
-        preview = await first_response(browser, f"{show.console}/slots/new", **fields, preview="1")
-        assert f"{last[11:]} · {count} " in preview and not await show.slot_starts()
+        preview = await first_response(browser, f"{event_client.console}/slots/new", **fields, preview="1")
+        assert f"{last[11:]} · {count} " in preview and not await event_client.slot_starts()
         await browser.send(fields)
-        slots = (await show.call("GET", "/slots"))["items"]
+        slots = (await event_client.call("GET", "/slots"))["items"]
         assert (slots[0]["start_time"][:16], slots[-1]["end_time"][:16], len(slots)) == (first, last, count)
-        assert (await show.call("GET"))["ends_at"] >= last
-        assert f"{last[11:]} · {count} " in await browser.open(f"{show.console}/slots/rows/bar/edit")
+        assert (await event_client.call("GET"))["ends_at"] >= last
+        assert f"{last[11:]} · {count} " in await browser.open(f"{event_client.console}/slots/rows/bar/edit")
 
 
 async def test_moving_slots_needs_confirmation_but_adding_earlier_ones_does_not():
     async with running_console() as (platform, _, sign_in):
-        show, browser = await open_event_client(platform, VISITS), await sign_in()
-        await show.order(seats=[{"category": "std", "slot": "visit/2"}])
+        event_client, browser = await open_event_client(platform, VISITS), await sign_in()
+        await event_client.order(seats=[{"category": "std", "slot": "visit/2"}])
         for time, until, booked in ("18:00", "22:00", "19:30"), ("17:00", "21:00", "18:30"):
-            await browser.open(f"{show.console}/slots/rows/visit/edit")
+            await browser.open(f"{event_client.console}/slots/rows/visit/edit")
             await browser.send(
                 {"title": "Visit", "time": time, "until": until, "minutes": "30", "capacity": "4"}
             )
-            assert (await show.slot_starts())["visit/2"][11:] == booked
+            assert (await event_client.slot_starts())["visit/2"][11:] == booked
             assert ("1 person" in browser.confirmation) == (booked != "19:30")

@@ -1,4 +1,11 @@
-"""The dialogs of an event's settings: saving, validation and concurrent edits."""
+"""Tests the console dialogs for an event's settings: saving, validation and concurrent edits.
+
+Each dialog edits one `part` of the settings. The single large form of release 0.7, whose fields `fields_of`
+builds, is still accepted. `q0.` prefixes the first question's fields and `back.0.` the first refund step's.
+`passing_on` allows ticket transfers, and `returning` lets buyers cancel.
+
+`sign_in()` returns a team member's simulated browser, and `platform.organizer` is an API client.
+"""
 
 import re
 from datetime import UTC, datetime, timedelta
@@ -56,15 +63,15 @@ async def read_event(platform, event):
 
 async def legacy_form_fields(platform, event):
     """Return the initial fields of the single settings form of release 0.7."""
-    present = await read_event(platform, event)
-    fields, version = fields_of(present), str(present["version"])
+    stored_event = await read_event(platform, event)
+    fields, version = fields_of(stored_event), str(stored_event["version"])
     return fields | {"version": version, "seen": field_hashes(fields, version)}
 
 
-async def save_dialog(member, event, part, typed):
+async def save_dialog(member, event, part, form_input):
     """Open a dialog, type into it and save."""
     page = await member.open(f"/console/events/{event}/settings/{part}")
-    return await member.send(form_of(page) | typed)
+    return await member.send(form_of(page) | form_input)
 
 
 def invalid_fields(page):
@@ -139,6 +146,9 @@ async def test_payment_deadlines_are_saved_validated_and_reset_by_empty_input():
         ada = await sign_in()
 
         async def times():
+            """Return the bank transfer cutoff in days, and the minutes to pay online at checkout and after
+            waiting.
+            """
             payment = (await read_event(platform, event))["payment"]
             return payment["transfer"]["ends_days"], *payment["online"].values()
 
@@ -160,6 +170,7 @@ async def test_payment_deadlines_are_saved_validated_and_reset_by_empty_input():
 
 
 async def test_buyers_and_organizer_are_warned_when_only_payment_method_has_ended():
+    """The event starts in ten days, so a bank transfer cutoff of 20 days before the start has passed."""
     async with running_console() as (platform, _, sign_in):
         day = datetime.fromtimestamp(platform.clock.now_ms() / 1000, UTC).date() + timedelta(days=10)
         times, ada = {"starts_at": f"{day}T10:00", "ends_at": f"{day}T18:00"}, await sign_in()
@@ -189,8 +200,8 @@ async def test_questions_are_added_moved_and_removed():
         ):
             await ada.send({"row": row, "action": action})
         assert ada.confirmation.startswith("Remove this question?")
-        typed = {"q2.label": "Four", "q2.kind": "choice"}
-        assert invalid_fields(await save_dialog(ada, event, "question", typed)) == ["q2.choices"]
+        form_input = {"q2.label": "Four", "q2.kind": "choice"}
+        assert invalid_fields(await save_dialog(ada, event, "question", form_input)) == ["q2.choices"]
         page = await ada.send(form_of(ada.page.text) | {"q2.choices": "A\nB"})
         assert re.findall(r'<b dir="auto">(\w+)</b>', page) == ["Three", "Two", "Four"]
         await save_dialog(ada, event, "question?row=four", {"q2.kind": "text"})
@@ -212,9 +223,10 @@ async def test_settings_page_shows_summaries_instead_of_inputs():
         assert "Change:" not in await viewer.open(f"/console/events/{paid}/settings")
         free = await platform.open_event(slug="free", categories=[{"key": "std"}])
         assert "Change: Methods" not in await ada.open(f"/console/events/{free}/settings")
-        typed = {"reminder.24": "", "reminder.168": "1", "reminder.2": "1"}
-        assert "Sent 7 days before, 2 hours before" in await save_dialog(ada, free, "reminders", typed)
-        await save_dialog(ada, free, "reminders", dict.fromkeys(typed, ""))
+        # The number in each field name is the hours before the start.
+        form_input = {"reminder.24": "", "reminder.168": "1", "reminder.2": "1"}
+        assert "Sent 7 days before, 2 hours before" in await save_dialog(ada, free, "reminders", form_input)
+        await save_dialog(ada, free, "reminders", dict.fromkeys(form_input, ""))
         assert (await read_event(platform, free))["reminders"] == []
 
 

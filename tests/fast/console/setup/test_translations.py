@@ -32,12 +32,18 @@ GERMAN = {
 }
 
 
-async def translate(member, event, translations, meanwhile=None):
+async def translate(member, event, translations, concurrent_change=None):
+    """Submit German translations, keyed by their original text, and return the next page.
+
+    `concurrent_change` is awaited between opening and submitting the form.
+    """
     page = await member.open(path := f"/console/events/{event}/settings/translations?into=de")
-    names = dict(re.findall(r'<label[^>]*>\s*([^<]*?)\s*<.*?name="(text\.\w+)"', page, re.DOTALL))
-    if meanwhile:
-        await meanwhile
-    return await member.send(form_of(page) | {names[text]: new for text, new in translations.items()}, path)
+    field_by_original = dict(re.findall(r'<label[^>]*>\s*([^<]*?)\s*<.*?name="(text\.\w+)"', page, re.DOTALL))
+    if concurrent_change:
+        await concurrent_change
+    return await member.send(
+        form_of(page) | {field_by_original[text]: new for text, new in translations.items()}, path
+    )
 
 
 async def test_translations_reach_visitors_and_can_be_removed():
@@ -48,6 +54,7 @@ async def test_translations_reach_visitors_and_can_be_removed():
         notices = await notices_of(platform)
         for is_translated in True, False:
             await translate(member, event, GERMAN if is_translated else dict.fromkeys(GERMAN, ""))
+            # Fetch the event page, and the checkout form for one `std` ticket.
             pages = await fetch_html(platform, f"/e/{event}?lang=de") + await details(
                 platform, event, "n.std=1&lang=de"
             )

@@ -1,4 +1,8 @@
-"""Pages show a ticket's own days and slots, also in an offer and after a day was cancelled."""
+"""Tests that pages and printouts show the days and time slots of a ticket, not of its whole event.
+
+The sample festival runs from Saturday 4 to Monday 6 October. The ticket type `std` covers all days, and
+`second` only Sunday. In checkout URLs and forms, `n.second=1` selects one such ticket.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +22,7 @@ FESTIVAL = EVENING | {
     "ends_at": "2031-10-06T22:00",
     "days": [{"starts_at": f"2031-10-0{day}T19:00", "ends_at": f"2031-10-0{day}T22:00"} for day in (4, 5, 6)],
     "categories": [{"key": "std"}, {"key": "second", "days": ["day-2"]}],
+    # Allow ticket transfers.
     "passing_on": True,
 }
 
@@ -55,6 +60,7 @@ async def test_transfer_offer_shows_the_day_and_slots_of_its_ticket():
         ada, event = await sign_in(), await platform.open_event(**FESTIVAL)
         workshop = {"titles": "Knots, Tent", "day": "day-2", "until": "20:00", "capacity": "5"}
         await ada.send(form_of(await ada.open(f"/console/events/{event}/slots/new")) | workshop)
+        # Find the checkout field that chooses a time slot for the first ticket.
         field = re.search(
             r'name="(s0\.t\.[^"]+)"', await page_text(platform, f"/e/{event}?step=details&n.second=1")
         )
@@ -100,4 +106,5 @@ async def test_pdf_and_box_office_print_each_ticket_with_its_own_days():
         await box_office.open(f"/door/{event}/box-office")
         sale = await box_office.send({"n.std": "1", "n.second": "1", "action": "at_door"})
     printouts = text_of(pdf), sale.partition('id="tickets"')[2]
+    # Three days for `std`, then one for `second`.
     assert [re.findall(r"(\d)\sOct", text) for text in printouts] == [["4", "5", "6", "5"]] * 2

@@ -1,4 +1,10 @@
-"""Seating plans in the console: rows, price areas, text, copies, and the seats of guests."""
+"""Tests the console's seating plan editor, and assigning seats to guests.
+
+The sample theatre has rows A to C with six seats each. Creating a price area such as "Front" adds a capacity
+pool (`front`) and a ticket type (`front-2`). In the API, `hall` is the plan as text and `spot` a seat,
+written "section/row/number". In that text, `_` is an aisle, `w` a wheelchair space and `c` its companion's
+seat.
+"""
 
 from __future__ import annotations
 
@@ -86,6 +92,8 @@ async def test_the_plan_decides_how_many_tickets_are_sold(draft):
         await theatre.set_price_area("C: 1-2", "Wheelchair", "wheelchair")
         await theatre.edit("block", "b: 1-2; C: 6")
         await theatre.edit("remove", "B: 6")
+        # Rows B and C have 12 seats, less three blocked, one removed, and a wheelchair space with its
+        # companion.
         assert await theatre.on_sale() == {"std": 6, "front-2": 6, "wheelchair-2": 1}
         hall = (await theatre.event())["hall"]
         await theatre.submit("tickets?add=t&area=front", {"t3.title": "Reduced", "t3.price": "16"})
@@ -151,6 +159,7 @@ async def test_copied_plan_and_new_price_area_apply_to_all_occurrences():
 
 
 async def test_seat_assigned_by_staff_appears_in_lists_and_exports(monkeypatch):
+    # Do not cache which seats are taken.
     monkeypatch.setattr(limits, "SPOTS_FRESH_S", 0)
     async with running_theatre() as theatre:
         platform, guest = theatre.platform, {"name": "Bo", "email": "bo@example.org"}
@@ -206,6 +215,7 @@ async def test_staff_can_find_and_move_the_guests_of_a_row_and_then_remove_it():
         page = await theatre.submit(dialog, {"redraw": "spots", "hall_part": "Gallery A\N{EN DASH}C"})
         assert ('"Gallery/A/1"' in page, '"/A/1"' in page) == (True, False)
         await theatre.submit(dialog, {"action": "spots", "spot.1": "Gallery/A/1"})
+        # Two sections of 18 seats, less one row.
         assert "Seating plan · 30" in await theatre.edit("remove", "B")
 
 

@@ -1,4 +1,10 @@
-"""Time slots and day tickets: set up in the console, booked in the checkout, swapped in the order."""
+"""Tests time slots and day tickets, from their setup in the console to booking and swapping them.
+
+Slots come in rows, one per host or activity: "maths/1" is the first slot of the row "maths". The sample
+events run from 19:00 to 22:00; `MUSEUM` has half-hourly entry slots with three places each. At checkout,
+`n.std=1` selects one `std` ticket, and `s0.t.maths` is the first ticket's slot in that row. `seat=2` names
+item number 2, which may be a ticket or an add-on.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +21,7 @@ from tests.support.series.series import create_weekly_series, wait_for_series
 from tests.support.slots import EVENING, EXAM, MUSEUM, visit
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+# Two rows of 18 ten-minute appointments. A ticket can book each row once.
 TALKS = {"kind": "only", "titles": "Maths, Room 12\nArt", "minutes": "10", "capacity": "1", "once": "1"}
 
 
@@ -101,7 +108,7 @@ async def test_people_booked_with_a_cancelled_host_can_still_be_messaged():
     ("time", "heading"), [("19:14", "Too early"), ("19:15", "Welcome"), ("20:00", "Too late")]
 )
 async def test_a_typed_ticket_code_is_compared_with_its_entry_time(time, heading):
-    """The ticket's tour does not count at the entrance."""
+    """The entry slot is 19:30 to 20:00, and admits 15 minutes early. The ticket's tour is irrelevant."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(**MUSEUM)
         order_response = (await platform.register(event, visit("Bo", "entry/2", "tour/3"))).json()
@@ -185,6 +192,7 @@ async def test_entry_times_are_sold_on_all_occurrences_of_a_series():
             await ada.open(f"/console/events/{series}/slots/rows/entry")
         )
         last = (await platform.organizer.get(f"/v1/series/{series}/dates")).json()["items"][-1]
+        # Nine slots of 30 places.
         assert last["capacity"] == 270
         path = f"{(await place_order(platform, first, 'n.std=2&slot=entry/2', 'Bo', {})).url.path}/date"
         fields = form_of((await platform.public.get(path)).text)
@@ -199,6 +207,7 @@ async def test_entry_times_are_sold_on_all_occurrences_of_a_series():
         assert [slot["taken"] for slot in slots[:4]] == [0, 0, 2, 1]
         wall_clock.freeze("2031-10-04T20:10")
         assert first in (await platform.public.get(f"/e/acme/{series}", follow_redirects=True)).text
+        # The first four slots have already started.
         assert re.findall(r'value="entry/(\d)', (await platform.public.get(f"/e/{first}")).text) == list(
             "56789"
         )

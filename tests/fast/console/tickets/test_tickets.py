@@ -2,6 +2,10 @@
 
 Form fields are prefixed with their row: `t0` is the first ticket type, `t0.s0` its first price step, `x0` an
 add-on, `c0` an access code, `b0` a code batch and `p0` a capacity pool.
+
+A price step, such as an early-bird price, is stored as its own ticket type ("category"), which the next one
+names in `after`. The field `gone` deletes a row, `off` takes it off sale, `who` sets who may buy it, and
+`least` is the minimum of a buyer-chosen price. Submitting `do` reveals optional fields without saving.
 """
 
 from __future__ import annotations
@@ -180,6 +184,7 @@ async def test_first_price_of_an_online_draft_enables_online_payment():
         assert (await get_event(platform, event))["payment"]["online"] is not None
 
 
+# (field, input, expected error). The one case without an error is valid.
 INVALID_INPUTS = (
     ("t0.price", "much", "is not an amount"),
     ("t0.s0.sold", "few", "is not a whole number"),
@@ -211,6 +216,7 @@ async def test_invalid_input_is_marked_at_its_field_and_other_input_is_kept():
             assert error in page, name
             assert text_fields(page)[name] == text
             assert ('value="Two days"' in page) is name.startswith("t0.")
+            # The row editor opens only for errors in a ticket type, add-on, code or batch.
             assert page.count('id="editor"') == ("." in name and name[0] != "p")
 
 
@@ -306,7 +312,7 @@ async def test_a_code_is_shown_with_a_link_that_applies_it():
 
 
 async def test_an_old_code_is_shown_by_its_label():
-    """Rules version 10 does not store the text of a code."""
+    """Version 10 of the business rules does not store the text of a code."""
     async with running_console(rules_version=10) as (platform, _, sign_in):
         event, ada = await platform.open_event(**CONFERENCE), await sign_in()
         page = await ada.open(f"/console/events/{event}/tickets")
@@ -452,8 +458,8 @@ async def test_batch_codes_are_available_as_a_printable_page_and_as_csv():
 
 async def test_page_is_read_only_for_viewers():
     async with running_console() as (platform, _, sign_in):
-        event, vic = await platform.open_event(**CONFERENCE), await sign_in(Role.VIEWER)
-        page = await vic.open(f"/console/events/{event}/tickets?edit=t-regular")
+        event, viewer = await platform.open_event(**CONFERENCE), await sign_in(Role.VIEWER)
+        page = await viewer.open(f"/console/events/{event}/tickets?edit=t-regular")
         assert '<fieldset class="stack" disabled>' in page
         assert not re.search(r'<button(?![^>]*type="button")', page.partition("<main")[2])
 
@@ -489,6 +495,7 @@ async def test_unlimited_ticket_type_grows_with_the_event_capacity(row):
 
 
 async def test_waitlisted_people_do_not_count_as_sold():
+    """The default event has three seats, so two of the five people are waitlisted."""
     async with running_console() as (platform, _, sign_in):
         event, ada = await platform.open_event(), await sign_in()
         for name in ("Ann", "Bo", "Cy", "Di", "Ed"):
@@ -537,9 +544,12 @@ async def test_part_of_a_price_can_have_its_own_tax_rate():
 
 async def test_access_codes_are_hidden_from_viewers():
     async with running_console() as (platform, _, sign_in):
-        event, vic = await platform.open_event(access_codes=[{"code": "SESAME"}]), await sign_in(Role.VIEWER)
+        event, viewer = (
+            await platform.open_event(access_codes=[{"code": "SESAME"}]),
+            await sign_in(Role.VIEWER),
+        )
         (code,) = (await platform.organizer.get(f"/v1/events/{event}")).json()["access_codes"]
         for query in ("", f"?edit=c-{code['id']}"):
             path = f"/console/events/{event}/tickets{query}"
             assert "SESAME" in await (await sign_in()).open(path)
-            assert "SESAME" not in (await vic.client.get(path)).text
+            assert "SESAME" not in (await viewer.client.get(path)).text

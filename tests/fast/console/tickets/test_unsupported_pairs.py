@@ -1,4 +1,8 @@
-"""The console refuses features that do not work together, and the API accepts them with a warning."""
+"""Tests unsupported combinations of features, which the console refuses and the API only warns about.
+
+A seating plan (`hall`) does not work with entry time slots or with tickets for different days. Entry slots
+also do not work with `prorated` prices, where late joiners pay only for the remaining days.
+"""
 
 import pytest
 

@@ -1,6 +1,11 @@
-"""Checks the invariants of accounts and the journal under random sequences of commands.
+"""Checks that random payments, ticket changes and refunds never lose money or count it twice.
 
-Some sequences start under rules version 10 and upgrade halfway.
+Each order has an account that assigns every cent to a pot: price, fee, owed as a refund, undecided (the
+organizer has yet to choose between fee and refund) and so on. The journal records the movements between pots,
+and `JournalSums` checks that they add up.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). Some
+sequences start under the old version 10 of the business rules and upgrade halfway.
 """
 
 from collections import Counter
@@ -40,6 +45,7 @@ class RandomWalk:
             )
             for slug in "ab"
         ]
+        # Start 33 days before the event, shortly before the full refund period ends at 30 days.
         self.partition.now_ms = self.partition.event(self.events[0]).spec.starts_ms() - 33 * 86_400_000
         self.ids, self.cash, self.payers = [], 0, {}
         self.old_payments = set()  # old rules did not record who had paid for a transferred ticket
@@ -49,7 +55,7 @@ class RandomWalk:
         return self.partition.state.rules_version == NEWEST_RULES
 
     def send(self, registration, command, actor=Actor.ORGANIZER):
-        """Decide a command as the gateway would append it, and return whether it was accepted."""
+        """Submit a command in the format of the active rules version, and return whether it was accepted."""
         command = command if self.is_current else for_old_rules(command)
         holder = registration.holder if actor is Actor.REGISTRANT else None
         judgement = self.partition.submit(command, registration.event, actor=actor, holder=holder)
@@ -90,6 +96,7 @@ class RandomWalk:
     def pay(self, registration):
         due_minor, source = self.sums(registration).due_minor, self.random.choice(list(MoneySource))
         amount_minor = self.random.choice([due_minor, due_minor, due_minor // 3, 1_500]) or 700
+        # `asked` counts the commands so far, and serves as a unique number.
         reference = payment_id(str(self.partition.asked)) if source is MoneySource.PROVIDER else ""
         if self.send(
             registration,
@@ -165,6 +172,9 @@ class RandomWalk:
         self.cash -= amount_minor if outcome == ["sent"] else 0
 
     def rebook(self, old):
+        """Move an order to the other occurrence: register there, leave the old one, and carry the money
+        over.
+        """
         target = self.events[old.event == self.events[0]]
         tickets = old.tickets()
         addons = [seat for seat in old.active_tickets() if seat.addon]
@@ -211,12 +221,12 @@ class RandomWalk:
 
 def run_walk(seed, pinned_steps, steps=150):
     """Run a random walk whose first `pinned_steps` steps use rules version 10."""
-    state = RandomWalk(seed, 10)
+    walk = RandomWalk(seed, 10)
     for number in range(steps):
         if number == pinned_steps:
-            state.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
-        state.step()
-        state.check()
+            walk.partition.submit(commands.AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
+        walk.step()
+        walk.check()
 
 
 @pytest.mark.parametrize("seed", range(12))
@@ -229,10 +239,10 @@ def test_money_is_neither_lost_nor_counted_twice(seed, pinned_steps):
 @pytest.mark.parametrize("seed", range(6))
 def test_payment_marked_as_test_is_removed_from_all_journal_accounts(seed):
     """Online payments are marked at random times, before or after transfers, rebookings and refunds."""
-    state, marked = RandomWalk(seed, NEWEST_RULES), set()
+    walk, marked = RandomWalk(seed, NEWEST_RULES), set()
     for _ in range(150):
-        state.step()
-        accounts = state.journal.accounts
+        walk.step()
+        accounts = walk.journal.accounts
         online = {
             paid.id
             for account in accounts.values()
@@ -240,13 +250,13 @@ def test_payment_marked_as_test_is_removed_from_all_journal_accounts(seed):
             if paid.source is MoneySource.PROVIDER
         }
         assert online.isdisjoint(marked)
-        if online and state.random.random() < 0.2:
+        if online and walk.random.random() < 0.2:
             marked.add(payment := min(online))
-            for registration_id in state.ids:
-                state.send(
-                    state.partition.registration(registration_id),
+            for registration_id in walk.ids:
+                walk.send(
+                    walk.partition.registration(registration_id),
                     commands.SettleAccount(registration_id, payment),
                     Actor.SYSTEM,
                 )
-        state.check()
+        walk.check()
     assert marked

@@ -1,4 +1,10 @@
-"""Tests that an order's amounts after a day is cancelled do not depend on when the refund job runs."""
+"""Tests that an order's amounts after a day is cancelled do not depend on when the refund job runs.
+
+Cancelling one day of a multi-day event (`CancelDay`) lowers each ticket's price by that day's share. A
+background job applies this to one order at a time (`RefundDay`), so other commands can arrive first. Commands
+go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). Amounts
+(`_minor`) are in cents.
+"""
 
 from dataclasses import replace
 
@@ -28,6 +34,7 @@ from veltrix.domain.outcomes import Refusal
 
 DAYS = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in range(1, 6)]
 PRICES = {"free": 0, "std": 9_000, "full": 10_000, "best": 20_001}
+# The check-in lists of days 4 and 5 admit only these ticket types, so `std` covers days 1 to 3.
 ALL_DAYS = ("free", "full", "best", "workshop")
 SPEC = event_spec(
     50,
@@ -65,6 +72,7 @@ def run_steps(tickets, steps, job_after):
         if not follows_day and (due_minor := statement(partition, order).due_minor):
             partition.submit(RecordPayment(order.id, order.person, due_minor), event)
         partition.advance_time(1)
+        # Repeat the ticket numbers so that every index from 0 to 2 is valid.
         seats = [ticket.number for ticket in partition.registration(order.id).tickets()] * 3 or [0] * 3
         match step:
             case "cancel_day", day if not partition.event(event).spec.day(day).cancelled:
@@ -121,6 +129,7 @@ def test_command_before_the_job_applies_pending_day_refunds_first():
         partition.submit(Cancel(other, seat=99), event),
     )
     assert [fact.reason for fact in cancelled.facts] == [DAY_REFUND, DAY_REFUND, None]
+    # `own_seq` identifies the fact of the command itself, as opposed to the pending refunds.
     own = cancelled.facts[cancelled.decision.own_seq - cancelled.decision.first_seq]
     assert own.kind is FactKind.REGISTRATION_CANCELLED
     assert (refused.decision.refusal, refused.decision.own_seq) == (Refusal.UNKNOWN_SEAT, None)
@@ -130,6 +139,7 @@ def test_command_before_the_job_applies_pending_day_refunds_first():
 
 
 def test_changing_the_ticket_type_deducts_a_refunded_day_exactly_once():
+    """A `full` ticket costs 10,000 cents for five days, so each cancelled day deducts 2,000."""
     for old in PRICES:
         assert run_steps([old], [DAY_4, TO_FULL], {0})[0] == [("full", 8_000)]
         assert run_steps([old], [DAY_4, TO_FULL, ("cancel_day", "day-2")], {0})[0] == [("full", 6_000)]

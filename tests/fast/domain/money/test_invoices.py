@@ -2,6 +2,12 @@
 documents.
 
 An invoice is corrected by a credit note followed by a new invoice.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
+Amounts (`_minor`) are in cents. Tax rates (`_bp`) are in hundredths of a percent. A hold reserves an unpaid
+order's seats until a deadline. After a ticket transfer, the buyer and the new holder each have their own
+order within the registration. A rules version is a numbered revision of the business rules; old versions stay
+in use for replay and upgrades.
 """
 
 from __future__ import annotations
@@ -50,7 +56,9 @@ from veltrix.domain.rules.billing import invoiced_orders, invoices_of, open_invo
 from veltrix.domain.statement import statement_of
 from veltrix.invoices.content import title_of
 
+# A placeholder for the encrypted personal data that commands carry.
 BOX = dummy_payload("cmd_" + "7" * 32)
+# A request at checkout for an English invoice whose number begins with "HC27-".
 INVOICE_REQUEST = InvoiceWish("HC27-", "en", BOX)
 FOOD = TaxPart(text("food"), price_minor=3_000, rate_bp=700)
 
@@ -293,6 +301,7 @@ def test_invoice_without_a_hold_is_due_by_the_event_start_unless_that_has_passed
 def test_expired_hold_cancels_the_invoice_and_late_payment_issues_a_new_one(partition: Partition, event: str):
     registration = partition.registration(partition.registered(event, "std"))
     issue_invoice(partition, registration)
+    # The hold for a bank transfer lasts 14 days.
     partition.advance_time(15 * 86_400)
     partition.submit(commands.ExpireHold(registration.id, hold_number=1), event, actor=Actor.SYSTEM)
     assert documents(partition, registration) == [("HC27-0001", 14_900), ("HC27-0002", -14_900)]
@@ -441,14 +450,15 @@ def test_corrections_stop_at_the_document_limit(
 @pytest.mark.parametrize("seed", range(25))
 def test_random_commands_keep_documents_immutable_gapless_and_balanced(seed: int):
     random = Random(seed)
-    partition, asker = under_rules(), None
+    partition, generator = under_rules(), None
     events = [partition.create(any_spec(random, slug, NEWEST_RULES)) for slug in ("first", "second")]
-    asker = CommandGenerator(partition, events)
+    generator = CommandGenerator(partition, events)
+    # Make ticket numbers cross 1000, which rules version 8 mishandled.
     partition.state_of(events[1]).next_seat = 990
     written: dict[str, tuple[Invoice, ...]] = {}
     numbers: dict[str, list[int]] = {event: [] for event in events}
     for _ in range(150):
-        envelope = asker.envelope(any_intent(random, NEWEST_RULES))
+        envelope = generator.envelope(any_intent(random, NEWEST_RULES))
         if random.random() < 0.2:
             candidates = [
                 candidate

@@ -1,4 +1,10 @@
-"""Tests of payments that arrive after a hold expired, a ticket was transferred or the event was cancelled."""
+"""Tests of payments that arrive after a hold expired, a ticket was transferred or the event was cancelled.
+
+A hold reserves an unpaid order's seats until a deadline. A late payment reinstates an expired ticket. After a
+transfer, buyer and new holder each have an order id, and each charge names the order that it is billed to.
+Rebooking moves a registration to another occurrence (date). The rules run in memory, and amounts are in
+cents.
+"""
 
 import pytest
 from msgspec import UNSET
@@ -15,6 +21,7 @@ from veltrix.domain.orders.registration import InvoiceWish, PaymentMethod, Regis
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.statement import payable_minor, statement_of
 
+# A placeholder for the encrypted personal data that commands carry.
 BOX = dummy_payload("cmd_" + "7" * 32)
 CHECKOUT = "pay_" + "1" * 32
 
@@ -40,11 +47,11 @@ class Purchase:
 
     def submit(self, command):
         event = self.get(command.registration).event
-        judged = self.partition.submit(command, event, actor=Actor.SYSTEM)
-        assert judged.decision.refusal is None
-        for fact in judged.facts:
+        judgement = self.partition.submit(command, event, actor=Actor.SYSTEM)
+        assert judgement.decision.refusal is None
+        for fact in judgement.facts:
             check_account(self.partition.event(event), fact.registration)
-        return judged
+        return judgement
 
     def pay(self, amount_minor, payer=None, registration_id=None):
         registration = self.get(registration_id)
@@ -57,6 +64,7 @@ class Purchase:
 
     def transfer(self, seat=None):
         """Transfer one ticket or the whole registration to Bo, and return the id of Bo's registration."""
+        # Transferring a single ticket creates a new registration, which is in the second recorded change.
         return (
             self.submit(commands.Transfer(self.id, "bo", BOX, seat)).facts[seat is not None].registration.id
         )

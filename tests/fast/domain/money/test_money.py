@@ -1,5 +1,12 @@
-"""Tests of the rules for payment sources, underpayments, unmatched payments ("questions"), and tickets
-that are transferred before they are paid.
+"""Tests the rules for payment sources, underpayments, unmatched payments and transfers of unpaid tickets.
+
+An unmatched payment ("question") is a bank payment that awaits the organizer's decision. A hold reserves an
+unpaid order's seats until a deadline. `held_money` lists an order's unrefunded payments as (source, cents,
+reference).
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). The
+sample conference sells the tickets `std` (€300) and `student` (€100), and the add-ons `rust` (a workshop,
+€50) and `dinner` (€40).
 """
 
 from __future__ import annotations
@@ -108,18 +115,19 @@ def test_payments_keep_their_source_through_refunds(partition: Partition, event:
 
 
 def test_payment_from_before_rules_6_counts_as_manual_and_is_refunded_last():
-    older = under_rules(MONEY_SOURCES - 1)
-    event = older.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
-    held = registration_after(older.register(event, "std"))
-    record_payment(older, held, 10_000, source=UNSET)
-    older.submit(commands.AdoptRules(NEWEST_RULES), "", actor=Actor.SYSTEM)
-    assert registration_after(record_payment(older, held, 20_000, reference="bank 2")).status is CONFIRMED
-    assert held_money(older, held) == [
+    """Payments have had a source only since version 6 of the business rules (`MONEY_SOURCES`)."""
+    partition = under_rules(MONEY_SOURCES - 1)
+    event = partition.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
+    held = registration_after(partition.register(event, "std"))
+    record_payment(partition, held, 10_000, source=UNSET)
+    partition.submit(commands.AdoptRules(NEWEST_RULES), "", actor=Actor.SYSTEM)
+    assert registration_after(record_payment(partition, held, 20_000, reference="bank 2")).status is CONFIRMED
+    assert held_money(partition, held) == [
         (MoneySource.BY_HAND, 10_000, ""),
         (MoneySource.TRANSFER, 20_000, "bank 2"),
     ]
-    record_payment(older, held, -25_000)
-    assert held_money(older, held) == [(MoneySource.BY_HAND, 5_000, "")]
+    record_payment(partition, held, -25_000)
+    assert held_money(partition, held) == [(MoneySource.BY_HAND, 5_000, "")]
 
 
 def test_paying_90_percent_extends_the_hold_until_the_event_starts(partition: Partition, event: str):

@@ -1,4 +1,13 @@
-"""Tests of the rules that keep seats held while an online payment can still complete."""
+"""Tests of the rules that keep seats held while an online payment can still complete.
+
+A hold reserves an unpaid order's seats, by default for 30 minutes. A payment is open while the buyer can
+still complete it at the provider; after the deadline it is "closing" until the provider confirms that it is
+closed.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
+`addressees` returns who is notified of a fact. The sample conference sells the tickets `std` (€300) and
+`student` (€100), and the add-ons `rust` (a workshop, €50) and `dinner` (€40).
+"""
 
 from dataclasses import replace
 
@@ -155,12 +164,12 @@ def test_promotion_from_the_waitlist_allows_a_day_to_pay(partition: Partition):
     """The buyer is not at the checkout when a seat becomes free."""
     spec = conference(payment=PaymentTerms(online=OnlinePayment()))
     event = partition.create(spec)
-    everybody = [
+    registrations = [
         registration_after(partition.register(event, "std")) for _ in range(spec.pools[0].capacity + 1)
     ]
-    waiting = everybody[-1]
+    waiting = registrations[-1]
     assert waiting.status is RegistrationStatus.WAITLISTED
-    submit_as_buyer(partition, everybody[0], commands.ReleaseHold(everybody[0].id))
+    submit_as_buyer(partition, registrations[0], commands.ReleaseHold(registrations[0].id))
     after = partition.registration(waiting.id)
     assert after.hold_deadline_ms == partition.now_ms + 24 * 60 * MINUTE_S * 1000
 

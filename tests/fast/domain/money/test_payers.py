@@ -1,6 +1,11 @@
-"""Tests that payments keep their payer, who receives the refunds, when tickets are transferred.
+"""Tests that refunds go to whoever paid, even after a ticket was transferred to a new holder.
 
-Most tests run under both rules version 10 and the newest rules.
+The sample conference sells the tickets `std` (€300) and `student` (€100), and the add-ons `rust` (a workshop,
+€50) and `dinner` (€40). It refunds 100% until 30 days before the start, then 50% until 7 days before. `PAY`
+and `LATER` are the ids of a first and a second online payment, and `automatic_refunds` lists the cents to be
+refunded to each. `BOX` is placeholder personal data.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
 """
 
 from dataclasses import replace
@@ -36,7 +41,7 @@ from veltrix.domain.statement import holder_statement, order_statement
 
 @pytest.fixture(params=[10, NEWEST_RULES])
 def partition(request):
-    """An empty partition under pinned or current rules."""
+    """An empty partition under the legacy version 10 of the business rules, or under the newest."""
     return under_rules(request.param)
 
 
@@ -75,6 +80,7 @@ def test_payment_opened_before_a_transfer_belongs_to_the_previous_holder(partiti
     held = registration_after(partition.register(event, "std"))
     partition.submit(commands.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
     transferred = registration_after(partition.submit(commands.Transfer(held.id, "bo", BOX), event))
+    # `question` names the open payment that this money settles.
     paid = record_online_payment(partition, transferred, 30_000, question=PAY)
     assert [line.by_previous_holder for line in statement(partition, paid).payments] == [True]
 

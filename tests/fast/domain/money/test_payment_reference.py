@@ -1,4 +1,8 @@
-"""Tests of payment references, the short codes that buyers quote in bank transfers."""
+"""Tests of payment references, the short codes that buyers quote in bank transfers.
+
+A reference encodes an event and a ticket number in an alphabet of 23 characters, with error detection. Each
+ticket transfer gives the new holder a different reference.
+"""
 
 from __future__ import annotations
 
@@ -56,6 +60,7 @@ def reference(number: int, event: str = EVENT) -> str:
 @example(23**5 - 1)
 @example(23**5)
 def test_reference_decodes_to_its_ticket_regardless_of_case_and_separators(number):
+    """The explicit examples are on both sides of the first number that needs six digits in base 23."""
     code = reference(number)
     assert len(code.replace("-", "")) <= 12
     for typed in (code, code.lower(), code.replace("-", ""), f" {code.replace('-', ' – ')} "):

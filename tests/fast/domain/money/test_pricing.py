@@ -1,4 +1,9 @@
-"""Tests that the rules charge what was quoted, including across price steps (such as early bird)."""
+"""Tests that the rules charge what was quoted, including across price steps (such as early bird).
+
+A price step is a ticket type that goes on sale `after` another. `category(key, *pools)` builds a ticket type
+that takes a seat from each named capacity pool. The rules run in an in-memory `Partition`. Amounts (`_minor`)
+are in cents.
+"""
 
 from __future__ import annotations
 
@@ -37,6 +42,7 @@ STEPS = event_spec(
 
 def place_order(partition, event, tickets, shown_minor, code=None):
     """Register from a page that showed the total `shown_minor`, and return the judgement."""
+    # `OpenEvent` is a placeholder: the real command needs the envelope's id.
     envelope = partition.envelope(OpenEvent(), event, actor=Actor.REGISTRANT)
     keys = tuple(ticket.category for ticket in tickets)
     envelope.body = body = Register(f"person-{partition.asked}", dummy_payload(envelope.id), keys, 1, code)
@@ -90,8 +96,10 @@ def random_spec(rng):
             category("mid", "main", "mid", price_minor=1799, after="early"),
             replace(REGULAR, after="mid", minimum_minor=rng.choice([None, 1000])),
             category("own", price_minor=rng.choice([0, 2500]), minimum_minor=0),
+            # `addon_to=()` declares an add-on for any ticket type.
             category("eat", "eat", price_minor=333, addon_to=()),
         ),
+        # With `locks=False`, tickets can also be bought without the code.
         access_codes=(AccessCode("code", "", rng.choice([None, 1, 3, 7]), keys, discount, locks=False),),
         payment=PaymentTerms(at_door=True),
         codes_by_category=True,
@@ -107,8 +115,8 @@ def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
     for _ in range(8):
         partition.advance_time(1)
         state = partition.state_of(event)
-        left = None if code.uses is None else code.uses - times_used(state.code_uses, code.hash)
-        applied = AppliedCode(code, left) if left != 0 and rng.random() < 0.6 else None
+        uses_left = None if code.uses is None else code.uses - times_used(state.code_uses, code.hash)
+        applied = AppliedCode(code, uses_left) if uses_left != 0 and rng.random() < 0.6 else None
         wanted = [
             TicketChoice(
                 rng.choice(["early", "early", "own"]),
@@ -122,10 +130,10 @@ def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
             TicketChoice(key, ticket.addons, None if spec.category(key).minimum_minor is None else ticket[2])
             for key, ticket in zip(quoted.seats, wanted, strict=True)
         ]
-        name = applied and code.hash
-        too_low = place_order(partition, event, tickets, quoted.total_minor - 1, name).decision
+        code_hash = applied and code.hash
+        too_low = place_order(partition, event, tickets, quoted.total_minor - 1, code_hash).decision
         assert too_low.refusal is Refusal.PRICE_REFUSED
-        decision = place_order(partition, event, tickets, quoted.total_minor, name).decision
+        decision = place_order(partition, event, tickets, quoted.total_minor, code_hash).decision
         assert decision.refusal is None, decision.detail
         registration = partition.registration(decision.subject)
         assert registration.total_minor() == quoted.total_minor

@@ -1,4 +1,8 @@
-"""Tests of quantity discounts at purchase and after an order changes."""
+"""Tests of quantity discounts at purchase and after an order changes.
+
+A discount applies from the `min_tickets`-th ticket on, or with `all_tickets` to the whole order. In commands,
+`seat` is a ticket's number and `Move` changes its type. Amounts (`_minor`) are in cents.
+"""
 
 import pytest
 from hypothesis import given
@@ -18,6 +22,12 @@ BUYER = {"actor": Actor.REGISTRANT, "holder": 1}
 
 
 class Order:
+    """An order for a new event with the given discounts, decided by the rules in memory.
+
+    `refund`, `paid` and `code` are percentages: the refund on cancellation, the share already paid, and the
+    discount of an access code.
+    """
+
     def __init__(self, tickets, *discounts, refund=100, paid=100, code=0):
         effect = Discount(DiscountKind.PERCENT, code * 100)
         self.spec = event_spec(
@@ -69,7 +79,7 @@ def test_each_ticket_gets_its_best_discount(tickets, discounts, code, prices):
 @pytest.mark.parametrize("seat", [1, 2])
 @pytest.mark.parametrize("refund", [100, 50])
 def test_refund_is_the_same_whichever_sibling_cancels(seat, refund):
-    """The terms apply to the difference between the prices of two tickets and of one."""
+    """Two tickets cost 8,000 cents more than one, and the refund percentage applies to that difference."""
     order = Order(["kid", "kid"], SIBLINGS, refund=refund)
     order.send(Cancel(order.id, seat), **BUYER)
     assert (order.prices, order.statement.owed_minor) == ([10000], 80 * refund)

@@ -1,4 +1,12 @@
-"""Tests that rebooking to another occurrence of a series preserves amounts, fees and payers."""
+"""Tests that rebooking to another occurrence of a series preserves amounts, fees and payers.
+
+Rebooking holds seats at the new occurrence, sends `LeaveOccurrence` for the old registration, and then
+`JoinOccurrence` for the new one. In between, the accounting journal shows the money as in transit. Money is
+"undecided" while the organizer has yet to choose between refunding it and keeping it as a fee.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes).
+Amounts (`_minor`) are in cents.
+"""
 
 from dataclasses import replace
 
@@ -24,6 +32,7 @@ EVENING = event_spec(
     categories=(category("std", price_minor=4_000), category("meal", price_minor=1_500, addon_to=())),
     payment=PaymentTerms(online=OnlinePayment()),
     seats_per_registration=4,
+    # Buyers may transfer and cancel their tickets.
     passing_on=True,
     returning=True,
 )
@@ -44,7 +53,7 @@ class Series:
         return self.partition.registration(registration)
 
     def submit(self, command, **envelope):
-        """Decide a command of the system."""
+        """Submit a command as the system, and return the judgement."""
         return self.partition.submit(
             command, self.get(command.registration).event, actor=Actor.SYSTEM, **envelope
         )
@@ -55,10 +64,10 @@ class Series:
         self.submit(commands.RecordPayment(self.old, person, amount_minor, reference, MoneySource.PROVIDER))
 
     def cancel_seat(self, registration, number):
-        judged = submit_as_buyer(
+        judgement = submit_as_buyer(
             self.partition, self.get(registration), commands.Cancel(registration, number)
         )
-        assert judged.decision.refusal is None
+        assert judgement.decision.refusal is None
 
     def refund(self, amount_minor, status):
         """Begin a refund of the only payment and advance it to `status`."""
@@ -87,7 +96,7 @@ class Series:
     def join(self, *, confirm=True):
         """Join the second occurrence, and assert that the journal has no money left in transit."""
         handover, new = self.get(self.old).account.rebooked, self.get(self.new)
-        judged = self.submit(
+        judgement = self.submit(
             commands.JoinOccurrence(new.id, new.person, self.seats(new.id), handover, confirm)
         )
         replayed, sums = under_rules(self.rules), JournalSums()
@@ -96,7 +105,7 @@ class Series:
                 if fact.registration is not None:
                     sums.add(replayed.event(fact.event), fact)
         assert not any(sums.transit.values())
-        return judged
+        return judgement
 
     def seats(self, registration):
         """Return the numbers of the active tickets."""
@@ -180,7 +189,7 @@ def test_each_ticket_and_addon_keeps_its_payer():
 
 
 def test_nothing_stays_charged_once_all_undecided_money_is_reversed():
-    """A rebooking job of release 0.7.0 does that, and so does an organizer after a mistake."""
+    """Payments are reversed by the rebooking job of release 0.7.0, and by organizers after a mistake."""
     series = Series()
     series.pay(8_000)
     submit_as_buyer(series.partition, series.get(series.old), commands.Cancel(series.old))
@@ -218,6 +227,7 @@ def test_payment_is_carried_over_to_an_expired_hold_or_cancelled_occurrence(end)
 
 
 def test_leaving_requires_the_current_holder_and_succeeds_only_once():
+    """The transfer to Bob raises the holder version from 1 to 2, which invalidates Ada's link."""
     series = Series()
     series.pay(8_000)
     series.submit(commands.Transfer(series.old, "bob", dummy_payload("cmd_bob")))

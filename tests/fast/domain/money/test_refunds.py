@@ -2,6 +2,14 @@
 
 The "promised" refund is what the event's refund terms guarantee: here 100% until 30 days before the start,
 then 50% until 7 days before. Money that is neither owed nor kept as a fee is "undecided".
+
+`ReturnMoney` is the organizer's decision to refund or keep money, and a negative payment records a refund.
+`PAY` and `LATER` are ids of online payments. The sample conference sells the tickets `std` (€300) and
+`student` (€100), and the add-ons `rust` (a workshop, €50) and `dinner` (€40). Amounts (`_minor`) are in
+cents.
+
+Commands go to an in-memory `Partition`, which returns a decision and its facts (recorded state changes). A
+rules version is a numbered revision of the business rules; old versions stay in use for replay and upgrades.
 """
 
 from dataclasses import replace
@@ -290,6 +298,7 @@ def test_percentage_refund_adds_to_an_earlier_overpayment(partition: Partition):
     after = record_online_payment(partition, registration, 1_000)
     event = partition.event(registration.event)
     assert statement(partition, after).owed_minor == 1_000
+    # 15% of 30,000, plus the overpayment.
     assert statement_of(event, if_decided(event, after, percent=15)).owed_minor == 5_500
 
 
@@ -424,6 +433,9 @@ def test_organizer_cancellation_refunds_the_promised_part_and_leaves_the_rest_un
 
 
 def test_promised_refund_is_fixed_on_the_day_of_cancellation():
+    """Half of the ticket cancelled eight days before is kept, and all of the one cancelled two days
+    before.
+    """
     partition = under_rules()
     event = paid_conference(partition)
     registration = buy_online(partition, event, "std", "std")
@@ -564,4 +576,5 @@ def test_failed_refund_is_reduced_by_a_new_addon_and_not_retried(partition: Part
         partition.submit(commands.EndRefund(*ids, status, *money), event)
     submit_as_buyer(partition, registration, commands.ChooseAddOn(registration.id, first, "dinner"))
     (line,) = statement(partition, registration).payments
+    # The dinner's 4,000 are deducted from the failed refund.
     assert (line.failed_minor, line.automatic_minor) == (26_000, 0)

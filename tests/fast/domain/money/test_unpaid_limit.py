@@ -1,6 +1,8 @@
-"""Tests of the limit on unpaid tickets per origin (the buyer's mailbox and network).
+"""Tests the limit on unpaid tickets per origin (the buyer's mailbox and IP network).
 
-An order beyond its network's allowance may still get a short, provisional hold.
+The limit stops one person from blocking an event with unpaid orders. An order beyond its network's allowance
+may still get a short, provisional reservation if it is paid online or is `verifiable` by e-mail. The rules
+run in an in-memory `Partition`.
 """
 
 from __future__ import annotations
@@ -37,6 +39,7 @@ SPEC = event_spec(
     ),
     unpaid_limit=UnpaidLimit(network_percent=30, mailbox_seats=6),
 )
+# A network may reserve 30% of the 40 seats, or half of them including provisional orders.
 MAILBOX_LIMIT, NETWORK_LIMIT, NETWORK_PROVISIONAL_LIMIT = 6, 12, 20
 
 
@@ -135,7 +138,7 @@ def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
     ],
 )
 def test_a_network_gets_one_full_order_or_its_share_of_a_small_event(capacity, orders, results):
-    """Small orders still leave room for provisional ones, so that a class can buy every seat."""
+    """`orders` lists ticket counts from one network. An order may have up to ten tickets."""
     partition, actual = under_rules(), []
     event = partition.create(replace(SPEC, pools=(PoolSpec("main", capacity),), seats_per_registration=10))
     for number, seats in enumerate(orders):

@@ -1,4 +1,9 @@
-"""Tests of how reserved seats are assigned when tickets are bought, changed, transferred or cancelled."""
+"""Tests of how reserved seats are assigned when tickets are bought, changed, transferred or cancelled.
+
+In the code, a `spot` is a reserved seat such as "/B/8" (row B, seat 8), whereas `seat` and `seats` refer to
+tickets. `hall` is the seating plan. Commands go to an in-memory `Partition`, which returns a decision and its
+facts (recorded state changes).
+"""
 
 from dataclasses import replace
 from random import Random
@@ -7,7 +12,7 @@ import pytest
 
 from tests.support.domain.partition import category, dummy_payload, event_spec, under_rules
 from tests.support.draws import PartitionDraw
-from veltrix.domain import commands as ask
+from veltrix.domain import commands
 from veltrix.domain.events.event import BankTransfer, PaymentTerms, Waitlist
 from veltrix.domain.facts import LATE_PAYMENT
 from veltrix.domain.notices import NoticeKind, addressees
@@ -16,6 +21,8 @@ from veltrix.domain.seats.hall import parse_hall
 from veltrix.domain.seats.validation import with_hall_capacities
 from veltrix.lab.invariants.reserved_seats import ReservedSeatLaws
 
+# Rows A and B are in the capacity pool `front`, and C and D in `back`. `_` is an aisle; a suffix `x` would
+# block a seat.
 HALL = "[front]\nA-B: 1-3 _ 4-8\n[back]\nC-D: 1-6 7"
 CATEGORIES = (
     category("std", "front", price_minor=1000),
@@ -31,6 +38,8 @@ SPEC = with_hall_capacities(
 
 
 class Sale:
+    """An open event with a seating plan, and shortcuts for commands about it."""
+
     def __init__(self, spec=SPEC):
         self.partition = under_rules()
         self.event = self.partition.create(spec)
@@ -38,54 +47,61 @@ class Sale:
     def ask(self, command, **options):
         return self.partition.submit(command, self.event, **options)
 
-    def buy(self, *wishes, **options):
-        order = self.partition.registered(self.event, *["std"] * len(wishes), spots=wishes, **options)
+    def buy(self, *requested_seats, **options):
+        """Order one `std` ticket for each requested seat, and return the unpaid registration."""
+        order = self.partition.registered(
+            self.event, *["std"] * len(requested_seats), spots=requested_seats, **options
+        )
         return self.partition.registration(order)
 
     def expire(self, order):
         self.partition.now_ms = max(self.partition.now_ms, order.hold_deadline_ms or 0)
-        return self.ask(ask.ExpireHold(order.id, order.hold_number), actor=ask.Actor.SYSTEM)
+        return self.ask(commands.ExpireHold(order.id, order.hold_number), actor=commands.Actor.SYSTEM)
 
     def change_hall(self, text):
         event = self.partition.event(self.event)
         return self.ask(
-            ask.ChangeEvent(with_hall_capacities(replace(event.spec, hall=text), event.spec), event.version)
+            commands.ChangeEvent(
+                with_hall_capacities(replace(event.spec, hall=text), event.spec), event.version
+            )
         )
 
     def random_step(self, random):
-        orders, drawn = list(self.partition.state_of(self.event).registrations.values()), random.random()
+        orders, roll = list(self.partition.state_of(self.event).registrations.values()), random.random()
         keys = [random.choice(CATEGORIES).key for _ in range(random.randint(1, 4))]
         seats = tuple(random.choices(list(parse_hall(HALL).spots), k=4))
-        if drawn < 0.2 or not orders:
+        if roll < 0.2 or not orders:
             return self.partition.register(self.event, *keys, spots=random.choice([seats[: len(keys)], ()]))
-        if drawn < 0.23:
+        if roll < 0.23:
             return self.change_hall(HALL + random.choice(["", "x", " 8"]))
         order = random.choice(orders)
-        if drawn < 0.35:
+        if roll < 0.35:
             return self.expire(order)
         seat = random.choice(order.seats).number
-        commands = [
-            ask.Cancel(order.id, random.choice([seat, None])),
-            ask.Move(order.id, seat, keys[0]),
-            ask.AddTicket(order.id, keys[0]),
-            ask.Approve(order.id),
-            ask.ChangeSeats(order.id, (seat,), seats[:1]),
-            ask.Transfer(order.id, f"friend-{drawn}", dummy_payload("cmd_t"), random.choice([seat, None])),
-            ask.RecordPayment(order.id, order.person, random.choice([500, 4000])),
+        candidates = [
+            commands.Cancel(order.id, random.choice([seat, None])),
+            commands.Move(order.id, seat, keys[0]),
+            commands.AddTicket(order.id, keys[0]),
+            commands.Approve(order.id),
+            commands.ChangeSeats(order.id, (seat,), seats[:1]),
+            commands.Transfer(
+                order.id, f"friend-{roll}", dummy_payload("cmd_t"), random.choice([seat, None])
+            ),
+            commands.RecordPayment(order.id, order.person, random.choice([500, 4000])),
         ]
-        return self.ask(random.choice(commands))
+        return self.ask(random.choice(candidates))
 
 
 def test_random_sales_keep_the_seat_invariants():
     """The pools and the plan also agree on what is free."""
     seen = set()
     for seed in range(30):
-        sale, laws, random = Sale(), ReservedSeatLaws(SPEC), Random(seed)
+        sale, invariants, random = Sale(), ReservedSeatLaws(SPEC), Random(seed)
         for _ in range(150):
             judgement = sale.random_step(random)
             command = None if judgement.decision.refusal else sale.partition.log[-1][0].body
             for fact in judgement.facts:
-                assert list(laws.follow(fact, command)) == [], seed
+                assert list(invariants.follow(fact, command)) == [], seed
                 seen |= {fact.kind.partition(".")[2], fact.reason}
             state = sale.partition.state_of(sale.event)
             assert all(state.occupancy.free_in(pool) == state.pools[pool].free for pool in ("front", "back"))
@@ -104,21 +120,21 @@ def test_late_payment_regains_its_old_seat_or_the_nearest_one(meanwhile, spot, w
         sale.buy("/B/8")
     elif meanwhile == "no plan":
         sale.change_hall(None)
-    (fact,) = sale.ask(ask.RecordPayment(order.id, order.person, amount_minor=1000)).facts
+    (fact,) = sale.ask(commands.RecordPayment(order.id, order.person, amount_minor=1000)).facts
     (ticket,) = fact.registration.seats
     assert (fact.reason, ticket.spot or None, ticket.wished_spot or None) == (LATE_PAYMENT, spot, wished)
 
 
 def test_ticket_type_change_that_confirms_a_hold_assigns_one_seat():
-    """Both facts are built before the seat is assigned."""
+    """Changing to the free `back` type also confirms the order. Both facts must name the same seat."""
     sale = Sale()
-    moved, confirmed = sale.ask(ask.Move(sale.buy("/A/1").id, seat=1, category="back")).facts
+    moved, confirmed = sale.ask(commands.Move(sale.buy("/A/1").id, seat=1, category="back")).facts
     assert moved.registration.spots() == confirmed.registration.spots() == {1: "/C/4"}
 
 
 def test_added_ticket_is_seated_beside_its_party_even_if_that_isolates_a_seat():
     sale = Sale()
-    (fact,) = sale.ask(ask.AddTicket(sale.buy("/B/6", "/B/7", "/B/8").id, "child")).facts
+    (fact,) = sale.ask(commands.AddTicket(sale.buy("/B/6", "/B/7", "/B/8").id, "child")).facts
     assert fact.registration.spots()[4] == "/B/5"
 
 
@@ -134,7 +150,7 @@ def test_a_swap_notifies_each_guest_who_moves_and_keeps_the_deadline():
     """The guest who stays gets no mail."""
     sale = Sale()
     order = sale.buy("/A/1", "/A/2", "/A/3", guests=("ann", "bo", "cy"))
-    (fact,) = sale.ask(ask.ChangeSeats(order.id, (2, 3), ("/A/3", "/A/2"))).facts
+    (fact,) = sale.ask(commands.ChangeSeats(order.id, (2, 3), ("/A/3", "/A/2"))).facts
     assert fact.registration.spots() == {1: "/A/1", 2: "/A/3", 3: "/A/2"}
     assert fact.registration.hold_deadline_ms == order.hold_deadline_ms
     notified = [to.key_id for to in addressees(fact) if to.kind is NoticeKind.TICKET]
@@ -144,8 +160,8 @@ def test_a_swap_notifies_each_guest_who_moves_and_keeps_the_deadline():
 @pytest.mark.parametrize(("may_choose", "refusal"), [(False, Refusal.ORGANIZER_MUST_CHANGE), (True, None)])
 def test_buyers_can_change_seats_only_if_seat_choice_is_enabled(may_choose, refusal):
     sale = Sale(replace(SPEC, choose_spots=may_choose))
-    change = ask.ChangeSeats(sale.buy("/A/1").id, (1,), ("/A/2",))
-    assert sale.ask(change, actor=ask.Actor.REGISTRANT, holder=1).decision.refusal is refusal
+    change = commands.ChangeSeats(sale.buy("/A/1").id, (1,), ("/A/2",))
+    assert sale.ask(change, actor=commands.Actor.REGISTRANT, holder=1).decision.refusal is refusal
 
 
 @pytest.mark.parametrize(
@@ -174,4 +190,4 @@ def test_a_pool_with_tickets_cannot_become_numbered():
 )
 def test_pools_must_agree_with_the_plan(changes, code):
     """Otherwise a ticket could be sold without a seat."""
-    assert code in under_rules().submit(ask.CreateEvent(replace(SPEC, **changes), "key")).decision.detail
+    assert code in under_rules().submit(commands.CreateEvent(replace(SPEC, **changes), "key")).decision.detail

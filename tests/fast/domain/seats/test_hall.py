@@ -1,4 +1,9 @@
-"""Tests of parsing and writing the text format of a seating plan (`Hall`)."""
+"""Tests of parsing and writing the text format of a seating plan (`Hall`).
+
+`= Name` starts a section, `best C` names its best row, and `[front]` sets the capacity pool of the following
+seats. A row lists seat numbers or ranges, where `/2` is a step and `_` an aisle. The suffix `w` marks a
+wheelchair space, `c` its companion's seat and `x` a blocked seat. A seat's key is "section/row/number".
+"""
 
 import pytest
 from hypothesis import given
@@ -13,6 +18,7 @@ PLAN = "= Stalls\nbest C\n[front]\nA-E: 1-8 _ 9-16\nF: 1w 2c 3-14 15-16x\n\n= Bo
 def test_a_plan_determines_capacities_and_is_written_as_it_was_typed():
     """Blocked seats and companion seats do not count."""
     hall = parse_hall(PLAN)
+    # `front` has 5 * 16 seats in rows A to E, 12 in row F, and 3 in the second section.
     assert hall.capacities == {"front": 95, "wheelchair": 1, "box": 2}
     assert [seat.number for seat in hall.rows[-1].cells] == list("53124")
     assert hall.companion_of(hall.spots["Stalls/F/1"]).number == "2"
@@ -20,7 +26,7 @@ def test_a_plan_determines_capacities_and_is_written_as_it_was_typed():
 
 
 def test_an_aisle_separates_a_party_but_a_companion_does_not():
-    """The order of the keys does not matter."""
+    """`groups` splits seats, given in any order, into runs of neighbours."""
     hall = parse_hall(PLAN)
     assert len(hall.groups(["Stalls/A/8", "Stalls/A/9"])) == 2
     assert len(hall.groups(["Stalls/F/3", "Stalls/F/1"])) == 1

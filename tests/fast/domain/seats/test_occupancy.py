@@ -1,4 +1,9 @@
-"""Tests of the algorithm that chooses seats for a party."""
+"""Tests of the algorithm that chooses seats for a party.
+
+`Occupancy.choose` takes one capacity pool per ticket ("seats" is the default pool) and any requested seats,
+and returns keys such as "/F/3" (row F, seat 3). In plans, `_` is an aisle, `x` a blocked seat, `w` a
+wheelchair space and `c` its companion's seat.
+"""
 
 from random import Random
 
@@ -9,7 +14,11 @@ from veltrix.domain.seats.occupancy import Occupancy
 
 
 def exhaustive_search(hall, taken, size, best_row, middle):
-    """Return the lowest-cost run of adjacent free seats by brute force, or None."""
+    """Return the lowest-cost run of adjacent free seats by brute force, or None.
+
+    A run costs 4 per row from `best_row`, 1 per half seat from the target position, and 12 per single seat
+    that it isolates. `middle` is the target's offset from the row's centre, in half seats.
+    """
     groups = []
     for index, row in enumerate(hall.rows):
         free = {
@@ -20,8 +29,14 @@ def exhaustive_search(hall, taken, size, best_row, middle):
         for start in free:
             end = start + size
             if free.issuperset(range(start, end)):
-                lone = (start - 1 in free and start - 2 not in free) + (end in free and end + 1 not in free)
-                cost = 4 * abs(index - best_row) + abs(start + end - len(row.cells) - middle) + 12 * lone
+                isolated_seats = (start - 1 in free and start - 2 not in free) + (
+                    end in free and end + 1 not in free
+                )
+                cost = (
+                    4 * abs(index - best_row)
+                    + abs(start + end - len(row.cells) - middle)
+                    + 12 * isolated_seats
+                )
                 groups.append((cost, index, start, [seat.key for seat in row.cells[start:end]]))
     return min(groups)[-1] if groups else None
 
@@ -40,12 +55,12 @@ def test_the_choice_equals_an_exhaustive_search(seed):
     hall = parse_hall("\n".join([f"best {best_row}", *rows]))
     occupancy = Occupancy(hall)
     while free := occupancy.free_in("seats"):
-        size, wishes, target = random.randint(1, min(6, free)), [], (best_row, 0)
+        size, requested_seats, target = random.randint(1, min(6, free)), [], (best_row, 0)
         if occupancy.taken and random.random() < 0.5:
-            wishes = [random.choice(sorted(occupancy.taken))]
-            row, position = hall.places[wishes[0]]
+            requested_seats = [random.choice(sorted(occupancy.taken))]
+            row, position = hall.places[requested_seats[0]]
             target = row, 2 * position + 1 - len(hall.rows[row].cells)
-        chosen = occupancy.choose(["seats"] * size, wishes)
+        chosen = occupancy.choose(["seats"] * size, requested_seats)
         assert occupancy.free_in("seats") == free, "choosing takes nothing"
         assert len(set(filter(occupancy.is_free, chosen))) == size
         assert exhaustive_search(hall, occupancy.taken, size, *target) in (chosen, None)

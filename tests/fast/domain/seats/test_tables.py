@@ -1,4 +1,8 @@
-"""Tests of seating at tables, which a seating plan writes as rows prefixed with `#`."""
+"""Tests of seating at tables, which a seating plan writes as rows prefixed with `#`.
+
+The key "/#3/4" is seat 4 at table 3. `Occupancy.choose` takes one capacity pool per ticket, here always the
+default pool "seats".
+"""
 
 from __future__ import annotations
 
@@ -10,6 +14,7 @@ from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.seats.writing import write_hall
 from veltrix.formatting.seat_labels import reserved_seats_label
 
+# Three tables with eight seats each.
 GALA = parse_hall("#1-3: 1-8")
 
 
