@@ -194,6 +194,37 @@ def test_any_template_is_rejected_or_rendered_quickly(pieces: list[str]):
     assert time.process_time() - began_s < 5.0  # 10⁹ rounds take minutes
 
 
+@pytest.mark.parametrize(
+    ("arguments", "code"),
+    [
+        ("*['a' * 9]", "template_no"),
+        ("*range(9)", "template_call"),
+        ("*[name]", "template_placed"),
+        ("**{'chars': title|center(9)}", "template_filter"),
+        ("**{title.lower(): 'a'}", "template_call"),
+        ("**unknown", "template_unknown"),
+    ],
+)
+def test_unpacked_filter_arguments_are_checked(arguments: str, code: str):
+    with pytest.raises(TemplateFault, match=code):
+        compile_template("text", "{{ title|trim(" + arguments + ") }}", TEMPLATE_VOCABULARY, html=False)
+
+
+@pytest.mark.parametrize("arguments", ["*['!']", "*'!'", "**{'chars': '!'}"])
+def test_harmless_unpacked_filter_arguments_keep_working(arguments: str):
+    template = compile_template(
+        "text", "{{ title|trim(" + arguments + ") }}", TEMPLATE_VOCABULARY, html=False
+    )
+    assert template.render(title="Fair!") == "Fair"
+
+
+def test_filtering_a_long_literal_counts_as_many_steps():
+    source = "{% for a in ['x '] %}{% for b in range(999) %}{% if a|title %}{% endif %}" + "{% endfor %}" * 2
+    compile_template("text", source, TEMPLATE_VOCABULARY, html=False)
+    with pytest.raises(TemplateFault, match="template_steps"):
+        compile_template("text", source.replace("x ", "x " * 10_000), TEMPLATE_VOCABULARY, html=False)
+
+
 def test_largest_accepted_template_stays_within_the_output_limit():
     loops = "{% for a in range(100) %}" + "y" * 1_900 + "{% endfor %}"
     template_ = compile_template("text", loops, TEMPLATE_VOCABULARY, html=False)

@@ -7,7 +7,7 @@ is rejected with the reason when it is saved.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final
@@ -134,9 +134,11 @@ class _Checker:
         self._loop_variables: list[str] = []
         self._steps = 0
         self._chars = 0
+        self._longest_literal = 0  # any filter may receive it through a loop variable
 
     def check(self, tree: nodes.Template) -> None:
         """Raise `TemplateFault` if the template uses unsupported syntax or is too expensive."""
+        self._longest_literal = max((len(str(node.value)) for node in tree.find_all(nodes.Const)), default=0)
         self._body(tree.body, 1, 1)
 
     def _fault(self, node: nodes.Node, code: str, **params: object) -> TemplateFault:
@@ -214,7 +216,9 @@ class _Checker:
             if node.node is None or node.name not in FILTERS or node.args or node.kwargs:
                 filters = ", ".join(sorted(FILTERS))
                 raise self._fault(node, "template_filter", given=node.name, expected=filters)
-            self._value(node.node, times, depth + 1)
+            self._count(times * (self._longest_literal // _VALUE_CHARS), depth)
+            for operand in _filter_operands(node):
+                self._value(operand, times, depth + 1)
         elif isinstance(node, nodes.Getattr):
             if not isinstance(node.node, nodes.Name) or node.node.name != "loop" or not self._loop_variables:
                 raise self._unsupported(node)
@@ -252,6 +256,16 @@ class _Checker:
         self._steps += times
         if self._steps > limits.TEMPLATE_STEPS_MAX:
             raise TemplateFault(self._field, "template_steps", most=limits.TEMPLATE_STEPS_MAX)
+
+
+def _filter_operands(node: nodes.Filter) -> Iterator[nodes.Node]:
+    """Yield the filtered value, and the arguments after `*` and `**`, which stored templates may have."""
+    for child in node.iter_child_nodes():
+        if child is node.dyn_kwargs and isinstance(child, nodes.Dict):
+            for pair in child.items:
+                yield from pair.iter_child_nodes()
+        else:
+            yield child
 
 
 def _too_deep(field: str) -> TemplateFault:
