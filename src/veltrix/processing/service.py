@@ -323,6 +323,7 @@ class ProcessingService:
         """Log a warning only for the first failure since the last progress; there are several attempts a
         second.
         """
+        self._problems[partition] = str(error)
         if first or partition not in self._interrupted:
             self._interrupted.add(partition)
             self._announced.pop((partition, "partition_taken"), None)  # log the next takeover

@@ -359,6 +359,25 @@ async def test_owner_that_cannot_publish_releases_the_partition():
     await stop_promptly(service)
 
 
+async def test_interrupted_partition_is_diagnosed_until_it_recovers(monkeypatch: pytest.MonkeyPatch):
+    bench = ProcessingHarness()
+    service = bench.service()
+
+    async def fail(*_: Any) -> None:
+        bench.signals.tell("asked")
+        raise Unavailable("no primary")
+
+    with monkeypatch.context() as outage:
+        outage.setattr(bench.ledger, "take_over", fail)
+        await service.start()
+        await bench.signals.until(lambda: len(bench.signals.of("asked")) >= 2)
+        during_outage = [(diagnosis.check, diagnosis.problem) for diagnosis in service.diagnose()]
+    await bench.decided(await append_registrations(bench))
+    assert list(service.diagnose()) == []
+    await stop_promptly(service)
+    assert during_outage == [("deciding", "partition 0: nothing is decided: no primary")]
+
+
 async def test_owner_that_cannot_take_over_releases_the_partition():
     """Each attempt takes longer than the maximum backoff, as with a ledger that never responds."""
     harness = ProcessingHarness()
