@@ -111,7 +111,7 @@ class SeatSheet:
                 continue
             if (
                 number < start
-                or is_bare_total
+                or (is_bare_total and "-" not in entry["seat"] + entry["count"])
                 or TOTAL.match(next(filter(None, cells)))
                 or TOTAL.match(own_row)
             ):
@@ -136,11 +136,14 @@ class SeatSheet:
         column = next(column for column in self.columns if column.field in ("seat", "count"))
         if column.field == "count" and has_line_per_row and None not in counts:
             return
-        column.field = "seat"
+        has_seat_heading, column.field = column.field == "seat", "seat"
         for entry in entries.values():
             entry["seat"] = entry["seat"] or entry["count"]
         is_ranges = any(entry["last"] for entry in entries.values())
-        if len({row[:2] for row in rows}) == len(entries) and not is_ranges and set(counts) - {None, 1}:
+        seats = [FileSeat(entry["seat"]) for entry in entries.values()]
+        are_numbers = {None, 1} & set(counts) and (has_seat_heading or _are_numbered_through(seats))
+        may_be_counts = set(counts) - {None, 1} and not (is_ranges or are_numbers)
+        if may_be_counts and len({row[:2] for row in rows}) == len(entries):
             raise UnreadableFile(_AMBIGUOUS_COLUMNS)
 
     def _drawn_rows(self) -> list[FileRow]:
@@ -174,7 +177,8 @@ class SeatSheet:
         for number, title in titles.items():
             if title not in sections or len(sections) == 1:
                 self._leave_out(number)
-        if 2 * sum(map(_looks_drawn, rows)) <= len(rows):
+        long_rows = [row for row in rows if len(row.seats) > 1 or len(row.seats[0].numbers) > 1] or rows
+        if 2 * sum(map(_looks_drawn, long_rows)) <= len(long_rows):
             raise UnreadableFile(_AMBIGUOUS_COLUMNS)
         self.columns = []
         return rows
@@ -184,17 +188,31 @@ def _filled(cells: list[str]) -> int:
     return sum(map(bool, cells))
 
 
+def _are_numbered_through(seats: list[FileSeat]) -> bool:
+    return all(left.numbers[-1] + 1 == right.numbers[0] for left, right in pairwise(seats))
+
+
 def _looks_drawn(row: FileRow) -> bool:
-    """Whether a line has a range or mostly consecutive numbers, unlike the columns of a list."""
+    """Whether a line has ranges, equal steps or mostly consecutive numbers, unlike the columns of a list."""
     seats = [seat for seat in row.seats if seat.text != AISLE]
-    neighbours = sum(are_numbered_as_neighbours(*pair) for pair in pairwise(seats))
-    return 2 * neighbours >= len(seats) or all(len(seat.numbers) > 1 for seat in seats)
+    neighbours = sum(
+        left.text == AISLE or are_numbered_as_neighbours(left, right)
+        for left, right in pairwise(row.seats)
+        if right.text != AISLE
+    )
+    steps = {right.numbers[0] - left.numbers[-1] for left, right in pairwise(seats)}
+    return (
+        2 * neighbours >= len(seats)
+        or (len(seats) > 2 and len(steps) == 1)
+        or all(len(seat.numbers) > 1 or seat.text == "1" for seat in seats)
+    )
 
 
 def _listed_rows(entries: _Entries) -> list[FileRow]:
     sections: dict[str, dict[str, list[FileSeat]]] = defaultdict(lambda: defaultdict(list))
     counted: Counter[tuple[str, str]] = Counter()
-    has_prefixes = len(entries) > 1 and all(
+    row_count = len({(entry["section"], entry["row"]) for entry in entries.values()})
+    has_prefixes = len(entries) > row_count and all(
         entry["seat"].startswith(_prefix(entry)) for entry in entries.values()
     )
     for (number, entry), area in zip(entries.items(), _areas(entries), strict=True):

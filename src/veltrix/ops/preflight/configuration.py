@@ -233,6 +233,15 @@ def _check_single_addresses(config: Config) -> Iterator[Finding]:
                 "if this server is down, the others cannot be found",
                 "list all servers, unless a provider or a load balancer moves this address",
             )
+    if set(vault_hosts) & set(config.postgres.hosts):
+        yield advice(
+            "vault_beside_ledger",
+            "postgres.vault_hosts",
+            f"{', '.join(vault_hosts)}: the ledger's servers",
+            "a physical backup of these servers contains the keys next to the encrypted data, and restores "
+            "the keys of erased people",
+            "encrypt backups and let them expire, as generated hosts do, or give the vault its own servers",
+        )
 
 
 def _check_replication(config: Config) -> Iterator[Finding]:

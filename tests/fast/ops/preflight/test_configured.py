@@ -53,6 +53,7 @@ def test_baseline_configuration_has_no_findings():
         ({"postgres_hosts": "pg-1:5432"}, "one_address", "pg-1:5432"),
         ({"postgres_vault_hosts": "vault-1:5432"}, "one_address", "vault-1:5432"),
         ({"etcd_endpoints": "etcd-1:2379"}, "one_address", "etcd-1:2379"),
+        ({"postgres_vault_hosts": None}, "vault_beside_ledger", "the ledger's servers"),
         ({"kafka_replication": "2"}, "replication", "2"),
         ({"kafka_min_insync": "1"}, "min_insync", "1"),
         ({"kafka_min_insync": "3"}, "min_insync", "3 of 3"),
