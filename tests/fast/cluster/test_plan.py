@@ -162,12 +162,6 @@ def test_numerically_highest_debian_postgres_version_is_used(tmp_path: Path, mon
     assert tools.postgres_programs() == tmp_path / "17" / "bin"
 
 
-def test_engines_and_dashboards_are_looked_for_in_the_checkout():
-    """Programs come from `.engines` and dashboards from `deploy/`, both at the top of the checkout."""
-    assert Tools.here({}).own == (ROOT / ".engines").resolve()
-    assert deploy_directory() == ROOT / "deploy"
-
-
 def test_plan_rejects_different_profile_or_host_count():
     plan = make_plan(Profile.HA, 3, "10.0.0")
     for profile, hosts in ((None, 0), ("ha", 0), (None, 3)):

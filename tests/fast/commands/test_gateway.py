@@ -286,14 +286,14 @@ async def test_registrations_use_cached_event_even_after_it_changes():
 
 async def test_registration_works_with_more_events_than_cache_entries():
     async with running_platform() as platform:
-        events = [await platform.open_event() for _ in range(4)]
         cache = platform.service.base.event_cache
         cache._max_entries = 2
+        events = [await platform.open_event() for _ in range(4)]
         for event in events * 2:
             assert (await platform.register(event)).status_code == 201
-            assert len(cache) <= 4
+            assert len(cache) == 2
         cache.mark_stale(0)
-        assert (await platform.register(events[0], person("Eve"))).status_code in (201, 409)
+        assert (await platform.register(events[0], person("Eve"))).status_code == 201
 
 
 async def test_receipt_poll_completes_when_partition_advances_despite_lost_reply():

@@ -46,6 +46,26 @@ EVENT_SETTINGS = {
     ),
     "waitlist": Waitlist(20),
 }
+# The commands that change something. All others are refused or have nothing to do.
+ALWAYS_EFFECTIVE = {
+    "cancel",
+    "change_answers",
+    "choose_addon",
+    "close_event",
+    "erase_person",
+    "issue_invoice",
+    "mark_restored",
+    "record_payment",
+    "register",
+    "remove_attendee",
+    "transfer",
+}
+EFFECTIVE_BY_PHASE = (
+    {"add_ticket", "move", "change_event"},
+    {"add_ticket", "move", "close_draw"},
+    {"reveal_draw"},
+    {"add_ticket", "move", "continue_promotions"},
+)
 
 
 def finish_and_replay(draw):
@@ -106,8 +126,12 @@ def test_no_command_changes_who_wins_unnoticed(kind, phase, monkeypatch):
     for step in steps[:phase]:
         step()
     draw.submit(commands.ContinuePromotions())
-    for target in guest, *entries[:4]:
-        draw.submit(retarget_command(draw, BODIES[kind], target), Actor.ORGANIZER)
+    facts = [
+        fact
+        for target in (guest, *entries[:4])
+        for fact in draw.submit(retarget_command(draw, BODIES[kind], target), Actor.ORGANIZER).facts
+    ]
+    assert bool(facts) == (kind in ALWAYS_EFFECTIVE | EFFECTIVE_BY_PHASE[phase])
     draw.submit(commands.OpenEvent())
     assert audit_violations(draw) == []
 

@@ -248,7 +248,7 @@ async def test_access_codes_are_hidden_from_the_public_and_the_log():
         organizer_view = (await platform.organizer.get(f"/v1/events/{event}")).json()
         (code,) = organizer_view["access_codes"]
         assert (code["label"], code["uses"]) == ("Friends", 5)
-        assert code["used"] in (1, None)
+        assert code["used"] == 1
         public_view = (await platform.public.get(f"/v1/events/{event}")).json()
         assert public_view["needs_access_code"] is True
         assert "access_codes" not in public_view

@@ -74,7 +74,7 @@ async def test_endpoint_with_undecryptable_secrets_can_be_read_and_rotated(platf
         other.notification_settings._endpoints, other.notification_settings._secrets = (
             platform.notification_settings._endpoints,
             {
-                name: replace(secret, sealed=secret.sealed[:-1] + b"\x00")
+                name: replace(secret, sealed=secret.sealed[:-1] + bytes([secret.sealed[-1] ^ 1]))
                 for name, secret in platform.notification_settings._secrets.items()
             },
         )

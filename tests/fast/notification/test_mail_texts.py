@@ -623,7 +623,15 @@ def test_event_title_cannot_inject_headers_html_or_links(title):
     assert parsed.message["bcc"] is None
     assert "<script" not in parsed.html
     assert [link for link in parsed.links if link != title] == [LINK]
-    assert "49" in parsed.text
+    assert "€49" in parsed.text
+
+
+@pytest.mark.parametrize("title", ["{{ 7*7 }}", "{% if true %}Fair{% endif %}", "{name}"])
+def test_template_syntax_in_an_event_title_stays_text(title):
+    parsed = render_notice(notice_data(NoticeKind.CONFIRMED, of=event(title=text(title))))
+    assert parsed.message["subject"] == f"You are registered: {title}"
+    assert title in parsed.text
+    assert title in parsed.visible_text
 
 
 def test_greeting_falls_back_to_the_address_if_the_name_is_empty():

@@ -165,7 +165,7 @@ async def test_invalid_sender_or_reply_to_fails_at_construction(invalid_setting)
         make_service(harness, **invalid_setting)
 
 
-@pytest.mark.parametrize("name", ["EncryptedPayload office", "Büro für Karten", ""])
+@pytest.mark.parametrize("name", ["Box office", "Büro für Karten", ""])
 def test_reply_to_keeps_its_display_name(name):
     header = settings(reply_to=f"{name} <office@example.org>").mail_sender().reply_to
     assert header is not None

@@ -64,7 +64,8 @@ async def test_organizer_cancellation_refunds_the_promised_share_and_leaves_the_
         await wait_for_recorded_refund(platform, provider, payment, 1250)
         text = html.unescape((await platform.public.get(f"/r/{link}?lang=en")).text)
         assert sums(text)["Not decided yet"] == "€12.50"
-        assert "that was promised" not in text
+        assert sums(text)["Refunded"] == "€12.50"
+        assert "You get back" not in sums(text)
         await platform.organizer.post(
             f"/v1/registrations/{registration}/money-returns",
             headers={"idempotency-key": new_idempotency_key()},
@@ -84,7 +85,7 @@ async def test_order_page_shows_a_promised_bank_refund_before_it_is_sent():
 async def test_order_total_includes_the_cancellation_fee():
     async with online_shop(**STEPS) as (platform, provider, event):
         _, link, payment = await buy_online(platform, provider, event, "Ada", 2)
-        assert "kept of tickets" not in (await platform.public.get(f"/r/{link}?lang=en")).text
+        assert "Fee" not in sums((await platform.public.get(f"/r/{link}?lang=en")).text)
         await cancel_as_attendee(platform, link, seat=2)
         await wait_for_recorded_refund(platform, provider, payment, 1250)
         page = (await platform.public.get(f"/r/{link}?lang=en")).text

@@ -72,7 +72,7 @@ async def test_a_large_event_is_printed_in_one_file(monkeypatch):
         imported = await platform.organizer.post(
             f"/v1/events/{event}/imports", content=f"name,email,categories\n{rows}", headers=CSV
         )
-        assert imported.json is not None and '"accepted":45' in imported.text, imported.text
+        assert imported.status_code == 200 and '"accepted":45' in imported.text, imported.text
         pages = pages_of(await platform.organizer.get(f"/v1/events/{event}/badges?codes=true&skip=3"))
         assert len(pages) == 5
         page_texts = [text_of(page) for page in pages]

@@ -15,7 +15,16 @@ from hypothesis import strategies as st
 
 from tests.support.domain.partition import NOW_MS, Partition, event_spec, with_capacity
 from tests.support.processing.keys import swept_keys
-from tests.support.processing.replaying import LOG, TERM, Replay, random_log, record, records_of, replayed
+from tests.support.processing.replaying import (
+    LOG,
+    TERM,
+    Replay,
+    random_log,
+    record,
+    records_of,
+    replayed,
+    split_batches,
+)
 from veltrix.domain import commands, decider, limits
 from veltrix.domain.commands import Actor, Envelope
 from veltrix.domain.events.event import Waitlist
@@ -42,7 +51,7 @@ async def test_ledger_is_independent_of_batch_and_cache_sizes(seed: int, sizes: 
 async def test_batch_decisions_match_a_fully_loaded_partition(seed: int, sizes: list[int]):
     records = random_log(Random(seed), 60)
     replay, partition = Replay(), Partition()
-    outcomes = [outcome for batch in (records[:9], records[9:]) for outcome in await replay.decide(batch)]
+    outcomes = [outcome for batch in split_batches(records, sizes) for outcome in await replay.decide(batch)]
     decisions = iter(decision for outcome in outcomes for decision in outcome.changes.decisions)
     for entry in (entry for log_record in records for entry in read_entries([log_record])):
         decision = next(decisions)

@@ -29,7 +29,7 @@ from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome
 
 SEPARATOR = "----"
-SWITCHES = {"one_per_email", "promote_after_close"}
+SWITCHES = {"one_per_email"}
 
 
 def run_transcript(path: Path) -> str:

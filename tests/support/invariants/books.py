@@ -40,14 +40,14 @@ class Books:
         self.facts += [
             NumberedFact(
                 partition=0,
-                seq=len(self.facts),
+                seq=seq,
                 offset=offset,
                 command="",
                 log_time_ms=now_ms,
                 trace="",
                 fact=fact,
             )
-            for fact in judgement.facts
+            for seq, fact in enumerate(judgement.facts, len(self.facts))
         ]
         return judgement.facts[-1]
 

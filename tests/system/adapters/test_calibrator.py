@@ -30,10 +30,11 @@ async def test_failing_or_missing_program_raises_an_error_with_the_cause():
 async def test_a_cancelled_measurement_can_clean_up(tmp_path):
     """A real calibration starts its own platform, which it must stop."""
     state = tmp_path / "state"
+    state.touch()
     task = asyncio.create_task(
         CommandCalibrator((sys.executable, "-c", WAITING), {"STATE": str(state)}).calibrate()
     )
-    while not (state.exists() or task.done()):  # noqa: ASYNC110 - files have no event
+    while not (state.read_text() == "measuring" or task.done()):  # noqa: ASYNC110 - files have no event
         await asyncio.sleep(0.01)
     task.cancel()
     await asyncio.wait([task])

@@ -77,7 +77,7 @@ async def test_return_without_payment_does_not_claim_a_payment():
     async with online_shop(payment={"online": {}, "at_door": True}) as (platform, _, event):
         link = (await platform.register(event, person("Ada") | {"payment": "at_door"})).json()["link"]
         redirect = (await platform.public.get(f"/r/{link}/paid")).headers["location"]
-        assert "Your payment has arrived" not in (await platform.public.get(redirect)).text
+        assert "Payment received." not in (await platform.public.get(redirect)).text
 
 
 async def test_checkout_is_reopened_after_a_lost_provider_response():

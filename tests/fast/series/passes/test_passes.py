@@ -285,7 +285,7 @@ async def test_pages_warn_when_fewer_dates_remain_than_visits():
     async with running_platform() as platform:
         series, sale = await create_pass_sale(platform)
         link, page = await buy_pass(platform, sale), f"/e/acme/{series}"
-        assert "Dates still planned" not in (await platform.public.get(page)).text
+        assert "fewer than a pass has visits" not in (await platform.public.get(page)).text
         visit = (await book(platform, link, (await dates_of(platform, series))[0]["event"])).json()["link"]
         wall_clock.move_to("2031-04-10T12:00", "UTC")
         assert "Only 2 more dates are planned" in (await platform.public.get(page)).text

@@ -257,9 +257,8 @@ async def test_an_attendee_changes_their_own_answers():
         read_back = (await platform.public.get(f"/v1{ticket_path.replace('/r/', '/registrations/')}")).json()
         assert read_back["answers"] == {"diet": ["b"]}
         assert "Bobby" in await read(platform, path)
-        assert (
-            "Diet?" not in html.unescape((await platform.public.get(f"{path}/change")).text).split("Seat")[2:]
-        )
+        buyer_form = (await platform.public.get(f"{path}/change")).text
+        assert re.findall(r'name="(s\d+)\.q\.diet\.b"', buyer_form) == ["s0"], "only the buyer's ticket"
 
 
 @pytest.mark.parametrize("waits", [False, True])

@@ -101,7 +101,12 @@ async def test_hold_policy_retries_an_unknown_attempt_only_after_release(stores)
             return bool(deliveries) and deliveries[0].held
 
         await harness.until(is_held)
-        harness.stage.clock.ms += 10 * 24 * 3_600_000
+        later_ms = harness.stage.clock.ms + 10 * limits.DAY_MS
+
+        async def ten_days_have_passed():
+            return harness.stage.clock.ms >= later_ms and harness.idle
+
+        await harness.until(ten_days_have_passed)
         assert len(receiver.ids) == 1
         receiver.behaviour = acts.accept
         await harness.action(AdminActionKind.RELEASE, wanted=Wanted())
