@@ -120,8 +120,11 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def _belongs_to_its_suite(item: pytest.Function) -> bool:
-    """Both suites import the conformance tests of tests/support. Each case runs in only one of them: in the
-    system suite if its adapter needs an engine."""
+    """Return whether a test case should run in the suite (fast or system) that collected it.
+
+    Both suites import the conformance tests of tests/support. A case runs in the system suite if its adapter
+    needs an engine (an external server such as Kafka), and otherwise in the fast suite.
+    """
     if not item.function.__module__.startswith("tests.support."):
         return True
     from tests.support.shared_engines import engines_of  # a plugin, which pytest must import first

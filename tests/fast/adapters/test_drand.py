@@ -1,5 +1,8 @@
-"""The client of the drand randomness beacon accepts only a valid signature of the requested round, however
-the relays behave.
+"""Tests of the client for drand, the public randomness beacon that seeds ticket lotteries (draws).
+
+drand's "quicknet" network publishes a BLS signature for each numbered round, every three seconds, through
+HTTP relays. The client must accept only a valid signature of the requested round. `drand_double` is a local
+fake relay that signs with the test key `PUBLIC_KEY`.
 """
 
 import threading
@@ -39,14 +42,14 @@ def test_only_canonical_signature_encoding_is_valid():
     assert [variant for variant in variants if is_valid_signature(PUBLIC_KEY, round_number, variant)] == []
 
 
-def test_the_identity_and_impossible_rounds_are_refused():
-    """The identity as key and signature would satisfy the equation for every round."""
+def test_identity_point_and_out_of_range_rounds_are_refused():
+    """With the curve's identity point as key and signature, the pairing check would pass for every round."""
     assert not is_valid_signature("c0" + "00" * 95, 1, "c0" + "00" * 47)
     assert not is_valid_signature(PUBLIC_KEY, -1, sign(1))
     assert not is_valid_signature(PUBLIC_KEY, 2**64 + 1, sign(1))
 
 
-async def test_the_latest_round_counts_only_with_its_signature():
+async def test_latest_round_without_valid_signature_is_ignored():
     """Otherwise a relay could postpone a draw for years."""
     with drand_double() as lying, drand_double(lambda: QUICKNET.genesis_ms + 3_000) as honest:
         lying.fault = Fault.OTHER_ROUND
@@ -94,7 +97,7 @@ async def test_without_relays_the_error_names_the_setting():
 
 
 async def test_signatures_are_verified_off_the_event_loop(monkeypatch):
-    """A pairing takes milliseconds."""
+    """Verifying a BLS signature would block the loop for milliseconds."""
     threads = []
     monkeypatch.setattr(
         signatures, "is_valid_signature", lambda *_: not threads.append(threading.get_ident())

@@ -1,4 +1,9 @@
-"""Files uploaded as answers to form questions: who can upload and read them, and how long they are kept."""
+"""Tests of files uploaded as answers to form questions: who can upload and read them, and their retention.
+
+The sample event `CAMP` asks for a consent file for each child's ticket. `upload` returns a token to submit as
+the answer, `child` builds a ticket (a "seat" in the API), and `family` builds Ada's order. A link is the
+secret with which a buyer accesses an order without an API key.
+"""
 
 from __future__ import annotations
 
@@ -76,7 +81,7 @@ async def test_file_download_requires_access_to_the_answer():
             assert faulty_fields(response) == ["/seats/0/answers/consent"]
 
 
-async def test_the_secret_of_a_file_is_never_shown():
+async def test_encryption_secret_of_a_file_is_never_shown():
     """Otherwise an old export plus an old backup would decrypt an erased file.
 
     The displayed value is still accepted in a patch.
@@ -135,8 +140,12 @@ async def test_a_missing_file_is_listed_until_it_is_sent():
         }
 
 
-async def test_a_form_without_javascript_loses_nothing():
-    """A wrong file keeps the typed text, a typo keeps the file, and sending it twice orders once."""
+async def test_form_without_javascript_keeps_input_after_validation_errors():
+    """An invalid file keeps the typed text, an invalid address keeps the file, and resubmitting the form
+    creates no second order.
+
+    The query "n.child=1" selects one child ticket, and the field prefix "s0" means the first ticket.
+    """
     async with running_platform() as platform:
         event = await platform.open_event(**CAMP | {"form": {"questions": [CONSENT]}})
         values = Outline(await details(platform, event, "n.child=1")).values | {
@@ -156,14 +165,14 @@ async def test_a_form_without_javascript_loses_nothing():
         ):
             refused = await send(values, name, content)
             assert refused.status_code == 422 and Outline(refused.text).values["name"] == "Ada"
-        kept = Outline((await send(values | {"email": "ada"}, "form.pdf", PDF)).text).values
-        first = await send(kept | {"email": "ada@example.org"}, "", b"")
+        redisplayed_values = Outline((await send(values | {"email": "ada"}, "form.pdf", PDF)).text).values
+        first = await send(redisplayed_values | {"email": "ada@example.org"}, "", b"")
         assert first.headers["location"] == (await send(values, "form.pdf", PDF)).headers["location"]
         assert await count_files_after(platform, 1) == 1
 
 
 async def test_abandoned_replaced_and_erased_files_are_deleted():
-    """Other people's files stay. A person's export contains only their own files."""
+    """Unused uploads expire after 24 hours. An erasure or export covers only that person's own files."""
     async with running_platform() as platform:
         event = await platform.open_event(**CAMP)
         abandoned, first, bens_file = [await upload(platform, event) for _ in range(3)]
@@ -234,17 +243,17 @@ async def test_uploads_stay_within_their_quotas(monkeypatch):
     async with running_platform(fast_settings(answer_files_max_bytes=3 * len(PHOTO))) as platform:
         event = await platform.open_event(**CAMP)
 
-        async def refusal(event, content=PHOTO):
+        async def upload_error_code(event, content=PHOTO):
             response = await platform.public.post(f"/v1/events/{event}/answer-files", content=content)
             return response.json()["type"].rpartition(":")[2]
 
-        assert await refusal(await platform.open_event()) == "no_uploads"
-        assert await refusal(event, b"<svg/>") == "invalid_body"
+        assert await upload_error_code(await platform.open_event()) == "no_uploads"
+        assert await upload_error_code(event, b"<svg/>") == "invalid_body"
         seats = [child(consent=await upload(platform, event, PHOTO)) for _ in range(2)]
-        assert await refusal(event) == "uploads_full"
+        assert await upload_error_code(event) == "uploads_full"
         await place_order(platform, event, *seats)
         assert await count_files_after(platform, 1) == 2
         await upload(platform, event, PHOTO)
-        assert await refusal(event) == "uploads_full"
+        assert await upload_error_code(event) == "uploads_full"
         assert await count_files_after(platform, 25) == 2
         await upload(platform, event, PHOTO)

@@ -1,4 +1,8 @@
-"""Blank consent forms that attendees download, and the mails that ask for missing uploads."""
+"""Tests of blank consent forms that attendees download, and of the mails that ask for missing uploads.
+
+The sample event `CAMP` asks for a consent file for each child's ticket. `family` builds an order, by default
+Ada's. `details(..., "n.child=1")` fetches the registration form for one child ticket.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +24,12 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 def test_confirmation_and_reminder_ask_whoever_can_upload_the_file():
-    """A guest with their own link is asked, and not the buyer."""
+    """Ada is asked for both of her children's files.
 
-    async def play(transport):
+    Cy has his own address, so he is asked instead of Bob.
+    """
+
+    async def collect_mails(transport):
         client, day = Client(transport), (transport.now() + timedelta(days=3)).date()
         body = EVENT | CAMP | {"starts_at": f"{day}T10:00", "ends_at": f"{day}T18:00", "reminders": [24]}
         path = "/v1/events/" + (await client.request("POST", "/v1/events", body)).json["id"]
@@ -33,7 +40,7 @@ def test_confirmation_and_reminder_ask_whoever_can_upload_the_file():
         transport.skip(datetime(day.year, day.month, day.day, tzinfo=UTC) - transport.now())
         return [await client.mails_to(f"{name}@example.org") for name in ("ada", "bob", "cy")]
 
-    ada, bob, cy = run_in_process(0, play)
+    ada, bob, cy = run_in_process(0, collect_mails)
     assert ["2 files are missing: Consent form" in mail.text for mail in ada] == [True, True]
     assert ["1 file is missing: Consent form" in mail.text for mail in cy] == [True, True]
     assert not any("missing" in mail.text for mail in bob)
@@ -45,15 +52,15 @@ async def test_a_blank_form_is_attached_downloaded_and_removed():
         event, member = await platform.open_event(**CAMP), await sign_in()
         settings = f"/console/events/{event}/settings"
 
-        async def send(content, **fields):
+        async def upload_blank_form(content, **fields):
             await member.open(path := f"{settings}/blank-form?row=consent")
             return await member.client.post(
                 path, data=member.hidden_fields() | fields, files={"file": ("Camp.pdf", content)}
             )
 
-        assert "not a PDF" in (await send(b"a text")).text
-        assert (await send(PDF + bytes(limits.BLANK_FORM_MAX_BYTES))).status_code == 413
-        assert (await send(PDF)).is_redirect
+        assert "not a PDF" in (await upload_blank_form(b"a text")).text
+        assert (await upload_blank_form(PDF + bytes(limits.BLANK_FORM_MAX_BYTES))).status_code == 413
+        assert (await upload_blank_form(PDF)).is_redirect
         await member.send(
             form_of(await member.open(f"{settings}/question?row=consent")) | {"q3.label": "Consent"}
         )
@@ -61,7 +68,7 @@ async def test_a_blank_form_is_attached_downloaded_and_removed():
         download = await platform.public.get(link)
         assert download.content == PDF
         assert download.headers["content-disposition"].endswith("Camp.pdf")
-        await send(b"", remove="1")
+        await upload_blank_form(b"", remove="1")
         assert "/forms/" not in await details(platform, event, "n.child=1")
 
 

@@ -1,5 +1,8 @@
-"""Consistency of the API's core operations: an object has the same fields everywhere, can be sent back as
-a patch, and can be fetched by its id.
+"""Consistency tests of the core API, the subset of operations (`CORE`) that most integrations need.
+
+An object must have the same fields in every response, be accepted back as a patch, and be fetchable by its
+id. Scenarios are shared scripts of valid API calls; `play` runs one and passes each request to a `Walk`
+subclass for checking.
 """
 
 import re
@@ -24,7 +27,7 @@ PATHS = {
     "sgn": "/v1/endpoints",
     "srs": "/v1/series/{id}",
 }
-"""Where an id is fetched, by its prefix. A signing secret is a part of its endpoint."""
+"""The path that returns an object, by id prefix. A signing secret ("sgn") is part of its endpoint."""
 ID = re.compile(r'"([a-z]{2,3}_[0-9a-f]{32})"')
 DISTINGUISHING_FIELDS = {
     "evt": "pools",
@@ -33,7 +36,7 @@ DISTINGUISHING_FIELDS = {
     "rfd": "state",
     "ep": "kinds",
 }
-"""A field that tells the object itself from a reference to it."""
+"""For each id prefix, a field that the full object has and a mere reference to it lacks."""
 NOT_READ_AGAIN = {"ticket", "idempotency_key"}
 WITHOUT_API_KEY = {"getDecision"}
 CORE_SCENARIOS = (
@@ -58,12 +61,13 @@ def shape(value):
 
 
 def unwrapped(response):
+    """Return the response's JSON, or only its `registration` object if it has one."""
     body = response.json()
     return body["registration"] if isinstance(body.get("registration"), dict) else body
 
 
 async def send_back(client, path, **edits):
-    """Patch an object with what was read, and check that only the edits change it."""
+    """GET an object, PATCH it back with `edits`, and assert that nothing else has changed."""
     sent = unwrapped(await client.get(path)) | edits
     response = await client.patch(path, json=sent)
     assert response.is_success, (path, response.text)
@@ -72,6 +76,8 @@ async def send_back(client, path, **edits):
 
 
 class CoreWalk(Walk):
+    """A scenario runner that compares each object in a core response with the same object fetched by id."""
+
     async def visit(self, step):
         name, organizer = step.operation.name, self.platform.organizer
         if name not in CORE:
@@ -96,7 +102,7 @@ class CoreWalk(Walk):
         return response
 
     async def _fetch(self, id_, text):
-        """Payments and refunds are fetched below a registration that the same response names."""
+        """Fetch an object by id. For a payment or refund, try each registration id in the response `text`."""
         for ref in re.findall(r"reg_[0-9a-f]{32}", text) or [""]:
             response = await self.platform.organizer.get(PATHS[id_.partition("_")[0]].format(id=id_, ref=ref))
             if response.is_success and id_ in response.text:
@@ -108,8 +114,8 @@ def test_core_operations_return_consistent_fetchable_and_patchable_objects():
     assert {name for scenario in CORE_SCENARIOS for name in play(scenario, CoreWalk).visited} >= CORE
 
 
-async def test_the_core_has_its_own_description_and_comes_first():
-    """The file is complete in itself, and deprecated operations name a replacement that is not deprecated."""
+async def test_core_has_its_own_openapi_file_and_is_listed_first_in_docs():
+    """The file is self-contained, and each deprecated operation names a current replacement."""
     async with running_platform(deciding=False) as platform:
         response = await platform.public.get("/openapi-core.json")
         core, whole = (

@@ -1,5 +1,8 @@
-"""Fuzzes the API with requests generated from its OpenAPI description, and checks that the responses
-conform to the description.
+"""Fuzzes the API with requests that Schemathesis generates from the OpenAPI description, and checks that the
+responses conform to the description.
+
+Most operations need existing objects. `play` therefore runs a scenario (a shared script of valid API calls)
+up to the operation under test, where `FuzzingWalk` sends the generated requests.
 """
 
 from __future__ import annotations
@@ -204,7 +207,11 @@ class FuzzingWalk(Walk):
 
     @staticmethod
     def _validate(step, case, response):
-        """Schemathesis applies a stream's schema to each event. Ours is that of the whole body: text."""
+        """Validate a response against the description.
+
+        Streams skip the schema check: their schema describes the whole body, but Schemathesis would apply it
+        to each event.
+        """
         is_stream = step.operation.name.startswith(STREAM_PREFIX)
         excluded = [checks.response_schema_conformance] if is_stream and response.is_success else []
         case.validate_response(

@@ -1,4 +1,9 @@
-"""Every operation that changes something keeps the contract of Idempotency-Key."""
+"""Tests that every mutating API operation honours the Idempotency-Key header.
+
+`RepeatingWalk` runs the scenarios (shared scripts of valid API calls) and repeats each request. Operations
+that append a command to the log are deduplicated by the command's id. Operations with `Idempotency.RECORD`
+store their outcome in a document of the kind `KIND`. The import of registrations is deduplicated row by row.
+"""
 
 import asyncio
 import json
@@ -42,9 +47,12 @@ class RepeatingWalk(Walk):
         """Skip reads, which have no idempotency key."""
 
     async def __call__(self, name, body=EXAMPLE, other=None, *, public=False, **params):
-        """Send a request, repeat it, and send another body under its key. Returns the first response's JSON.
+        """Send a request, repeat it, and reuse its key with a different body.
 
-        `other` is for commands, which validate a body first. Path parameters stay for later calls.
+        Return the first response's JSON.
+
+        `other` is a second valid body, which commands need because they validate the body before the key.
+        Path parameters are remembered for later calls.
         """
         operation = changing_operations(self.platform)[name]
         self.visited.add(name)
@@ -144,8 +152,11 @@ class RepeatingWalk(Walk):
 
 @pytest.mark.parametrize("generated", [False, True], ids=["own key", "generated key"])
 @in_simulated_time
-async def test_every_operation_keeps_the_contract(generated):
-    """A repetition has no effect and is marked, also after a crash; another body is refused."""
+async def test_every_mutating_operation_is_idempotent(generated):
+    """A repeated request is marked as replayed and has no effect, even after a crash.
+
+    Reusing a key with a different body is refused.
+    """
     visited = set()
     for scenario in SCENARIOS:
         provider = SimulatedProvider()

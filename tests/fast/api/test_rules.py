@@ -1,4 +1,8 @@
-"""Every operation follows the rules that docs/api/basics.md describes."""
+"""Tests that every API operation follows the conventions of docs/api/basics.md, such as paging and ETags.
+
+`play` runs a scenario (a shared script of valid API calls) and passes each request, as a step, to
+`RuleWalk.visit`. Together, the scenarios call every operation.
+"""
 
 import asyncio
 from collections import Counter
@@ -52,7 +56,7 @@ class RuleWalk(Walk):
         return response
 
     async def _check_dry_run(self, step):
-        """A dry run appends no command, and is refused unless the operation declares it in that place."""
+        """Assert that `dry_run` appends no command, and is accepted only where declared (query or body)."""
         operation, appended = step.operation, await self.platform.appended()
         attempts = [(await step.send({"dry_run": "true"}), [param.name for param in operation.query])]
         if step.body is None or isinstance(step.body, dict):
@@ -78,6 +82,7 @@ class RuleWalk(Walk):
             assert (await step.client.get(location)).is_success, (step.operation.name, location)
 
     async def _read(self, step):
+        """Assert that a strongly consistent read waits at the database's read barrier, and check paging."""
         name, ledger, barriers = step.operation.name, self.platform.ledger, []
         assert (await step.send({"consistency": "weak"})).status_code == 400, name
 
@@ -110,6 +115,7 @@ class RuleWalk(Walk):
             self.paged.add(name)
 
     async def _edit(self, step):
+        """Assert that an edit fails with a stale ETag, then send it with the current one."""
         name = step.operation.name
         assert step.operation.if_match, name
         if not (await step.client.get(step.path)).is_success:  # it does not exist yet
@@ -135,7 +141,7 @@ def test_every_operation_follows_the_rules():
 
 
 async def test_a_dry_run_in_any_spelling_cancels_no_event():
-    """A request that declines the dry run is carried out."""
+    """Only the last request, with `dry_run=false`, cancels the event."""
     async with running_platform() as platform:
         path = f"/v1/events/{await platform.open_event()}"
         for query in ("dry_run", "dry_run=1", "a=b&dryRun=True", "dry-run=yes", "dry%5Frun=true"):
@@ -188,7 +194,7 @@ async def test_paging_skips_nothing_while_items_are_removed():
 
 
 async def test_the_dates_of_a_booking_name_their_registrations():
-    """Organizers need the id for every operation that a link may not call."""
+    """Organizers need the registration id for operations that the buyer's secret link does not authorize."""
     async with running_platform() as platform:
         event_ids = [
             occurrence["event"] for occurrence in await dates(platform, await create_weekly_series(platform))

@@ -1,4 +1,9 @@
-"""The operator is alerted once per problem, despite restarts, flapping and failing destinations."""
+"""Tests that the operator is alerted once per problem, despite restarts, flapping and failing destinations.
+
+`OperatorAlerts` polls the current problems in rounds, and announces a change after it has lasted
+`ALERT_ROUNDS` rounds. It also sends a heartbeat to an external monitor. The later tests cover `check_mail`,
+which detects problems with mail delivery.
+"""
 
 import asyncio
 from functools import partial
@@ -91,7 +96,7 @@ async def test_restart_repeats_no_alert_and_announces_resolution(operator):
             assert await harness.run_rounds() == [BEGUN, ENDED]
 
 
-async def test_a_failing_destination_catches_up_alone(operator):
+async def test_missed_alerts_are_resent_only_to_the_destination_that_failed(operator):
     """The heartbeat pauses only while all destinations fail."""
     await operator.run_rounds(DISK, rounds=limits.ALERT_ROUNDS - 1)
     operator.failing = {"chat", "mail"}
@@ -149,7 +154,10 @@ async def test_delayed_mail_and_failing_accounts_are_problems():
 
 
 async def test_held_mails_are_a_problem_until_they_are_released():
-    """After a restore, they would otherwise wait for ever under "Mail works"."""
+    """A restore puts mails on hold.
+
+    Without this problem, the status would say "Mail works" while they wait.
+    """
     store = MemoryNotices()
     await plan(store, notice(1), notice(2))
     await store.hold(0, 9)
@@ -169,7 +177,10 @@ def test_secret_url_is_not_revealed_in_validation_errors():
 
 @pytest.mark.parametrize(("sent", "subjects"), [(16, []), (19, ["the sending limit is reached"])])
 async def test_tickets_behind_the_daily_limit_are_a_problem_but_bulk_mail_is_not(sent, subjects):
-    """One of the day's 20 mails is left for a sign-in link or a task."""
+    """Of the 20 mails per day, bulk mail stops first and ticket mail stops at 19.
+
+    The last is for urgent mail.
+    """
     budget, now_ms = MailBudget(per_day=20), SystemClock().now_ms()
     usage, deliveries = [(now_ms, sent)], AsyncMock()
     deliveries.over_budget.return_value, deliveries.mail_usage.return_value = 10, (usage, 1)

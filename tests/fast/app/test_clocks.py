@@ -1,4 +1,8 @@
-"""Processes notice when a clock is wrong, and use the time that most clocks of the cluster agree on."""
+"""Tests that processes detect a wrong clock and use the time on which most clocks of the cluster agree.
+
+An offset is the number of seconds by which a process's clock is ahead of the clock of the ledger (the main
+database). The database's own clock also has a vote.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Connection limits and timeouts of the HTTP server, tested with real sockets."""
+"""Connection limits and timeouts of the HTTP server, tested with real sockets.
+
+`ConnectionLimits.most` limits the total number of connections. The server marks a connection over a limit as
+"refused" in the ASGI scope, and the app sends the error response.
+"""
 
 from __future__ import annotations
 
@@ -120,35 +124,35 @@ async def test_proxies_keep_idle_connections():
 
 
 async def test_connection_is_closed_when_client_stops_reading():
-    gone = asyncio.Event()
+    response_ended = asyncio.Event()
 
-    async def large(scope, receive, send):
+    async def large_response_app(scope, receive, send):
         await send({"type": "http.response.start", "status": 200, "headers": []})
         for _ in range(100):  # returns at once when the client is gone
             await send({"type": "http.response.body", "body": bytes(1_000_000), "more_body": True})
-        gone.set()
+        response_ended.set()
 
-    async with serving(SHORT_TIMEOUTS, large) as (connect, metrics):
+    async with serving(SHORT_TIMEOUTS, large_response_app) as (connect, metrics):
         _, writer = await connect()
         writer.transport.pause_reading()
         writer.write(REQUEST)
-        await gone.wait()
+        await response_ended.wait()
         assert closed_count(metrics, "slow") == 1
 
 
 async def test_slow_handler_does_not_trigger_client_timeouts():
     called, release = asyncio.Event(), asyncio.Event()
 
-    async def waiting(scope, receive, send):
+    async def blocking_app(scope, receive, send):
         called.set()
         await release.wait()
         await PlainTextResponse("")(scope, receive, send)
 
-    async with serving(SHORT_TIMEOUTS, waiting) as (connect, _):
+    async with serving(SHORT_TIMEOUTS, blocking_app) as (connect, _):
         slow = asyncio.ensure_future(request_status(await connect()))
         await called.wait()
         idle, _ = await connect()
-        assert await idle.read() == b""  # the limits have passed
+        assert await idle.read() == b""  # the timeouts have elapsed
         release.set()
         assert await slow == b"HTTP/1.1 200 OK"
 
@@ -166,7 +170,7 @@ async def test_endless_headers_are_refused():
 async def test_address_over_its_limit_gets_429_until_a_connection_is_idle():
     called, release = asyncio.Semaphore(0), asyncio.Event()
 
-    async def waiting(scope, receive, send):
+    async def blocking_app(scope, receive, send):
         if "refused" in scope["state"]:
             await PlainTextResponse("", 429, {"connection": "close"})(scope, receive, send)
             return
@@ -174,7 +178,7 @@ async def test_address_over_its_limit_gets_429_until_a_connection_is_idle():
         await release.wait()
         await PlainTextResponse("")(scope, receive, send)
 
-    async with serving(replace(LONG_TIMEOUTS, per_address=3), waiting) as (connect, metrics):
+    async with serving(replace(LONG_TIMEOUTS, per_address=3), blocking_app) as (connect, metrics):
         clients = [asyncio.ensure_future(request_status(await connect())) for _ in range(3)]
         for _ in clients:
             await called.acquire()
@@ -225,16 +229,16 @@ def test_waiting_connections_are_accepted_together():
     backlog.
     """
 
-    async def steps_for(count):
-        metrics, steps = Metrics(), 0
+    async def count_loop_iterations(count):
+        metrics, iterations = Metrics(), 0
         connections = Connections(LONG_TIMEOUTS, metrics)
         with listen_on("http", "127.0.0.1", 0, 100) as listener, ExitStack() as clients:
             async with serve_http(PlainTextResponse(""), [listener], 100, metrics, connections):
                 for _ in range(count):
                     clients.enter_context(socket.create_connection(listener.getsockname()))
                 while connections.room() > LONG_TIMEOUTS.most - count:
-                    steps += 1
+                    iterations += 1
                     await asyncio.sleep(0)
-        return steps
+        return iterations
 
-    assert run_on_fast_loop(asyncio.wait_for(steps_for(80), TIMEOUT_S)) < 20
+    assert run_on_fast_loop(asyncio.wait_for(count_loop_iterations(80), TIMEOUT_S)) < 20

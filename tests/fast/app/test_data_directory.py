@@ -1,4 +1,8 @@
-"""Startup checks that refuse an inconsistent data directory before anything is written."""
+"""Tests of the startup checks that refuse an inconsistent data directory before anything is written.
+
+The `refuse_*` methods raise `Mismatch` if they find a problem, and otherwise do nothing. `RELEASES` holds
+data directories that earlier releases wrote.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A disk that cannot be written is noticed before anybody sends a request."""
+"""Tests of `DiskCheck`, which detects an unwritable disk by creating a temporary file."""
 
 from __future__ import annotations
 

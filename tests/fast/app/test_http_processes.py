@@ -1,6 +1,8 @@
-"""Communication between the main process, which decides commands, and its child processes.
+"""Tests of the communication between the main process, which decides commands, and its child processes.
 
-A rush is a burst of pending commands. A fact is a domain event that results from a command.
+The processes exchange requests over a `Link` (a socket pair). The main process sends facts (domain events)
+both with its replies and in published batches. `OpenCommands` counts pending commands in order to detect a
+rush (a burst of load); the floats passed to it are times in seconds.
 """
 
 from __future__ import annotations
@@ -184,7 +186,7 @@ def test_each_process_gets_every_fact_once():
         first.published(to_first) == second.published(to_second) == FactDecoder().published(to_third) == batch
     )
     assert len(to_first) < len(to_second) < len(to_third)
-    republished = outgoing.published(batch, ["a"])  # after an error, the relay publishes some again
+    republished = outgoing.published(batch, ["a"])  # after an error, facts are published again
     assert first.published(republished[0]) == batch
     assert not any(first._received.values()), "published facts must be discarded"
 

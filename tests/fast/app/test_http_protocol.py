@@ -274,12 +274,12 @@ async def test_shutdown_completes_running_request_with_connection_close():
                 writer.write(raw_request("/slow"))
                 await began.wait()
 
-                async def once_idle_ones_are_closed():
+                async def finish_after_idle_connection_closes():
                     assert await idle.read() == b""
                     release.set()
                     return await read_summary(reader)
 
-                pending = asyncio.ensure_future(once_idle_ones_are_closed())
+                pending = asyncio.ensure_future(finish_after_idle_connection_closes())
             assert await pending == ("close", "/slow")
             unused.close()
             writer.close()
@@ -287,11 +287,11 @@ async def test_shutdown_completes_running_request_with_connection_close():
 
 async def test_cached_static_responses_equal_those_of_the_app():
     """Each response is counted and has its own trace id, even when pipelined."""
-    rng, seen, trace_ids = random.Random(77), [], set()
+    rng, paths_served_by_app, trace_ids = random.Random(77), [], set()
     async with running_platform() as platform:
 
         async def app(scope, receive, send):
-            seen.append(scope["path"])
+            paths_served_by_app.append(scope["path"])
             await platform.service.app(scope, receive, send)
 
         page = f"/e/{await platform.open_event()}"
@@ -318,7 +318,7 @@ async def test_cached_static_responses_equal_those_of_the_app():
                         del headers["date"]
                         assert headers == {name: value.lower() for name, value in expected.headers.items()}
                         assert (status, await reader.readexactly(len(body))) == (expected.status_code, body)
-    assert len(seen) < len(trace_ids) == meters.answered.call_count == 300
+    assert len(paths_served_by_app) < len(trace_ids) == meters.answered.call_count == 300
 
 
 async def test_cached_service_worker_is_still_rate_limited():

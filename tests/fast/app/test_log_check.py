@@ -1,5 +1,8 @@
-"""The registration service accepts no commands while the command log does not match the ledger (the
-database of decided commands).
+"""Tests of `LogCheck`, which stops accepting commands while the command log does not match the ledger (the
+database of processed commands).
+
+`halted` maps each stopped partition of the log to the reason. `shortage` is set when too few Kafka brokers
+are running.
 """
 
 from __future__ import annotations
@@ -24,13 +27,11 @@ from veltrix.ports.log import LogIdentity
 
 @pytest.fixture
 async def bench() -> ProcessingHarness:
-    """A partition in which an event was decided."""
-    new_bench = ProcessingHarness()
-    new_bench.partition.create(event_spec())
-    await new_bench.run_until_decided(
-        await new_bench.processor(), await new_bench.append_partition_commands()
-    )
-    return new_bench
+    """A processing harness whose log and ledger both contain the creation of one event."""
+    harness = ProcessingHarness()
+    harness.partition.create(event_spec())
+    await harness.run_until_decided(await harness.processor(), await harness.append_partition_commands())
+    return harness
 
 
 @dataclass
@@ -108,16 +109,16 @@ async def test_mismatched_log_halts_partition_with_reason(
     queries: Any = bench.ledger
     records, identity = list(bench.log._records[0]), bench.log.identity
     corrupt(bench)
-    wrong = LogCheck(bench.log, queries)
-    await wrong.check()
-    assert reason in wrong.halted[0]
+    corrupt_check = LogCheck(bench.log, queries)
+    await corrupt_check.check()
+    assert reason in corrupt_check.halted[0]
     bench.log._records[0][:], bench.log._identity = records, identity
-    right = LogCheck(bench.log, queries)
-    await right.check()
-    assert right.halted == {}
+    repaired_check = LogCheck(bench.log, queries)
+    await repaired_check.check()
+    assert repaired_check.halted == {}
 
 
-async def test_a_platform_with_an_older_log_takes_no_request(tmp_path: Path):
+async def test_server_with_outdated_log_refuses_registrations(tmp_path: Path):
     """Even the first request is refused, before processing has noticed the mismatch."""
     config = config_of(tmp_path)
     log, older = config.data.directory / "log.db", tmp_path / "older"

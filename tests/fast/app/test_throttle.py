@@ -1,4 +1,8 @@
-"""Mail sending pauses, for a limited time, while many requests wait for a response."""
+"""Tests of `MailThrottle`, which pauses mail sending while many HTTP requests wait for a response.
+
+The pause starts at `CROWD_HELD` waiting requests. It ends after `CALM_S` seconds below that threshold, or
+after `RUSH_DELAY_S` seconds at the latest.
+"""
 
 from __future__ import annotations
 

@@ -56,6 +56,6 @@ def test_empty_ledger_is_reported_as_empty(run_audit):
     assert "Compared nothing: the ledger is empty" in run_audit(AuditReport()).stdout
 
 
-def test_the_verdict_claims_nothing_about_a_vault_that_was_not_checked(run_audit):
+def test_skipped_key_vault_check_is_reported_and_left_out_of_verdict(run_audit):
     output = run_audit(AuditReport(vault=VaultReport(skipped="vault.db does not exist"))).stdout
     assert output.endswith("not checked: vault.db does not exist\nVERDICT PASS: the ledger matches the log\n")

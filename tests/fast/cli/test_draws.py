@@ -1,5 +1,11 @@
-"""`veltrix draw verify` recomputes a ticket lottery (draw) offline from its published proof and entry
-list.
+"""Tests of `veltrix draw verify`, which recomputes a ticket lottery (draw) offline from its published files.
+
+The proof contains the hash of the entry list, the server's secret and the signature of one round of the drand
+randomness beacon. Together they seed the order of the entries. The verdict "PASS, BUT WEAKER" means that no
+check failed, but that the files prove less than usual.
+
+The imported test vectors describe two draws, both with their expected seed and order. The first has five
+entries and uses round 1000. The second also has a results file with each entry's outcome.
 """
 
 import gzip
@@ -64,9 +70,9 @@ def test_the_winners_are_recomputed(verify):
         report = json.loads(verify("--entry", entry, "--json", **files, results=RESULTS).stdout)
         assert (report["places"], report["outcomes"]) == ({entry: PLACES_2[entry]}, {entry: outcome})
     assert (report["seed"], report["seats"], report["outside"]) == (SEED_2, [4, 2], [1, 0])
-    whole, order_only = verify(**files, results=RESULTS).stdout, verify(**files).stdout
-    assert "withdrew 1 of the entries, and the organizer cancelled 0 and erased 0." in whole
-    assert "PASS: the winners follow" in whole
+    with_results, order_only = verify(**files, results=RESULTS).stdout, verify(**files).stdout
+    assert "withdrew 1 of the entries, and the organizer cancelled 0 and erased 0." in with_results
+    assert "PASS: the winners follow" in with_results
     assert "winners were not checked" in order_only and "WEAKER: the order follows" in order_only
     assert verify(**files, results=files["entries"]).returncode == 2
 
@@ -84,15 +90,15 @@ def test_entry_is_found_by_id_registration_or_short_code(verify):
 
 
 def test_a_real_signature_of_another_round_fails(verify):
-    """The operator cannot pick a round."""
+    """Otherwise the operator could choose a beacon round that gives the desired winners."""
     result = verify(proof=PROOF | {"signature": REAL_ROUNDS[123]})
     assert (result.returncode, "did not sign round 1000" in result.stdout) == (1, True)
     result = verify(proof=PROOF | {"signature": REAL_ROUNDS[123], "round": 123})
     assert (result.returncode, "round 1000 had to decide" in result.stdout) == (1, True)
 
 
-def test_a_test_beacon_never_passes_as_drand(verify):
-    """Even with `--test-beacon-key`, the proof passes only as a weaker one."""
+def test_proof_signed_by_test_beacon_fails_unless_its_key_is_given(verify):
+    """Even with `--test-beacon-key`, the output warns that the randomness did not come from drand."""
     proof = PROOF | {"signature": sign(1000), "public_key": PUBLIC_KEY}
     assert verify(proof=proof).returncode == 1
     assert verify(proof=proof | {"public_key": PROOF["public_key"]}).returncode == 1

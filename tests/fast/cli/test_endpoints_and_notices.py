@@ -1,5 +1,8 @@
-"""`veltrix endpoint` manages webhook endpoints, and `veltrix notice` manages notices (outgoing mails and
-webhooks).
+"""Tests of `veltrix endpoint` (webhook endpoints) and `veltrix notice` (outgoing mails and webhooks).
+
+A dead notice has used up its retries, and a held notice waits for an operator to release or drop it. Commands
+such as `ping` and `replay` only queue an admin action for the notification service; the JSON output calls its
+number "order".
 """
 
 from __future__ import annotations
@@ -51,7 +54,9 @@ def read_admin_actions(tmp_path):
 
 @pytest.fixture
 def stored_notices(tmp_path):
-    """A data directory with an accepted, a dead and a held notice."""
+    """A data directory with three notices: 1 is accepted, 2 is dead, and 3 is held after an unknown
+    outcome.
+    """
 
     async def write():
         (tmp_path / "data").mkdir()

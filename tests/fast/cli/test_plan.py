@@ -1,4 +1,9 @@
-"""Output, options and calibration of the capacity planner `veltrix plan`, with fake measurements."""
+"""Tests of the capacity planner `veltrix plan`, which predicts waiting times for a ticket sale.
+
+The planner measures the machine once and saves the result (the calibration). Here the measurement is replaced
+by the fixed `COSTS` of the two-core machine `SETUP`, from which the expected figures follow. The verdict "It
+holds" means that the machine can handle the sale.
+"""
 
 import json
 import re
@@ -98,16 +103,15 @@ def test_suggested_options_give_the_promised_wait_and_verdict(run_in_process, me
         )
 
 
-def test_processes_that_alone_fill_the_memory_are_named(run_in_process, measurements):
-    """More cores are not credited with what fewer processes achieve."""
+def test_too_many_processes_for_memory_suggests_fewer_processes_not_more_cores(run_in_process, measurements):
     options = ("--memory", "1", "--cores", "1", "--processes", "48")
     printed = run_in_process("plan", "--people", "3000", "--seats", "2000", *options).stdout
     assert "the processes alone need more memory" in printed
     assert "(--processes 1)" in printed and "more cores" not in printed
 
 
-def test_a_time_is_stated_once_and_in_one_unit(run_in_process, measurements):
-    """A range of one value is omitted, and a change repeats the table's figure."""
+def test_durations_are_formatted_consistently(run_in_process, measurements):
+    """A range with equal ends is shown as one value, and suggestions quote the same wait as the verdict."""
     slow = run_in_process(
         "plan", "--people", "5000", "--seats", "9000", "--typing", "1200", "--tls", "none"
     ).stdout
@@ -130,23 +134,25 @@ def test_zero_seats_are_reported_as_already_gone(run_in_process, measurements):
 
 @pytest.mark.parametrize(("load", "warns"), [(0.5, False), (10_000.0, True)])
 def test_measuring_a_loaded_machine_warns(run_in_process, measurements, monkeypatch, load, warns):
-    """The result is kept, and would be too pessimistic from then on."""
+    """A measurement under load is saved, and would make all later predictions too pessimistic."""
     monkeypatch.setattr(answer.os, "getloadavg", lambda: (load, 0.0, 0.0))
     assert ("--calibrate" in run_in_process(*SALE).stderr) is warns
 
 
-def test_a_cluster_is_extrapolated_and_not_kept(run_in_process, measurements):
-    """Half of the cores answer HTTP unless --processes says otherwise."""
-    what_if = ("--cores", "32", "--deciders", "4", "--events", "8")
-    assert "Extrapolated" in run_in_process(*SALE, *what_if).stdout
-    larger, same = (json.loads(run_in_process(*SALE, *options, "--json").stdout) for options in (what_if, ()))
+def test_cluster_options_are_extrapolated_and_not_saved(run_in_process, measurements):
+    """By default, half of the 32 cores serve HTTP. `node_s` is the extra wait when a machine fails."""
+    cluster_options = ("--cores", "32", "--deciders", "4", "--events", "8")
+    assert "Extrapolated" in run_in_process(*SALE, *cluster_options).stdout
+    larger, baseline = (
+        json.loads(run_in_process(*SALE, *options, "--json").stdout) for options in (cluster_options, ())
+    )
     assert (larger["setup"]["http_processes"], larger["failure"]["node_s"]) == (16, 27.1)
-    assert (same["setup"]["cores"], same["is_extrapolated"], same["holds"]) == (2, False, True)
-    assert larger["all_answered_s"]["high"] < same["all_answered_s"]["low"]
+    assert (baseline["setup"]["cores"], baseline["is_extrapolated"], baseline["holds"]) == (2, False, True)
+    assert larger["all_answered_s"]["high"] < baseline["all_answered_s"]["low"]
 
 
-def test_facts_about_the_proxy_are_kept_on_request(run_in_process, measurements):
-    """The console reads them from the calibration."""
+def test_keep_option_saves_proxy_settings_but_not_core_count(run_in_process, measurements):
+    """The console reads the proxy settings (TLS and caching) from the saved calibration."""
     run_in_process(*SALE, "--tls", "rsa", "--cores", "8", "--keep")
     run_in_process(*SALE, "--cache")
     kept = json.loads(run_in_process(*SALE, "--json").stdout)["calibration"]["setup"]
@@ -177,8 +183,8 @@ def test_busy_platform_falls_back_to_old_measurements_or_fails(run_in_process, m
     assert (outdated.returncode, "measurements of version" in outdated.stderr) == (0, True)
 
 
-def test_rehearsed_times_replace_the_published_ones(run_in_process, measurements, tmp_path):
-    """Each kind of failure names its own source."""
+def test_locally_measured_failover_time_replaces_documented_one(run_in_process, measurements, tmp_path):
+    """A rehearsal (fault injection test) measured a process failure, but no machine failure."""
     (tmp_path / "var/cluster").mkdir(parents=True)
     result = Result(fault="processing-kill", measure="deciding", goal_s=3, deciding_s=7.5)
     (tmp_path / "var/cluster" / RESULTS_FILE).write_text(json.dumps(asdict(result)) + "\n")

@@ -1,5 +1,7 @@
-"""`veltrix record` lists quarantined records of the command log and skips a record, while the server is
-stopped.
+"""Tests of `veltrix record`, with which an operator skips a record of the command log that blocks processing.
+
+`record skip PARTITION OFFSET` quarantines the record while the server is stopped, and `record list` shows the
+quarantined records.
 """
 
 from __future__ import annotations
@@ -19,7 +21,7 @@ from veltrix.ports.log import Record
 
 @pytest.fixture
 def data(tmp_path: Path) -> Path:
-    """A data directory whose log has three records, none of them decided."""
+    """A data directory whose log has three unprocessed commands: create an event, open it, and register."""
     directory = tmp_path / "data"
 
     async def prepare() -> None:

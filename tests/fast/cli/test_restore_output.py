@@ -1,4 +1,8 @@
-"""The commands that `veltrix restore` suggests can be copied."""
+"""Tests that the commands suggested by `veltrix restore` are safe to copy and paste.
+
+A restore puts notices (outgoing mails and webhooks) on hold, and prints commands to send or drop them. The
+report differs if some notices have yet to be created (`unplanned`).
+"""
 
 import re
 

@@ -1,5 +1,8 @@
-"""`veltrix suppression` manages addresses that get no mail, and `veltrix bounce` adds them from bounce
-reports.
+"""Tests of `veltrix suppression`, which manages addresses that get no mail, and of `veltrix bounce`, which
+adds addresses from bounce reports.
+
+`dsn` builds a delivery status notification, by default a hard bounce that quotes the original mail with a
+placeholder notice id ("ntc_cdcd…"). A notice is the stored record of an outgoing mail.
 """
 
 import io

@@ -1,4 +1,9 @@
-"""Step durations in the trace of a registration, from the request to its notices (mails and webhooks)."""
+"""Tests of the step durations in the trace of a registration, from the request to its notices (mails and
+webhooks).
+
+The command is requested ("asked"), appended to the log, decided and published. Each notice is then created
+("planned") and sent. A step's duration is the time since the preceding step.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +15,7 @@ from veltrix.ports.notification.notices import AttemptRow
 def make_trace(
     *notices: NoticeTrace, committed_ms: int | None = 110, published_ms: int | None = 120
 ) -> CommandTrace:
-    """Return the trace of a registration that was requested at 100 ms."""
+    """Return the trace of a registration that was requested at 100 ms and appended at 101 ms."""
     decision = Decision(
         partition=0,
         offset=7,

@@ -108,8 +108,8 @@ def test_patroni_uses_strict_quorum_commit_and_consistent_timeouts(tmp_path: Pat
     assert settings["etcd3"]["hosts"] == ["10.77.9.1:2379", "10.77.9.2:2379", "10.77.9.3:2379"]
 
 
-def test_new_ha_cluster_is_secured_and_an_earlier_one_stays_open(tmp_path: Path):
-    """The engines of an earlier cluster have stored their addresses without TLS."""
+def test_new_ha_cluster_uses_tls_but_existing_plaintext_cluster_does_not(tmp_path: Path):
+    """The engines of a cluster created by an earlier release have stored their addresses without TLS."""
     assert (ha_plan().is_secured, small_plan().is_secured) == (True, False)
     ha_plan().write(file := tmp_path / "cluster.json")
     document = json.loads(file.read_text())

@@ -1,4 +1,10 @@
-"""Measurements, verdicts and reports of a rehearsal, which injects a fault into a cluster under load."""
+"""Tests of the measurements, verdicts and reports of a rehearsal, which injects a fault into a cluster under
+load.
+
+Each fault has a recovery goal for one measure, such as the pause in deciding (processing) commands or in
+their intake. A process is fenced when another has taken over its log partition, and must then stop deciding.
+All inputs are made up; no cluster runs.
+"""
 
 from dataclasses import replace
 from types import SimpleNamespace
@@ -110,10 +116,10 @@ def make_watcher(**seen: list[tuple[float, dict[int, int]]]) -> OffsetWatcher:
     return OffsetWatcher(plan.of(Kind.PROCESSING), samples)
 
 
-def test_the_pause_of_a_partition_is_seen_across_its_owners():
+def test_partition_pause_is_measured_across_a_change_of_owner():
     """A partition advances when any process reports a new highest offset.
 
-    The last to do so is its decider.
+    The pause of partition 5 lasts from the fault at 2.5 s until its next advance at 6 s.
     """
     offsets = make_watcher(
         processing_1=[(1.0, {5: 10}), (2.0, {5: 20}), (3.0, {5: 20})],
@@ -191,7 +197,7 @@ def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
 
 
 def test_every_fault_has_a_name_and_a_goal():
-    """Names are unique, and what needs test hosts or several engines says so."""
+    """A fault that needs separate test hosts must also require a high-availability cluster."""
     assert len(BY_NAME) == len(FAULTS)
     assert all(fault.description and fault.goal and fault.hold_s > 0 for fault in FAULTS)
     assert {fault.name for fault in FAULTS if fault.hosts} == {
@@ -204,10 +210,10 @@ def test_every_fault_has_a_name_and_a_goal():
     assert all(fault.ha for fault in FAULTS if fault.hosts)
 
 
-def test_waits_exclude_the_time_at_the_provider():
-    """A buyer waits before and after paying.
+def test_waits_exclude_time_on_payment_provider_page():
+    """The payer waits from 1 s to 22 s, pays, and waits again from 30 s to 31 s.
 
-    Only a wait in progress at the recovery counts as waiting after it.
+    `wait_after_s` counts only the remainder of a wait that is in progress when the cluster recovers.
     """
     payer = SimpleNamespace(arrived_ns=1e9, provider_ns=(22e9, 30e9), seen_ns=31e9)
     latecomer = SimpleNamespace(arrived_ns=40e9, provider_ns=(), seen_ns=41e9)

@@ -1,4 +1,8 @@
-"""Readiness of the registration service when appends to the command log fail."""
+"""Tests of `AppendHealth`, which makes an HTTP process unready when appends to the command log keep failing.
+
+Failures must persist for `APPENDS_FAIL_S`. `record_failure` and `record_success` take a partition number.
+`record_check` takes the result of a periodic check of the log: an error text, or "" if the log is usable.
+"""
 
 from __future__ import annotations
 

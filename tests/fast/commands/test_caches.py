@@ -1,5 +1,8 @@
-"""The waitlist and event caches, which are updated from published facts (domain events) and must cope with
-lost facts.
+"""Tests of the waitlist and event caches, which are loaded from the ledger (the main database) and then
+updated from published facts (domain events), some of which may be lost.
+
+A registration's arrival number determines its place on the waitlist. `ahead(registration, partition)` counts
+the waitlisted registrations before it.
 """
 
 from __future__ import annotations
@@ -65,6 +68,7 @@ class BlockingQueries:
 
 
 async def test_changes_while_a_waitlist_is_read_are_not_lost():
+    """Arrivals 1, 3 and 4 are waiting after the first changes, and 0, 1 and 4 after the second."""
     queries = BlockingQueries([make_registration(1), make_registration(2), make_registration(3)])
     positions = WaitlistPositions(queries)  # type: ignore[arg-type]  # a partial fake
     tasks = [asyncio.create_task(positions.ahead(make_registration(9), 0)) for _ in range(3)]
@@ -132,6 +136,7 @@ async def test_addon_waitlist_is_per_ticket_type_and_ordered_by_request():
 
 
 async def test_waitlist_position_is_correct_after_cancellations_and_promotions():
+    """Of seven waitlisted orders, one is promoted and two are cancelled, which leaves four."""
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 100})
         orders = [(await platform.register(event, person(f"P{n}"))).json() for n in range(8)]
@@ -163,12 +168,12 @@ async def test_change_published_during_event_load_wins():
         base.event_cache._entries.clear()
         release, read = asyncio.Event(), platform.ledger.event
 
-        async def slow(*arguments):
+        async def blocked_read(*arguments):
             view = await read(*arguments)
             await release.wait()
             return view
 
-        platform.ledger.event = slow
+        platform.ledger.event = blocked_read
         lookup = asyncio.create_task(base.event_cache.find(event))
         await until(lambda: base.event_cache._loading)
         view = await read(event)

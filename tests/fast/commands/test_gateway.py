@@ -1,6 +1,10 @@
-"""The command gateway appends requests to the log and waits for their decisions.
+"""Tests of the command gateway, which appends HTTP requests to the command log and waits for their decisions.
 
-These tests cover duplicates, lost replies, unknown outcomes, overload limits and wait estimates.
+The processing service decides each command, stores the decision in the ledger (the main database) and sends a
+reply. Until then the command is undecided and its request is held open, or gets 202 with a URL to poll. Each
+registration also uses one encryption key, reserved in advance from the vault.
+
+The tests cover duplicates, lost replies, unknown outcomes, overload limits and wait estimates.
 """
 
 from __future__ import annotations
@@ -76,6 +80,7 @@ async def test_original_decision_is_returned_when_reply_to_duplicate_is_lost():
 
 
 async def test_request_refused_for_overload_uses_no_encryption_key():
+    """One event may use half of `undecided_max`, so the third request is refused."""
     async with running_platform(fast_settings(undecided_max=4)) as platform:
         event = await platform.open_event()
         await platform.stop_processing()
@@ -106,6 +111,7 @@ async def test_unknown_outcome_gives_503_with_location_and_idempotency_key():
 
 
 async def test_request_succeeds_when_unknown_append_did_happen():
+    """With `keeps`, the fake log stores the record before it raises the fault."""
     async with running_platform() as platform:
         event = await platform.open_event()
         platform.log.fault, platform.log.keeps = OutcomeUnknown("lost"), True
@@ -186,11 +192,11 @@ async def test_requests_in_flight_count_as_undecided():
         await platform.stop_processing()
         release, append = asyncio.Event(), platform.log.append
 
-        async def slow(*arguments):
+        async def blocked_append(*arguments):
             await release.wait()
             return await append(*arguments)
 
-        platform.log.append = slow
+        platform.log.append = blocked_append
         tasks = [asyncio.create_task(platform.register(event, prefer="respond-async")) for _ in range(4)]
         await until(lambda: platform.service.base.submitter.gateway.progress[0].appending == 4)
         response = await platform.register(event)
@@ -269,11 +275,11 @@ async def test_registrations_use_cached_event_even_after_it_changes():
         await platform.register(event)
         reads, read = [], platform.ledger.event
 
-        async def counted(*arguments):
+        async def recording_read(*arguments):
             reads.append(arguments)
             return await read(*arguments)
 
-        platform.ledger.event = counted
+        platform.ledger.event = recording_read
         for number in range(20):
             await platform.register(event, person(f"P{number}"))
         assert reads == []
@@ -334,6 +340,7 @@ def test_progress_tracks_undecided_count_and_queue_positions():
 
 
 def test_the_wait_is_estimated_from_the_rate():
+    """About 900 commands remain, at a rate of 100 per second."""
     progress = PartitionProgress(0)
     progress.appended(999)
     assert progress.estimated_wait_s(999) is None
@@ -372,7 +379,10 @@ def test_the_estimated_wait_follows_a_machine_that_is_busier(previous_rate, curr
     """
     progress = PartitionProgress(0)
 
-    def rush(begins_s, per_s):
+    def simulate_rush(begins_s, per_s):
+        """Process 6,000 commands at `per_s`, and yield (elapsed seconds, estimated wait) four times a
+        second.
+        """
         begin, steps = progress.next_offset, 0
         progress.appended(begin + 5_999)
         while progress.undecided:
@@ -383,9 +393,9 @@ def test_the_estimated_wait_follows_a_machine_that_is_busier(previous_rate, curr
         progress.update_statistics(begins_s + steps / 4)
 
     if previous_rate:
-        assert [*rush(0.0, previous_rate)]
+        assert [*simulate_rush(0.0, previous_rate)]
     lasts_s = 6_000 / current_rate
-    for passed_s, wait_s in rush(1_000.0, current_rate):
+    for passed_s, wait_s in simulate_rush(1_000.0, current_rate):
         if 6 <= passed_s < lasts_s - 1:
             assert wait_s == pytest.approx(lasts_s - passed_s, rel=1 / 3), passed_s
 
@@ -438,7 +448,7 @@ def test_a_partition_is_stuck_when_commands_wait_and_none_is_decided():
 
 
 async def test_stuck_partition_is_reported_but_readyz_stays_200(monkeypatch):
-    """Behind a load balancer, 503 would close all events."""
+    """With 503, a load balancer would remove every process, including for events on healthy partitions."""
     monkeypatch.setattr(limits, "STANDSTILL_S", 0.0)
     async with running_platform() as platform:
         response = await platform.public.get("/readyz")

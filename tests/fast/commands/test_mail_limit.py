@@ -1,6 +1,8 @@
-"""Visitors can trigger only a few mails a day to one mailbox, yet no important mail is lost.
+"""Tests of the daily limit on mails that anonymous visitors can trigger to one mailbox.
 
-Beyond the limit, one combined mail (of kind "letter") links to a page that lists the orders.
+Beyond the limit, one combined mail (of kind "letter") links to a page that lists the orders, so that nothing
+important is lost. `ticket_link_tokens` returns one token for each combined mail. Orders are Ada's unless a
+test names someone else, and `post_as_holder` acts through an order's secret link.
 """
 
 import asyncio
@@ -27,7 +29,7 @@ from veltrix.formatting.email_addresses import mailbox_of
 from veltrix.ports.notification.notices import OPEN, NoticeStatus, Wanted
 
 MAIL_LIMIT = limits.MAILS_PER_MAILBOX_MAX
-LARGE_EVENT = {"pools": [{"key": "main", "capacity": 100}], "passing_on": True}
+LARGE_EVENT = {"pools": [{"key": "main", "capacity": 100}], "passing_on": True}  # allows ticket transfers
 ADA = "ada@example.org"
 
 
@@ -51,7 +53,7 @@ def advance(platform, by_ms):
 
 
 async def deliver_mails(platform, event):
-    """Run notification, and count the mails that it sends by kind."""
+    """Run the notification service until it is idle, and count all mails sent so far by kind."""
     notification = MessageHarness(platform, event).notification
 
     async def is_done():
@@ -146,7 +148,7 @@ async def test_recipient_of_combined_mail_sees_all_orders_and_can_lift_limit():
         assert not await withheld.is_lifted("acme", ADA, platform.clock.now_ms())
 
 
-async def test_a_stranger_neither_floods_nor_locks_out():
+async def test_attacker_can_neither_flood_a_mailbox_nor_block_its_owner():
     """Plus tags and cancellations do not evade the limit.
 
     The owner still finds her order, and the limit resets the next day.
@@ -159,9 +161,11 @@ async def test_a_stranger_neither_floods_nor_locks_out():
                 )
             ).is_success
         key = new_idempotency_key()
-        own = [await platform.register(event, person("Ada+own"), idempotency_key=key) for _ in range(2)]
+        owner_responses = [
+            await platform.register(event, person("Ada+own"), idempotency_key=key) for _ in range(2)
+        ]
         assert [row["url"] for row in await combined_registrations(platform)] * 2 == [
-            order.json()["url"] for order in own
+            order.json()["url"] for order in owner_responses
         ]
         assert [mail["To"] for _, mail in direct_mails(platform)] == [ADA]
         assert await deliver_mails(platform, event) == {
@@ -175,7 +179,7 @@ async def test_a_stranger_neither_floods_nor_locks_out():
             assert len(ticket_link_tokens(platform)) == expected
 
 
-async def test_a_changed_order_stays_combined():
+async def test_changing_an_order_beyond_the_limit_sends_no_mail_to_its_buyer():
     """Otherwise each renamed order could cause further mails."""
     async with platform_with_mail_limit() as (platform, event):
         links = [await register_for_link(platform, event) for _ in range(MAIL_LIMIT + 1)]
@@ -189,7 +193,7 @@ async def test_a_changed_order_stays_combined():
         }
 
 
-async def test_offers_and_paid_tickets_are_always_mailed():
+async def test_waitlist_offers_and_paid_tickets_are_mailed_beyond_the_limit():
     transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "remind_days": 0}
     pools = [{"key": "main", "capacity": MAIL_LIMIT}]
     async with platform_with_mail_limit(pools=pools, payment={"transfer": transfer}) as (platform, event):
@@ -239,7 +243,10 @@ async def test_concurrent_orders_naming_same_guest_count_towards_limit():
 
 
 async def test_ticket_mails_across_events_have_an_overall_limit():
-    """A booking counts once, and the paid pass not at all. Transfers and visits count too."""
+    """A booking of ten dates counts as one mail, and a paid multi-visit pass is not counted.
+
+    Ticket transfers to Ada and visits booked with the pass are subject to the limit.
+    """
     async with platform_with_mail_limit() as (platform, event):
         series, sale = await create_pass_sale(platform)
         visit_pass = await buy_pass(platform, sale)
@@ -316,6 +323,7 @@ async def test_resending_tickets_is_limited_without_changing_response():
 
 
 async def test_invoice_corrections_are_limited_but_first_invoice_is_not():
+    """Each of four orders requests one invoice and two corrections."""
     async with platform_with_mail_limit(**TAXED) as (platform, event):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         links = [await register_for_link(platform, event) for _ in range(4)]

@@ -1,4 +1,9 @@
-"""The gateway appends only what the rules version of a partition can decide."""
+"""Tests that the command gateway appends only commands that the current rules version can process.
+
+The business rules are versioned, and each log partition can be pinned to an older version during an upgrade.
+A newer command is then translated to its older form, or refused. Version 11 introduced `LeaveOccurrence` and
+the payment id in `RecordPayment`.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +31,7 @@ SHARED_PAYMENT = RecordPayment(REGISTRATION, "person", amount_minor=100, payment
 
 
 async def append(platform, command):
-    """Append a command to the first partition, and return it as the log has it."""
+    """Append a command to the first partition, and return the command that was actually stored."""
     envelope = Envelope(
         "cmd_" + "1" * 32, "acme", "evt_" + "1" * 32, command, Actor.ORGANIZER, stamp_ms=None, fingerprint=""
     )
@@ -46,8 +51,7 @@ async def test_a_command_that_the_pinned_rules_cannot_decide_is_not_appended(mon
         assert await platform.appended() == before
 
 
-async def test_a_command_is_translated_for_the_pinned_rules():
-    """Rules 10 get a payment without its id."""
+async def test_payment_id_is_dropped_for_rules_version_10():
     async with running_platform(rules_version=10) as platform:
         await platform.wait_for_rules_adoption()
         assert await append(platform, SHARED_PAYMENT) == RecordPayment(
@@ -64,8 +68,8 @@ async def test_a_command_that_waited_for_the_newest_rules_is_not_translated(monk
         assert await waiting == SHARED_PAYMENT
 
 
-async def test_commands_are_not_examined_under_the_newest_rules(monkeypatch):
-    """The gateway learns the version from decisions, even if no command needs it."""
+async def test_version_check_is_skipped_under_the_newest_rules(monkeypatch):
+    """The test deletes `oldest_rules_for`, so the request would fail if the gateway called it."""
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         await platform.open_event()
@@ -82,8 +86,10 @@ async def test_commands_are_not_examined_under_the_newest_rules(monkeypatch):
         RecordRefund(REGISTRATION, "person", amount_minor=1, source=MoneySource.BY_HAND, seat=1),
     ],
 )
-async def test_what_is_new_is_refused_and_never_translated(monkeypatch, pinned, command):
-    """Both commands have a form for rules 10, which would lose what is declared as new here."""
+async def test_command_or_field_newer_than_pinned_rules_is_refused_not_translated(
+    monkeypatch, pinned, command
+):
+    """The test declares a command and a field as new in version 12. Translating them would lose data."""
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
     monkeypatch.setitem(NEW_COMMANDS, SettleAccount, 12)
     monkeypatch.setitem(NEW_FIELDS, RecordRefund, {"seat": 12})
@@ -96,7 +102,7 @@ async def test_what_is_new_is_refused_and_never_translated(monkeypatch, pinned, 
         assert await append(platform, command) == command
 
 
-async def test_the_commands_of_version_11_are_appended_under_its_pin():
+async def test_version_11_command_is_appended_unchanged_when_pinned_to_11():
     command = LeaveOccurrence(REGISTRATION, "person", "reg_" + "2" * 32, (1,))
     async with running_platform(rules_version=11) as platform:
         await platform.wait_for_rules_adoption()

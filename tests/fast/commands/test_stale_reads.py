@@ -1,4 +1,9 @@
-"""Caches give no outdated answer when a read overlaps with other requests, changes or failures."""
+"""Tests that caches return no stale data when a read overlaps with other requests, changes or failures.
+
+The caches hold records, API keys, events, waitlists and the version of the business rules. Some are loaded
+from the ledger (the main database) and then updated by facts (domain events). `ManualStore` lets a test
+decide when and how each read completes.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -32,7 +37,7 @@ class ManualClock:
 
 
 class ManualStore:
-    """Each read waits until the test completes its future in `reads`."""
+    """A fake store whose reads block until the test completes their futures in `reads`."""
 
     def __init__(self):
         self.reads = []
@@ -61,7 +66,7 @@ async def make_filled_cache(value):
 
 @pytest.mark.parametrize("began_before_adoption", [False, True])
 def test_the_first_concurrent_requests_get_the_current_rules(began_before_adoption):
-    """Under old rules, a friend would get no ticket of their own."""
+    """Under a stale rules version, the friend's ticket would lack its own encrypted personal data (`box`)."""
 
     async def scenario(platform):
         event = await platform.platform.open_event(pools=[{"key": "main", "capacity": 24}])
@@ -111,7 +116,7 @@ async def test_a_read_in_progress_does_not_undo_an_invalidation():
 
 
 async def test_only_one_caller_waits_for_a_store_that_is_failing():
-    """The others use the last value, so that pages work during an outage."""
+    """After the first failure, other callers get the cached value, so that pages work during an outage."""
     cache, store, clock = await make_filled_cache("old")
     for has_failed in (False, True):
         clock.now_s += 3600
@@ -142,8 +147,7 @@ async def test_a_failed_read_does_not_restore_a_revoked_key():
         await slow
 
 
-async def test_a_read_does_not_replace_a_newer_event_for_mails():
-    """A fact arrived while the ledger was read."""
+async def test_slow_read_does_not_overwrite_newer_event_in_notification_cache():
     async with running_platform() as platform:
         view = await platform.ledger.event(await platform.open_event())
     store, newer = ManualStore(), replace(view.event, version=view.event.version + 1)
@@ -189,8 +193,8 @@ async def test_a_late_reply_puts_nobody_back_on_the_waitlist():
         assert await platform.service.base.waitlists.ahead(behind, 0) == 0
 
 
-async def test_a_course_is_not_sold_in_parts_while_its_series_cannot_be_read(monkeypatch):
-    """The buyer is asked to try again."""
+async def test_registration_gets_503_while_its_series_cannot_be_read(monkeypatch):
+    """The dates of this series (a course) are sold only together, which cannot be checked without it."""
     async with running_platform() as platform:
         series, events = await create_course_series(platform)
         platform.service.base.stores.series._cache.invalidate("acme", series)

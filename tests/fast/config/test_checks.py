@@ -22,7 +22,7 @@ def load_error(**variables):
 
 
 @pytest.mark.parametrize(
-    ("variables", "keys"),
+    ("variables", "expected_fragments"),
     [
         ({"log_undecided_max": "1000"}, ("log.undecided_max = 1000", "http.held_requests_max = 20000")),
         ({"http_rate_burst": "10"}, ("http.rate_burst = 10", "http.rate_per_address = 10000")),
@@ -61,10 +61,10 @@ def load_error(**variables):
         ),
     ],
 )
-def test_contradictions_name_both_keys_and_values(variables, keys):
+def test_contradictions_name_both_keys_and_values(variables, expected_fragments):
     """Each contradiction names the keys, the values that are in effect, where they came from and a remedy."""
     text = load_error(**variables)
-    for key in keys:
+    for key in expected_fragments:
         assert key in text
     assert "contradicts" in text
     assert "VELTRIX_" in text

@@ -91,7 +91,7 @@ def test_explicit_file_overrides_variable_which_overrides_user_file(tmp_path):
 
 
 def test_xdg_directories_are_honoured():
-    """Data and state go where XDG variables say; relative ones are ignored, as the specification wants."""
+    """Relative paths in XDG variables are ignored, as the specification requires."""
     environ = HOME | {"XDG_DATA_HOME": "/srv/data", "XDG_STATE_HOME": "/srv/state"}
     assert load(environ=environ).config.data.directory == Path("/srv/data/veltrix")
     assert state_directory(environ) == Path("/srv/state/veltrix")
@@ -108,8 +108,7 @@ def test_data_directory_is_required_without_home_directory():
     assert load(environ={"VELTRIX_DATA_DIRECTORY": "/srv/v"}).config.data.directory == Path("/srv/v")
 
 
-def test_relative_paths_start_at_the_file(tmp_path, monkeypatch):
-    """A path in a file starts at the file's directory, any other at the working directory."""
+def test_relative_path_is_resolved_against_config_file_or_working_directory(tmp_path, monkeypatch):
     (tmp_path / "etc").mkdir()
     (tmp_path / "here").mkdir()
     monkeypatch.chdir(tmp_path / "here")

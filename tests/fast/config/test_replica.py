@@ -10,7 +10,7 @@ def load_config(tmp_path, text):
     return load(tmp_path / "veltrix.toml").config
 
 
-def test_a_directory_is_relative_to_the_file(tmp_path):
+def test_replica_directory_is_relative_to_the_config_file(tmp_path):
     assert load_config(tmp_path, 'replica.url = "copy"').replica.url == str(tmp_path / "copy")
 
 
@@ -24,7 +24,6 @@ def test_a_directory_is_relative_to_the_file(tmp_path):
         ('vault_replica.url = "keys"', "set replica.url"),
     ],
 )
-def test_an_unusable_destination_is_refused(tmp_path, text, remedy):
-    """The error says what to change."""
+def test_unusable_destination_is_refused_with_remedy(tmp_path, text, remedy):
     with pytest.raises(ConfigError, match=remedy):
         load_config(tmp_path, text)

@@ -1,4 +1,8 @@
-"""Conformance tests for `Beacon`, the public source of randomness for draws, in memory and over HTTP."""
+"""Conformance tests for `Beacon`, the public source of randomness for ticket lotteries.
+
+A beacon publishes one signature for each numbered round, at a fixed time. The tests run against the in-memory
+beacon and against the drand client with a local fake server.
+"""
 
 from types import SimpleNamespace
 
@@ -16,7 +20,9 @@ ROUND = 40_000_000
 
 @pytest.fixture(params=["memory", "drand"])
 def source(request):
-    """A `beacon`, its `clock` at the time of `ROUND`, and `set_down`."""
+    """A namespace with a `beacon`, its `clock` set to the time of `ROUND`, and `set_down` to fake an
+    outage.
+    """
     clock = ManualClock(round_time_ms(ROUND))
     if request.param == "memory":
         beacon = MemoryBeacon(clock)

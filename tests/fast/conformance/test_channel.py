@@ -1,5 +1,8 @@
 """Conformance tests for `MailTransport`, which makes one delivery attempt and reports failures without
 raising.
+
+The `channel` fixture provides each implementation in turn. A notice id ("ntc_…") identifies a mail, and
+`forget` deletes any stored copies of the given mails.
 """
 
 from __future__ import annotations
@@ -27,7 +30,7 @@ async def test_transport_is_named_email_and_accepts_mail(channel: AdapterUnderTe
 
 
 async def test_the_same_notice_may_be_sent_again(channel: AdapterUnderTest[MailTransport]):
-    """After a lost answer the same message is sent once more, and accepted."""
+    """A mail is retried when the response to the first attempt is lost."""
     attempts = [await channel.adapter.send(make_mail()) for _ in range(2)]
     assert [attempt.sent for attempt in attempts] == [Sent.ACCEPTED, Sent.ACCEPTED]
 
@@ -47,7 +50,6 @@ async def test_forget_accepts_any_ids_and_allows_resending(channel: AdapterUnder
 
 
 async def test_closing_twice_is_harmless(channel: AdapterUnderTest[MailTransport]):
-    """A channel may be closed again, used or not."""
     await channel.adapter.send(make_mail())
     await channel.adapter.close()
     await channel.adapter.close()

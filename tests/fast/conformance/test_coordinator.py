@@ -1,6 +1,7 @@
-"""Runs the imported conformance suite against the adapters that need no external server.
+"""Conformance tests for `Coordinator`, which grants each resource to one process at a time.
 
-The system suite runs the cases that need Kafka, PostgreSQL or etcd.
+The tests are imported from a shared suite. Cases that need no external server run here, and any others run in
+tests/system.
 """
 
 from tests.support.conformance.suites.coordinator import *  # noqa: F403 - pytest collects the tests from here

@@ -1,6 +1,8 @@
-"""Runs the imported conformance suite against the adapters that need no external server.
+"""Conformance tests for `NotificationSettingsStore`: webhook endpoints, signing secrets, suppressed
+addresses, mail templates and admin actions.
 
-The system suite runs the cases that need Kafka, PostgreSQL or etcd.
+The tests are imported from a shared suite. Cases that need no external server run here, and any others run in
+tests/system.
 """
 
 from tests.support.conformance.suites.outreach import *  # noqa: F403 - pytest collects the tests from here

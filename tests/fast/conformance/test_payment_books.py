@@ -1,4 +1,9 @@
-"""Reading payouts, their transactions and payment lists from fake Stripe and Mollie servers."""
+"""Tests of reading payouts and payment lists from fake Stripe and Mollie servers (`harness.double`).
+
+A payout is the provider's transfer to the organizer's bank, and its movements are the payments, refunds and
+disputes that it settles. Mollie needs a separate token (`books_secret`) to read payouts. The default payment
+is 30,000 minor units.
+"""
 
 from __future__ import annotations
 
@@ -123,8 +128,7 @@ async def test_a_key_that_may_not_read_payouts_is_refused(harness):
 
 
 @pytest.mark.parametrize("form", ["\x0e", "{id}?limit=1", "{id}#", "..", "ö"])
-async def test_an_id_cannot_change_the_url(harness, form):
-    """An id that is no plain path segment is refused, whatever it identifies."""
+async def test_id_that_is_not_a_plain_path_segment_is_rejected(harness, form):
     payment = await open_and_pay(harness)
     harness.double.pay_out("EUR")
     (payout,) = await fetch_all(harness.adapter.payouts, harness.account)

@@ -1,4 +1,8 @@
-"""Conformance tests for `PaymentProvider`: payments and refunds happen at most once, whatever fails."""
+"""Conformance tests for `PaymentProvider`: payments and refunds happen at most once, whatever fails.
+
+An adapter can `open` a hosted payment page, `look` up its state, and `close` (cancel) it. The sample payment,
+`opening()`, is for 30,000 minor units, and the sample refund request, `ORDER`, for 10,000.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,7 @@ def harness(payment_provider: AdapterUnderTest[ProviderHarness]) -> ProviderHarn
 def fallible_harness(harness: ProviderHarness) -> ProviderHarness:
     """The harness of a provider that supports fault injection."""
     if not harness.fails:
-        pytest.skip("it has no faults")
+        pytest.skip("this provider does not support fault injection")
     return harness
 
 
@@ -130,10 +134,10 @@ async def _retry_refund(provider: ProviderHarness, order: RefundOrder) -> None:
         except OutcomeUnknown:
             continue
         return
-    pytest.fail("the refund is never known")
+    pytest.fail("the refund's outcome is still unknown")
 
 
-async def test_a_refund_that_fails_later_is_seen(fallible_harness: ProviderHarness):
+async def test_refund_that_fails_after_acceptance_is_listed_as_failed(fallible_harness: ProviderHarness):
     provider = fallible_harness
     order = replace(ORDER, reference=(await open_and_pay(provider)).reference)
     refund = await provider.adapter.refund(provider.account, order)

@@ -1,5 +1,8 @@
-"""Stripe- and Mollie-specific behaviour, tested against fake servers: currency units, webhook signatures,
-API keys, payment methods and locales.
+"""Stripe- and Mollie-specific behaviour: currency units, webhook signatures, API keys, methods and locales.
+
+`harness.double` is the provider's fake server, which records its payment pages (`payments`) and outgoing
+webhooks (`notices`). `opening()` builds a payment request for 30,000 minor units, and `ORDER` is a sample
+refund request.
 """
 
 from dataclasses import replace
@@ -16,7 +19,7 @@ from veltrix.ports.payment_provider import ProviderAccount, ProviderPaymentState
 
 CARDS = {"stripe": "card", "mollie": "creditcard"}
 OTHER_UNITS = {"ISK": (500, 50_000), "MGA": (50_000, 500), "UGX": (500, 50_000)}
-"""Currencies that Stripe counts in other units than ISO 4217: 500 of each, in our units and in theirs."""
+"""Currencies whose minor unit differs at Stripe, with the amount 500 in (ISO 4217, Stripe) minor units."""
 
 
 @pytest.fixture(params=[DoubleHarness.stripe, DoubleHarness.mollie], ids=["stripe", "mollie"])
@@ -126,18 +129,18 @@ async def test_stripe_payment_refund_and_dispute_webhooks_identify_our_payment(s
         assert await receive_webhook(stripe_harness, headers["stripe-signature"], body) == ORDER.payment
 
 
-async def receive_webhook(at_stripe, signature, body, now_s=None):
+async def receive_webhook(provider, signature, body, now_s=None):
     """Pass a Stripe webhook to the adapter, and return the id of our payment."""
     headers = {b"stripe-signature": signature.encode()}
     now_ms = stripe.now_ms() if now_s is None else now_s * 1000
-    return await at_stripe.adapter.noticed(at_stripe.account, headers, body, now_ms)
+    return await provider.adapter.noticed(provider.account, headers, body, now_ms)
 
 
 async def test_forged_expired_or_unverifiable_stripe_webhook_is_rejected(stripe_harness):
     await open_and_pay(stripe_harness)
     ((_, headers, body),) = stripe_harness.double.notices
     good = headers["stripe-signature"]
-    late_s = stripe.now_ms() // 1000 + 302
+    late_s = stripe.now_ms() // 1000 + 302  # just beyond the five-minute tolerance
     for signature, payload, now_s in (
         (good, body + b" ", None),
         (good[:-1] + ("0" if good[-1] != "0" else "1"), body, None),
@@ -165,7 +168,7 @@ async def test_mollie_webhook_identifies_our_payment_and_forged_id_is_rejected(t
 
 
 async def test_without_methods_only_cards_are_offered(harness):
-    """Mollie would offer all that the account has, also bank transfers."""
+    """By default, Mollie would offer every method of the account, including bank transfers."""
     page = harness.double.payments[(await harness.adapter.open(harness.account, opening())).id]
     assert harness.double.methods(page) == [CARDS[harness.double.name]]
 
@@ -210,8 +213,8 @@ async def test_a_key_that_may_not_write_is_refused_with_stripes_reason(stripe_ha
     assert page.refunds == []
 
 
-async def test_mollies_access_token_is_no_api_key(tmp_path):
-    """Unlike an API key, it may lack the permission to refund."""
+async def test_mollie_access_token_is_rejected_as_api_key(tmp_path):
+    """An access token may lack the permission to refund."""
     provider = await DoubleHarness.mollie(tmp_path)
     with pytest.raises(Rejected):
         await provider.adapter.check(ProviderAccount(mollie.BOOKS_KEY))
@@ -222,8 +225,8 @@ async def test_mollies_access_token_is_no_api_key(tmp_path):
     ("host", "webhooks"),
     [("localhost:8080", 0), ("127.0.0.1:8080", 0), ("[::1]", 0), ("laptop.local", 0), ("example.org", 1)],
 )
-async def test_mollie_gets_only_a_webhook_that_it_can_reach(tmp_path, host, webhooks):
-    """Payments also work on one's own computer."""
+async def test_local_webhook_url_is_not_sent_to_mollie(tmp_path, host, webhooks):
+    """Payments must also work on a development machine that Mollie cannot reach."""
     provider = await DoubleHarness.mollie(tmp_path)
     assert (await open_and_pay(provider, notice_url=f"http://{host}/hook")).state is ProviderPaymentState.PAID
     assert len(provider.double.notices) == webhooks
@@ -241,7 +244,7 @@ async def test_mollie_gets_only_a_webhook_that_it_can_reach(tmp_path, host, webh
     ],
 )
 async def test_the_payment_page_has_the_closest_locale(harness, language, expected):
-    """Also for a language that Veltrix does not have yet."""
+    """The cases include languages into which Veltrix itself is not translated."""
     payment = await open_and_pay(harness, language=language)
     provider = "stripe" if isinstance(harness.double, stripe.StripeDouble) else "mollie"
     assert harness.double.payments[payment.id].sent.get("locale") == expected[provider]

@@ -1,4 +1,9 @@
-"""Members of a group that see the same etcd keys divide the partitions evenly among themselves."""
+"""Tests of `spread`, which divides partitions evenly among the member processes of a group.
+
+Each member computes its own plan (partitions to take and to give up) from the same etcd keys. `Member.joined`
+orders the members by when they joined, and `Member.wants` holds the partitions that a member is willing to
+own.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""A follower logs in again when etcd ends its watch because of an old login."""
+"""Tests that the `Follower`, which watches a key prefix in etcd, requests a new login when etcd cancels
+the watch with an authentication error.
+"""
 
 from __future__ import annotations
 

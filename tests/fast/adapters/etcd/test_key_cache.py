@@ -1,4 +1,8 @@
-"""The key cache is correct in whatever order updates arrive."""
+"""Tests that `KeyCache`, a process's local copy of etcd keys, is correct in whatever order updates arrive.
+
+Updates come from the process's own writes (`record_entry`, `record_deletion`), from watch events and from
+full listings. The number after a key is an etcd revision.
+"""
 
 from __future__ import annotations
 

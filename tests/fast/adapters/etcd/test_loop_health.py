@@ -1,4 +1,8 @@
-"""Which patterns of delay and CPU use make a process slow."""
+"""Tests of `LoopHealth`, which detects a starved or hung event loop from the delay of a periodic tick.
+
+A slow process hands its partitions over to other processes, and counts as healthy again only after a
+probation period. A pattern is a list of (wall seconds, CPU seconds) between consecutive ticks.
+"""
 
 import pytest
 
@@ -10,7 +14,7 @@ THROTTLED = [(0.28, 0.01), (0.02, 0.02)]
 
 
 class SimulatedProcess:
-    """Plays patterns, each a list of the wall time and CPU time between two ticks."""
+    """A `LoopHealth` with simulated wall and CPU clocks."""
 
     def __init__(self):
         self.wall_s = self.cpu_s = 0.0
@@ -18,7 +22,10 @@ class SimulatedProcess:
         self.health.tick()
 
     def seconds_until(self, pattern, *, is_slow, at_most_s=100.0):
-        """Repeat a pattern until the process has this health. None if that takes too long."""
+        """Repeat the pattern until the health equals `is_slow`.
+
+        Return the seconds taken, or None on timeout.
+        """
         start_s = self.wall_s
         while self.wall_s - start_s < at_most_s:
             for wall_s, cpu_s in pattern:

@@ -1,4 +1,9 @@
-"""How a member reacts to changes in etcd, tested without etcd."""
+"""Tests of the `Reconciler`, which maintains a cluster member's keys in etcd, against a fake etcd.
+
+A claim requests exclusive ownership of a key, and is granted with a term (fencing token) based on the etcd
+revision. Each member also publishes its clock offset and the newest version of the decision rules that it
+supports. All tests use the lease id 7.
+"""
 
 from __future__ import annotations
 
@@ -154,5 +159,5 @@ async def test_members_exchange_clock_offsets_across_groups():
     assert json.loads(reconciler._membership(set()))["clock"] == -60
     reconciler.tell_clock(-61)
     assert json.loads(reconciler._membership(set()))["clock"] == -60, (
-        "a second more or less is not worth a write"
+        "a change of one second must not be published"
     )

@@ -1,4 +1,8 @@
-"""No client waits for a missing controller, because librdkafka does that in a busy loop."""
+"""Tests of the Kafka admin client's check for the cluster's controller broker.
+
+Requests must fail immediately if the controller is missing, because librdkafka would wait for it in a busy
+loop.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,7 @@ async def test_missing_controller_raises_unavailable_immediately(controller: int
             await request
 
 
-async def test_the_cluster_is_known_from_its_metadata() -> None:
+async def test_cluster_id_and_brokers_are_read_from_metadata() -> None:
     """The library's `describe_cluster` is not called, because it can abort the process."""
     with socket.create_server(("127.0.0.1", 0)) as broker:
         port = broker.getsockname()[1]

@@ -1,4 +1,8 @@
-"""A producer is replaced after a fatal error, such as a broker that lost the end of its log."""
+"""Tests that a Kafka producer is replaced after a fatal error, using mock brokers.
+
+A broker that has lost the end of its log causes such an error. Both producers are covered: `Appender` writes
+commands, and `KafkaFeed` publishes facts (domain events).
+"""
 
 from __future__ import annotations
 

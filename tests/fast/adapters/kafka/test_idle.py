@@ -1,4 +1,4 @@
-"""Consumers without partitions to read."""
+"""Tests that a Kafka consumer keeps polling while no partition is assigned to it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Offset queries to Kafka when a partition's cached leader does not respond."""
+"""Tests of how the Kafka admin client queries offsets when a partition's cached leader does not respond.
+
+The consumer is replaced by a fake in which every partition starts at offset 3 and ends at offset 7.
+"""
 
 from __future__ import annotations
 
@@ -112,14 +115,14 @@ async def test_offset_queries_run_one_at_a_time(
     """Concurrent queries would block inside librdkafka and exhaust the shared thread pool."""
     running: list[int] = []
 
-    async def in_a_thread(function: Any, *args: Any, **options: Any) -> Any:
+    async def fake_to_thread(function: Any, *args: Any, **options: Any) -> Any:
         running.append(1)
         await asyncio.sleep(0)
         assert len(running) == 1
         running.pop()
         return function(*args, **options)
 
-    monkeypatch.setattr(asyncio, "to_thread", in_a_thread)
+    monkeypatch.setattr(asyncio, "to_thread", fake_to_thread)
     admin = topics.Admin(KafkaSettings(("127.0.0.1:1",)))
     await asyncio.gather(*(admin.bounds("veltrix.commands", number) for number in range(12)))
 

@@ -1,4 +1,8 @@
-"""Race conditions in the Kafka log reader, tested with mock brokers."""
+"""Race conditions in the Kafka log reader, tested with mock brokers.
+
+The reader keeps a window (read-ahead buffer) for each assigned partition, and can pause fetching for it. The
+arguments of `read` are partition, offset, maximum number of records and seconds to wait.
+"""
 
 from __future__ import annotations
 

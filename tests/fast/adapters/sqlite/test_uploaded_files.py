@@ -1,4 +1,6 @@
-"""The content of uploaded files is stored in files next to `documents.db`."""
+"""Tests the migration of uploads from rows of `documents.db`, where earlier releases stored their content,
+to files next to the database.
+"""
 
 import os
 
@@ -10,12 +12,16 @@ from veltrix.app.sqlite_documents import SqliteDocuments
 from veltrix.ports.documents import FILE_PART, Document, Selection
 
 
-async def test_an_upload_of_an_earlier_release_moves_out_and_is_deleted_with_its_rows(tmp_path):
-    """The upload is readable before and after the move, and a dump for a cluster includes its content."""
+async def test_legacy_upload_is_migrated_to_a_file_and_deleted_with_its_rows(tmp_path):
+    """The upload is readable before and after the migration, and a database dump includes its content.
+
+    The upload "form" has two parts and belongs to the organizer "acme". `forget` returns the number of
+    deleted rows.
+    """
     parts = [Document("acme", FILE_PART, f"form.{n}", os.urandom(200_000), 1, about="form") for n in (1, 0)]
-    earlier = SqlDocuments(await DocumentsFile.open(tmp_path / "documents.db"))
-    await earlier.add(parts)
-    await earlier.close()
+    legacy_store = SqlDocuments(await DocumentsFile.open(tmp_path / "documents.db"))
+    await legacy_store.add(parts)
+    await legacy_store.close()
     for is_moved in (False, True):
         documents = await SqliteDocuments.open(tmp_path)
         assert await documents.documents(Selection("acme", FILE_PART, about="form"), 9) == parts

@@ -1,7 +1,8 @@
-"""Webhook delivery.
+"""Tests of webhook delivery from the notification service to a local HTTP receiver.
 
 Each fact (domain event) creates one notice (outgoing message) per endpoint, which is duplicated only if an
-attempt's outcome is unknown.
+attempt's outcome is unknown. `publish_three_registrations` publishes five facts: the event's creation and
+opening, and three confirmations. `acts` provides the behaviours of the receiver.
 """
 
 from __future__ import annotations
@@ -39,6 +40,7 @@ async def sqlite_stores(tmp_path):
 
 @pytest.mark.parametrize("behaviour", SLOW)
 async def test_webhook_is_retried_after_receiver_timeout(sqlite_stores, behaviour):
+    """Each of the five webhooks is processed but times out twice, which gives ten unknown outcomes."""
     flaky = FlakyHandler(behaviour, takes=True)
     async with fake_clock_receiver(flaky) as receiver, delivering(*sqlite_stores, timeout_s=2.0) as harness:
         await harness.endpoint(receiver.url)
@@ -69,7 +71,7 @@ async def test_replay_delivers_dead_letter_once_after_receiver_recovers(sqlite_s
         await harness.stage.publish()
         (dead,) = await harness.until_finished(1)
         assert dead.status is NoticeStatus.DEAD
-        assert len(receiver.ids) == 10
+        assert len(receiver.ids) == 10  # every attempt of the retry schedule
         receiver.behaviour = acts.accept
         await harness.action(AdminActionKind.REPLAY, wanted=Wanted(statuses=frozenset({NoticeStatus.DEAD})))
 
@@ -104,11 +106,11 @@ async def test_failing_endpoint_does_not_affect_other_endpoint(sqlite_stores):
         await harness.endpoint(down.url, "ep_" + "2" * 32)
         await publish_three_registrations(harness)
 
-        async def served():
+        async def healthy_endpoint_received_all():
             webhooks = await harness.webhooks(target="ep_" + "1" * 32)
             return len(webhooks) == 5 and {webhook.status for webhook in webhooks} == {NoticeStatus.ACCEPTED}
 
-        await harness.until(served)
+        await harness.until(healthy_endpoint_received_all)
         assert len(healthy.ids) == len(set(healthy.ids)) == 5
         assert len({webhook.notice.id for webhook in await harness.webhooks()}) == 10
 

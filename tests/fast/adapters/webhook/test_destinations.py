@@ -1,4 +1,7 @@
-"""Validation of a webhook URL when it is saved."""
+"""Tests of the validation of a webhook URL when it is saved, which prevents requests to internal hosts.
+
+`judge` returns None for an acceptable URL, and otherwise a finding with the reason for the rejection.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ KNOWN = {
 
 
 async def fake_resolve(host, port):
-    """Resolve only the host names in `KNOWN`."""
+    """Resolve only the host names in `ADDRESSES_BY_HOST`."""
     if host not in KNOWN:
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
     return [

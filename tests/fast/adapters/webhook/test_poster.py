@@ -1,4 +1,9 @@
-"""The webhook HTTP client, tested against local receivers that verify signatures or misbehave."""
+"""Tests of `WebhookPoster`, the webhook HTTP client, against local receivers.
+
+An attempt ends as ACCEPTED, NOT_SENT (safe to retry), REFUSED (final) or UNKNOWN (the receiver may have
+processed it). `acts` provides the behaviours of a receiver, and `receiver.forged` counts requests with an
+invalid signature.
+"""
 
 from __future__ import annotations
 
@@ -305,7 +310,7 @@ async def test_post_requires_trusted_certificate_for_the_host(poster, tls_receiv
 
 
 async def test_a_ca_certificate_without_key_usage_is_explained(tls_receiver):
-    """Where Python insists on a key usage, as 3.13 does by default, the attempt says how to make the CA."""
+    """With strict verification (the default in Python 3.13), the error explains how to create a valid CA."""
     url, authority, arrived = tls_receiver
     context = ssl.create_default_context(cafile=authority.with_name("authority-without-key-usage.pem"))
     context.verify_flags |= ssl.VERIFY_X509_STRICT

@@ -1,4 +1,8 @@
-"""Webhook signatures, checked against the `standardwebhooks` and `cryptography` packages."""
+"""Webhook signatures, checked against the `standardwebhooks` and `cryptography` packages.
+
+Scheme v1 is symmetric (HMAC), v1a is asymmetric (Ed25519), and v2a is asymmetric and also signs the endpoint
+id.
+"""
 
 from __future__ import annotations
 
@@ -70,7 +74,7 @@ def test_reference_library_verifies_v2a_signature_only_for_its_endpoint(body, se
         WebhookAsymmetric("ep_another", public).verify(body, signed_headers, json_parse=False)
 
 
-def test_the_last_release_reads_a_v2a_secret_without_harm():
+def test_previous_release_cannot_sign_with_v2a_secret():
     """The previous release derives the right public key, but cannot sign because the secret is not strict
     base64.
     """

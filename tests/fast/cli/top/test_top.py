@@ -1,5 +1,8 @@
-"""`veltrix top` builds its dashboard from the metrics pages of processes, including unreachable and
-invalid ones.
+"""Tests of `veltrix top`, a terminal dashboard built from the Prometheus metrics of a cluster's processes.
+
+`View.frame` takes one scrape of each process and a time label ("t0", "t1"), and returns the data for one
+screen. An incident is a notable change between two frames. "registration", "processing", "notification" and
+"ticker" are the four services.
 """
 
 import json
@@ -45,7 +48,7 @@ def test_rates_and_latencies_cover_the_interval_between_scrapes():
             metrics.decided("register", "refused", "full")
     frame = view.frame([scrape(first, 2.0, "http://a:1"), scrape(second, 2.0, "http://b:1")], "t1")
     assert frame.rates["decided"] == frame.rates["refused"] == 10.0
-    assert frame.rates["requests"] is None, "no process of these answers requests"
+    assert frame.rates["requests"] is None, "neither process serves HTTP requests"
     median = frame.latencies["decided"]["p50"]
     assert median is not None
     assert 0.00315 <= median <= 0.004
@@ -53,7 +56,11 @@ def test_rates_and_latencies_cover_the_interval_between_scrapes():
 
 
 def test_partitions_have_their_owner_and_their_lag():
-    """The figures of an unowned partition come from the registration service."""
+    """The figures of an unowned partition come from the registration service.
+
+    `progress` takes partition, next offset and end of the log. `line` takes partition, number of waiting
+    commands and age of the oldest.
+    """
     owner, registration, view = make_metrics("processing"), make_metrics("registration"), View()
     owner.owned(0, True)
     owner.progress(0, 10, 12)
@@ -75,7 +82,7 @@ def test_outage_recovery_restart_and_unreadiness_are_incidents():
     view.frame([scrape(metrics, 0.0)], "t0")
     assert view.frame([failed_scrape(1.0)], "t1").services[0]["state"] == "gone"
     assert view.frame([failed_scrape(2.0)], "t2").services[0]["name"] == "ticker h:1", (
-        "who it was is remembered"
+        "an unreachable process must keep its name"
     )
     frame = view.frame([scrape(metrics, 3.0, started=2.5)], "t3")
     assert frame.services[0]["state"] == "ready"
@@ -187,7 +194,7 @@ def test_existing_problems_are_shown_once_with_remedy_in_first_frame():
     }
     pages[0].problems = None
     [first, *_] = View().frame(pages[:1], "t0").problems
-    assert first["problem"] == "Kafka does not answer", "an older version has only its checks"
+    assert first["problem"] == "Kafka does not answer", "older versions report only readiness checks"
 
 
 @contextmanager

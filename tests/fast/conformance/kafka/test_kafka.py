@@ -13,6 +13,7 @@ from veltrix.ports.log import LogRecord
 
 
 def test_window_ignores_duplicates_and_stops_at_gaps():
+    """The window starts empty at offset 10. `add` returns False when it meets a gap in the offsets."""
 
     def records(*offsets: int) -> list[LogRecord]:
         return [LogRecord(offset, append_ms=0, value=b"%d" % offset) for offset in offsets]

@@ -51,7 +51,10 @@ async def test_password_is_hidden_and_invalid_host_is_rejected():
     ],
 )
 def test_sqlstate_maps_to_port_error(state: str, writing: type[PortError], reading: type[PortError]):
-    """A refused statement had no effect, but an interrupted write may have committed."""
+    """A refused statement had no effect, but an interrupted write may have committed.
+
+    The "VX" codes are raised by Veltrix's own SQL functions.
+    """
     error = asyncpg.PostgresError.new({"C": state, "M": "said the server"})
     assert type(port_error(error, writing=True)) is writing
     assert type(port_error(error, writing=False)) is reading

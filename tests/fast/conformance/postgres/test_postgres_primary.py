@@ -1,4 +1,8 @@
-"""Discovery of the PostgreSQL primary during a failover."""
+"""Tests of how the PostgreSQL adapter finds the primary server during a failover.
+
+Two functions are replaced by fakes: `open_link` connects to a host, and `see_leading` raises unless that host
+is the primary.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
 """SQLite-specific behaviour of the stores: refused files, failing and slow commits, WAL size and upgrades.
 
-The log stores incoming commands, and the ledger stores the decisions and the resulting state.
+The log stores incoming commands, and the ledger stores the decisions and the resulting state. A test's
+`driver` feeds commands to a ledger: `prepare` returns the changes of a batch, and `decide` also commits them.
+An undecodable record (b"garbage") is a cheap way to produce a decision.
 """
 
 from __future__ import annotations
@@ -80,13 +82,13 @@ class CommitGate:
         self._reached: asyncio.Event = asyncio.Event()
         loop, run = asyncio.get_running_loop(), Writer._run
 
-        def held(self_: Writer, statement: str, values: Sequence[object] = ()) -> PortError | None:
+        def gated_run(self_: Writer, statement: str, values: Sequence[object] = ()) -> PortError | None:
             self.commits += 1
             loop.call_soon_threadsafe(self._reached.set)
             assert self.opened.wait(DEADLINE_S)
             return run(self_, statement, values)
 
-        monkeypatch.setattr(Writer, "_run", held)
+        monkeypatch.setattr(Writer, "_run", gated_run)
 
     async def reached(self) -> None:
         """Wait until a commit is blocked at the gate."""
@@ -415,19 +417,19 @@ async def test_the_wal_does_not_grow_without_end(
     driver = await gateway(ledger)
     wal = tmp_path / "ledger.db-wal"
 
-    async def work(batches: int) -> int:
+    async def wal_size_after(batches: int) -> int:
         for _ in range(batches):
             await driver.decide(*([b"garbage"] * 100))
         return wal.stat().st_size
 
-    before = await work(20)
-    assert await work(60) <= before
+    before = await wal_size_after(20)
+    assert await wal_size_after(60) <= before
     reading = ledger.rows()
     await anext(reading)
-    held = await work(20)  # a snapshot keeps the WAL from starting anew
+    held = await wal_size_after(20)  # a snapshot keeps the WAL from starting anew
     await reading.aclose()
     assert held > before
-    assert await work(60) <= held + before
+    assert await wal_size_after(60) <= held + before
 
 
 async def test_read_only_stores_follow_commits_and_refuse_writes(
@@ -511,7 +513,7 @@ def content_of(path: Path) -> dict[str, list[Any]]:
 
 
 def test_queries_repeat_the_conditions_of_partial_indexes():
-    """SQLite uses a partial index only for a query with its condition, so the SQL files have the same."""
+    """SQLite uses a partial index only if the query repeats its condition, so code and schema must match."""
     ledger, notices = (" ".join(layout(name).script.split()) for name in ("ledger", "notices"))
     assert schema.UNUSED in ledger
     for condition in (notice_schema.TARGET, notice_schema.WAITING, notice_schema.OPEN):
@@ -519,7 +521,7 @@ def test_queries_repeat_the_conditions_of_partial_indexes():
 
 
 def test_waiting_and_held_addons_are_found_by_their_indexes():
-    """SQLite would otherwise read all seats of an event each time that somebody looks at it."""
+    """Without the indexes, SQLite would scan all tickets (table `seats`) whenever an event is viewed."""
     connection = sqlite3.connect(":memory:")
     connection.executescript(layout("ledger").script)
     for query, values, index in (
@@ -613,8 +615,7 @@ async def test_an_erasure_finds_every_notice_of_a_person(tmp_path: Path, monkeyp
     await store.close()
 
 
-async def test_a_store_for_reading_only_must_exist(tmp_path: Path):
-    """Reading creates nothing."""
+async def test_read_only_open_of_missing_file_fails_and_creates_nothing(tmp_path: Path):
     for store in (SqliteLog, SqliteLedger):
         with pytest.raises(Unavailable):
             await store.open(tmp_path / "none.db", read_only=True)

@@ -1,4 +1,8 @@
-"""With SQLite, a hold (temporary reservation) keeps its duration even if the system clock jumps."""
+"""Tests that a hold (temporary seat reservation) keeps its duration when the system clock jumps.
+
+The holds last 60 seconds. `ledger.due(partition, now_ms, limit)` queries the SQLite database for expired
+holds.
+"""
 
 from __future__ import annotations
 

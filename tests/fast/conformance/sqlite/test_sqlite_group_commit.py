@@ -1,4 +1,4 @@
-"""Simultaneous writes share a commit, and each still gets its own result."""
+"""Tests of group commit in SQLite: concurrent writes share a transaction, but each gets its own result."""
 
 import asyncio
 import sqlite3

@@ -1,7 +1,8 @@
-"""How the SQLite ledger finds earlier decisions by command id and person.
+"""Tests of how the SQLite ledger (the main database) finds earlier decisions by command id and by person.
 
-An in-memory probabilistic filter rules out new keys. The stored index is divided into blocks of log offsets,
-and is written in batches of `STEP` decisions.
+These lookups detect duplicate commands and repeated registrations. An in-memory probabilistic filter, loaded
+in the background, rules out new keys. The stored index is divided into blocks of log offsets, and is written
+in batches of `STEP` decisions. A test's `driver` decides commands and commits the results to the ledger.
 """
 
 from __future__ import annotations
@@ -61,22 +62,22 @@ async def switch_to_new_log(ledger: SqliteLedger, driver: CommandGateway) -> Com
 def test_growing_filter_has_no_false_negatives_and_few_false_positives(seed: int):
     rng = random.Random(seed)
     texts = [f"cmd_{rng.getrandbits(128):032x}" for _ in range(30_000)]
-    known = KeyFilter(1_000)
+    key_filter = KeyFilter(1_000)
     added, others = texts[:20_000], texts[20_000:]
-    false_positives = sum(known.add(text) for text in added)
-    assert all(text in known for text in added)
+    false_positives = sum(key_filter.add(text) for text in added)
+    assert all(text in key_filter for text in added)
     assert false_positives < len(added) / 20
-    assert sum(text in known for text in others) < len(others) / 20
+    assert sum(text in key_filter for text in others) < len(others) / 20
 
 
 def test_filter_memory_is_bounded_without_false_negatives(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(limits, "LEDGER_KEYS_REMEMBERED", 1_000)
-    known = KeyFilter(1)
+    key_filter = KeyFilter(1)
     texts = [f"cmd_{number}" for number in range(20_000)]
     for text in texts:
-        known.add(text)
-    assert sum(4 * len(words) for words, _ in known._parts) <= 6 * 1_000 * 2
-    assert all(text in known for text in texts)
+        key_filter.add(text)
+    assert sum(4 * len(words) for words, _ in key_filter._parts) <= 6 * 1_000 * 2
+    assert all(text in key_filter for text in texts)
 
 
 @pytest.mark.parametrize("reopened", [False, True])

@@ -9,7 +9,7 @@ from veltrix.domain import limits
 
 
 async def test_a_long_reader_does_not_fail_an_erasure(tmp_path, monkeypatch):
-    """The key is unusable at once, and leaves the files when the reader ends."""
+    """The key is unusable immediately, and its bytes are removed from disk once the reader finishes."""
     monkeypatch.setattr(limits, "WAL_TRUNCATE_RETRY_S", 0.01)
     vault = await SqliteVault.open(tmp_path / "vault.db")
     ((key_id, key),) = await vault.reserve(1)
@@ -18,7 +18,5 @@ async def test_a_long_reader_does_not_fail_an_erasure(tmp_path, monkeypatch):
         reader.execute("SELECT count(*) FROM keys").fetchall()
         await vault.destroy([key_id])
         assert await vault.keys([key_id]) == {}
-    await until(
-        lambda: not any(key in file.read_bytes() for file in tmp_path.iterdir()), "the end of the key"
-    )
+    await until(lambda: not any(key in file.read_bytes() for file in tmp_path.iterdir()), "the key's removal")
     await vault.close()

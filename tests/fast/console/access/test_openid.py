@@ -1,4 +1,9 @@
-"""Signing in with an account at an OpenID Connect provider, which signs real tokens."""
+"""Tests of signing in to the organizer console through OpenID Connect.
+
+A local fake identity provider signs real tokens for one configurable account. A team member must link that
+account before it can sign in. `sign_in` returns the test browser of a new team member; its `send` submits a
+form of the open page.
+"""
 
 import ssl
 
@@ -27,7 +32,7 @@ async def complete_provider_sign_in(browser):
     address = browser.page.headers["refresh"].partition("url=")[2]
     async with httpx.AsyncClient(trust_env=False) as outside:
         callback_url = (await outside.get(address)).headers["location"]
-    await browser.open(callback_url.partition("8080")[2])
+    await browser.open(callback_url.partition("8080")[2])  # the path and query after the console's port
     return callback_url
 
 
@@ -54,13 +59,13 @@ async def test_account_signs_in_only_after_being_linked():
         assert guest.page.url.path == "/console"
         thief = Browser(platform.client())
         await thief.open(callback_url.partition("8080")[2])
-        assert thief.page.status_code == 400, "it belongs to another browser"
+        assert thief.page.status_code == 400, "the callback URL must work only in the original browser"
         other = sign_ins.new_member("other", Role.VIEWER, Profile("Ada", "ada@example.org"))
         await sign_ins.members.save(other)
         await guest.open(f"/console/sign-in/{await sign_ins.link(other.id)}")
         await guest.send({"with": "openid"})
         await complete_provider_sign_in(guest)
-        assert guest.page.url.path == "/console", "the sign-in link was used up for the account"
+        assert guest.page.url.path == "/console", "the sign-in link must link the account and sign in"
         await guest.open("/console/sign-in/openid/begin")
         await complete_provider_sign_in(guest)
         assert "other (Viewer)" in guest.page.text
@@ -72,7 +77,7 @@ async def test_account_signs_in_only_after_being_linked():
 
 
 async def test_an_invitation_is_accepted_with_an_account():
-    """Whoever has the mail may link any account, once."""
+    """The invitation link works once, even with an account that has a different address."""
     async with (
         running_identity_provider() as provider,
         running_console(provider=openid_client(provider)) as (platform, _, sign_in),

@@ -1,4 +1,7 @@
-"""Validation, limits and ownership of passkeys in the console."""
+"""Tests of the validation, limits and ownership of passkeys (WebAuthn) in the organizer console.
+
+The imported `send` submits a credential to the passkey sign-in form.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +29,7 @@ async def test_malformed_credential_is_refused_with_error_page(credential):
 
 
 async def test_passkeys_are_limited_and_private_to_each_member():
+    """The test reaches the passkey store through the account page's handler, and fills it to Ada's limit."""
     async with running_console() as (platform, sign_ins, sign_in):
         ada, bo = await sign_in(), await sign_in(Role.MANAGER)
         owner, manager = await sign_ins.members.members("acme")

@@ -1,4 +1,8 @@
-"""Signing in to the console: single-use links, sessions, CSRF protection and roles."""
+"""Tests of signing in to the organizer console: single-use links, sessions, CSRF protection and roles.
+
+`sign_ins.link(member_id)` creates a link's 43-character token; an empty id gives the setup link for the first
+owner. `sign_in` returns the test browser of a new team member; its `send` submits a form of the open page.
+"""
 
 import re
 
@@ -125,7 +129,7 @@ async def test_same_site_form_input_survives_sign_out():
         assert created.headers["location"].startswith("/console/events/evt_")
 
 
-async def test_other_programs_cookies_sign_nobody_out():
+async def test_malformed_unrelated_cookies_do_not_end_the_session():
     """Browsers send cookies with blanks and without a name, which Python's parser refuses (RFC 6265, 5.4)."""
     async with running_console() as (_, _sign_ins, sign_in):
         ada = await sign_in()

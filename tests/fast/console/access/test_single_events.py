@@ -58,7 +58,9 @@ class PathParams(dict):
 
 
 async def test_restricted_member_cannot_reach_other_events():
-    """Operations that span all events are refused unless they filter by event."""
+    """An operation without an event or registration (`ref`) in its path must filter by event, or be
+    refused.
+    """
     async with running_console() as (platform, sign_ins, _):
         allowed, other = await platform.open_event(), await platform.open_event()
         refs = {

@@ -1,5 +1,8 @@
-"""Team management in the console: invitations, roles, members restricted to certain events, sessions and
-API keys.
+"""Tests of team management in the organizer console: invitations, roles, members restricted to certain
+events, sessions and API keys.
+
+`sign_in` returns the test browser of a new team member; its `send` submits a form of the open page. By
+default the member is an owner of the organizer "acme", with the address ROLE@example.org.
 """
 
 import inspect
@@ -26,13 +29,14 @@ async def request_sign_in_link(platform, browser, email):
 
 
 def pending_mail_tasks(platform):
-    (welcome,) = {
+    """Return the background tasks that send sign-in mails, reached through the route's handler."""
+    (sign_in_pages,) = {
         inspect.unwrap(operation.handler).__self__
         for endpoint in platform.service.app.paths.endpoints
         for operation in endpoint.operations.values()
         if operation.name == "console_signInMail"
     }
-    return welcome._mails._tasks
+    return sign_in_pages._mails._tasks
 
 
 async def test_mailed_link_signs_in_without_revealing_membership(caplog):
@@ -57,7 +61,7 @@ async def test_mailed_link_signs_in_without_revealing_membership(caplog):
         text = await guest.open(path)
         assert "acme (Owner)" in text
         await guest.send({})
-        assert "acme (Owner)" in guest.page.text, "none was chosen"
+        assert "acme (Owner)" in guest.page.text, "the page must ask for a team again"
         await guest.send({"member": other.id})
         assert "Olga" in guest.page.text
         late = Browser(platform.client())
@@ -226,7 +230,7 @@ async def test_an_api_key_is_shown_once_and_revoked():
     """The new key works immediately. Another organizer's keys cannot be seen or revoked."""
     async with running_console() as (platform, _, sign_in):
         owner = await sign_in()
-        foreign = (await platform.new_key("read", organizer="other"))[3:35]
+        foreign = (await platform.new_key("read", organizer="other"))[3:35]  # the id after "vk_"
         await owner.open("/console/keys")
         assert "Choose at least one" in await owner.send({"label": "Website"})
         text = await owner.send({"label": "<b>Website", "read": "1"})
@@ -261,7 +265,7 @@ async def test_links_that_a_former_owner_made_for_others_sign_nobody_in():
 
 @pytest.mark.parametrize("language", ["en", "de", "fr"])
 async def test_an_invitation_has_the_name_of_the_organization(language):
-    """The short name is only for URLs."""
+    """The mail uses the display name. The slug "acme" is only for URLs."""
     async with running_console() as (platform, _, sign_in):
         await platform.organizer.put("/v1/branding", json={"name": "River Club"})
         owner = await sign_in()

@@ -54,7 +54,7 @@ async def test_a_wrong_response_type_is_an_error():
 
 
 async def test_every_response_type_can_be_decoded():
-    """msgspec encodes unions that it cannot decode; no operation answers with one."""
+    """msgspec can encode some union types that it cannot decode, so no response may use such a type."""
     async with running_console() as (platform, _, _):
         shapes = [
             shape

@@ -1,4 +1,8 @@
-"""The box office pages, where a cashier sells and refunds tickets on site, used without JavaScript."""
+"""Tests of the box office pages, where a cashier sells and refunds tickets on site, without JavaScript.
+
+The form field "n.KEY" is the quantity of a ticket type; the default type "std" costs €25. The action
+"at_door" sells for cash, and "terminal" by card. A series is a repeating event with several dates.
+"""
 
 import re
 
@@ -21,7 +25,7 @@ async def open_box_office(platform, **settings):
 
 @pytest.mark.parametrize("rules", [11, 12])
 async def test_a_form_that_is_sent_twice_sells_once_and_can_be_undone(rules):
-    """Rules version 11 is included because it has no concept of devices."""
+    """Version 11 of the business rules is included because it does not know the cashier's device."""
     async with running_console(rules_version=rules) as (platform, _, sign_in):
         event, cashier = await open_box_office(platform, **TWENTY_SEATS)
         form = cashier.hidden_fields() | {"n.std": "3", "action": "at_door", "check_in": "1"}
@@ -33,7 +37,7 @@ async def test_a_form_that_is_sent_twice_sells_once_and_can_be_undone(rules):
         assert await payment_of(platform, cashier.page.url.path.rpartition("/")[2]) == ("cancelled", 0, 0)
 
 
-async def test_incomplete_and_foreign_forms_sell_nothing():
+async def test_invalid_form_or_wrong_csrf_token_sells_nothing():
     async with running_console() as (platform, _, _):
         event, cashier = await open_box_office(platform, **TWENTY_SEATS)
         assert "at least one ticket" in await cashier.send({"n.std": "x", "action": "at_door"})
@@ -45,6 +49,7 @@ async def test_incomplete_and_foreign_forms_sell_nothing():
 
 
 async def test_add_ons_are_distributed_over_tickets_and_charged():
+    """An empty `addon_to` makes the meal an add-on to any ticket."""
     ticket = {"key": "std", "pools": ["main"], "price": {"amount_minor": 2000}}
     meal = {"key": "meal", "pools": ["meals"], "price": {"amount_minor": 500}, "addon_to": []}
     pools = [{"key": key, "capacity": 9} for key in ("main", "meals")]
@@ -80,7 +85,7 @@ async def open_box_office_for_series(platform):
 
 
 @pytest.mark.usefixtures("nothing_is_cached")
-async def test_one_drawer_sells_and_refunds_several_dates():
+async def test_one_cashier_sells_and_refunds_several_dates_of_a_series():
     """The cash summary includes a cancelled date. Events outside the series cannot be selected."""
     async with running_console() as (platform, _, _):
         await platform.wait_for_rules_adoption()
@@ -102,7 +107,7 @@ async def test_one_drawer_sells_and_refunds_several_dates():
 
 @pytest.mark.usefixtures("nothing_is_cached")
 async def test_a_cash_buyer_without_contact_is_moved_to_another_date():
-    """The money follows, and the drawer counts it once."""
+    """The payment moves with the order, and the cash summary counts it only once."""
     async with running_console() as (platform, _, sign_in):
         staff, (_, events, cashier) = await sign_in(), await open_box_office_for_series(platform)
         await cashier.send({"n.std": "2", "action": "at_door"})
@@ -117,8 +122,7 @@ async def test_a_cash_buyer_without_contact_is_moved_to_another_date():
         assert "€50 in cash" in await cashier.open(f"/door/{events[2]}/box-office/summary")
 
 
-async def test_buyers_without_an_address_are_no_duplicates():
-    """The console must not suggest that one of their orders is a mistake."""
+async def test_anonymous_sales_are_not_flagged_as_duplicate_orders():
     async with running_console() as (platform, _, sign_in):
         event, cashier = await open_box_office(platform, **TWENTY_SEATS)
         for _ in range(2):

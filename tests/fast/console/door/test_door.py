@@ -1,6 +1,8 @@
-"""Check-in from the console and from helpers' phones.
+"""Tests of check-in from the organizer console and from helpers' phones.
 
-A "door" is a device that checks people in at one event.
+A "door" is a device that checks people in at one event; `sign_in_phone` registers one through a helper link.
+A check-in list admits tickets for one purpose, such as a day or a meal. A scan identifies a ticket by its
+code, or by registration, ticket number ("seat") and holder version. The default order is Ada's, for €25.
 """
 
 import pytest
@@ -105,7 +107,7 @@ async def test_change_log_names_the_helper_who_scanned():
 
 
 async def test_duplicate_offline_check_in_is_reported_once():
-    """The scan time, not the upload order, determines who was first."""
+    """Tom uploads a scan from 10:00. Ute then uploads one from 09:00, twice, and counts as the first."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         registration = (await platform.register(event)).json()["registration"]
@@ -127,11 +129,11 @@ async def test_duplicate_offline_check_in_is_reported_once():
 
 async def test_phone_is_limited_to_its_event_and_lists():
     """Other lists and events, requests of other sites, and locked-out phones are refused."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         lists = [{"key": "day-1"}, {"key": "day-2"}]
         event, other = await platform.open_event(check_in_lists=lists), await platform.open_event()
         code = (await platform.register(event)).json()["registration"]["seats"][0]["ticket"]
-        phone, link = await sign_in_phone(platform, browser, event, lists=["day-1"])
+        phone, link = await sign_in_phone(platform, sign_in, event, lists=["day-1"])
 
         async def post_scan(key, number, **headers):
             scan = {"scan_id": str(number), "ticket": code, "list": key, "scanned_at": "2026-01-01T10:00:00Z"}
@@ -150,7 +152,7 @@ async def test_phone_is_limited_to_its_event_and_lists():
 
 async def test_a_ticket_link_shows_only_event_and_ticket():
     """People post photos of their tickets. For a helper the same link opens the check-in page."""
-    async with running_console() as (platform, _, browser):
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         code = (await platform.register(event)).json()["registration"]["seats"][0]["ticket"]
         path = ticket_url("http://house", event, code).removeprefix("HTTP://HOUSE")
@@ -158,12 +160,12 @@ async def test_a_ticket_link_shows_only_event_and_ticket():
         assert ("Party" in page, code in page, "Ada" in page) == (True, True, False)
         forged = code[:-1] + ("A" if code[-1] != "A" else "Q")
         assert (await platform.public.get(path.replace(code, forged))).status_code == 422
-        phone, _ = await sign_in_phone(platform, browser, event)
+        phone, _ = await sign_in_phone(platform, sign_in, event)
         assert (await phone.get(path)).headers["location"] == f"/door/{event}#{code}"
 
 
 async def test_a_member_checks_people_in_under_their_name():
-    """Opening the check-in page repeatedly in one browser registers only one device."""
+    """Opening the check-in page twice registers one device. The test member's name is "The door"."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         helper = await sign_in(Role.DOOR)
@@ -261,12 +263,12 @@ async def test_check_in_device_from_previous_release_keeps_working():
 
 
 async def test_helpers_find_people_by_their_address():
-    """Only the contact is searched, not form answers or other addresses."""
-    async with running_console() as (platform, _, browser):
+    """Only the buyer's contact is searched. A buyer whose own ticket is cancelled is listed under "gone"."""
+    async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         registration = (await platform.register(event)).json()["registration"]
         await platform.register(event, person("Eve"))
-        phone, _ = await sign_in_phone(platform, browser, event)
+        phone, _ = await sign_in_phone(platform, sign_in, event)
 
         async def search(text):
             response = await phone.post(f"/door/{event}/find", json={"text": text})

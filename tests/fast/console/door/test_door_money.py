@@ -1,4 +1,9 @@
-"""Payments at check-in: cash recorded on a helper's phone (also offline), and payment by QR code."""
+"""Tests of payments at check-in: cash recorded on a helper's phone (also offline), and payment by QR code.
+
+A phone uploads a cash payment as a scan, whose `scan_id` makes it idempotent. `payment_of` returns an order's
+(status, cents paid, cents due); the default ticket costs €25. In box office forms, "n.KEY" is the quantity of
+a ticket type. Price steps are ticket types that go on sale one `after` another.
+"""
 
 from __future__ import annotations
 
@@ -41,8 +46,8 @@ async def test_cash_payment_is_idempotent_confirms_hold_and_can_be_undone():
         assert await record_cash(3, undo=True) == "unpaid"
         assert await payment_of(platform, order["id"]) == ("confirmed", 0, 2500)
         assert await record_cash(3, undo=True) == "unpaid", "a retry after a lost response"
-        assert await record_cash(30, undo=True) == "no_cash", "another helper was faster"
-        # What was taken without a network is in the cash box, whatever happened meanwhile.
+        assert await record_cash(30, undo=True) == "no_cash", "the payment was already undone"
+        # Cash taken offline is always recorded, even if nothing is due, because it is in the cash box.
         assert [await record_cash(4), await record_cash(4, offline=True)] == ["paid", "paid"], (
             "a retry after a lost response"
         )

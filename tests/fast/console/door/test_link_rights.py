@@ -1,4 +1,9 @@
-"""Permissions of helper links, which give volunteers box office access: what each may sell and refund."""
+"""Tests of the permissions of helper links, which give volunteers access to the box office.
+
+A link may allow selling and refunding, and may be restricted to the tickets on certain check-in lists (a day
+or a workshop). In the sale form, "n.KEY" is the quantity of a ticket type, and the action "at_door" means
+cash.
+"""
 
 import re
 
@@ -16,6 +21,8 @@ def ticket(key, **overrides):
 
 
 class Cashier(Browser):
+    """A test browser that has opened the box office through a helper link."""
+
     @classmethod
     async def join(cls, platform, event, **link):
         cashier = cls((await sign_in_phone(platform, None, event, **link))[0])
@@ -44,6 +51,7 @@ class Cashier(Browser):
 
 
 async def open_box_office(platform, **settings):
+    """Open an event, and return its id and a cashier with unrestricted permissions."""
     await platform.wait_for_rules_adoption()
     event = await platform.open_event(payment={"at_door": True}, **(TWENTY_SEATS | settings))
     return event, await Cashier.join(platform, event)
@@ -54,18 +62,18 @@ async def open_box_office(platform, **settings):
 async def test_a_link_sells_and_refunds_only_with_that_right(may_sell, may_refund):
     """Releasing a reservation counts as selling, and reversing another device's payment as refunding."""
     async with running_console() as (platform, _, _):
-        event, main = await open_box_office(platform)
+        event, main_cashier = await open_box_office(platform)
         helper = await Cashier.join(platform, event, may_sell=may_sell, may_refund=may_refund)
         assert bool(await helper.offers()) == bool(await helper.sell("std")) == may_sell
         walk_in = await helper.client.post(f"/door/{event}/sales", json={"category": "std", "scan_id": "1"})
         assert (walk_in.json()["result"] == "in") == may_sell
-        reservation, _ = await main.sell("std", action="reserve")
+        reservation, _ = await main_cashier.sell("std", action="reserve")
         assert await helper.post(f"/sales/{reservation}", {"action": "undo"}) == may_sell
-        assert await helper.refund((await main.sell("std"))[1]) == may_refund
+        assert await helper.refund((await main_cashier.sell("std"))[1]) == may_refund
         payment = {"action": "at_door", "amount_minor": "2500"}
-        sale, _ = await main.sell("std")
+        sale, _ = await main_cashier.sell("std")
         assert await helper.post(f"/sales/{sale}", payment | {"reverse": "1"}) == may_refund
-        unpaid, _ = await main.sell("std", action="reserve")
+        unpaid, _ = await main_cashier.sell("std", action="reserve")
         assert await helper.post(f"/sales/{unpaid}", payment)
         assert await helper.post(f"/sales/{unpaid}", payment | {"reverse": "1"})
 
@@ -87,35 +95,34 @@ async def test_a_workshops_link_handles_only_tickets_with_the_workshop():
     pools = [{"key": key, "capacity": 9} for key in ("main", "clay")]
     lists = [{"key": "main"}, {"key": "room", "categories": ["clay"]}]
     async with running_console() as (platform, _, _):
-        event, main = await open_box_office(
+        event, main_cashier = await open_box_office(
             platform, pools=pools, categories=categories, check_in_lists=lists
         )
         helper = await Cashier.join(platform, event, lists=["room"])
         assert await helper.offers() == ["std", "clay"]
         assert not await helper.sell("std")
-        sale, code = await main.sell("std")
+        sale, code = await main_cashier.sell("std")
         assert not await helper.refund(code)
         assert await payment_of(platform, sale) == ("confirmed", 2500, 0)
-        reservation, _ = await main.sell("std", action="reserve")
+        reservation, _ = await main_cashier.sell("std", action="reserve")
         assert not await helper.post(f"/sales/{reservation}", {"action": "undo"})
         assert await helper.refund((await helper.sell("std", "clay"))[1])
 
 
 @pytest.mark.usefixtures("nothing_is_cached")
-async def test_a_days_link_sells_that_day_until_it_is_cancelled_and_then_refunds_it():
-    """No route of the door sells a cancelled day."""
+async def test_single_day_link_refunds_but_no_longer_sells_after_day_is_cancelled():
     categories = [ticket("fri", days=["day-1"]), ticket("sat", days=["day-2"]), ticket("all")]
     times = {"starts_at": DAYS["starts_at"], "ends_at": "2031-04-06T22:00", "days": DAYS}
     async with running_console() as (platform, _, _):
-        event, main = await open_box_office(platform, categories=categories, **times)
+        event, main_cashier = await open_box_office(platform, categories=categories, **times)
         helper = await Cashier.join(platform, event, lists=["day-2"])
         assert await helper.offers() == ["sat", "all"]
-        (_, friday), (_, saturday) = await main.sell("fri"), await helper.sell("sat")
+        (_, friday), (_, saturday) = await main_cashier.sell("fri"), await helper.sell("sat")
         (
             await platform.organizer.post(f"/v1/events/{event}/days/day-2/cancel", json={"refund": True})
         ).raise_for_status()
-        assert await main.offers() == ["fri", "all"]
-        assert not await main.sell("fri", "sat")
+        assert await main_cashier.offers() == ["fri", "all"]
+        assert not await main_cashier.sell("fri", "sat")
         door = platform.client(await platform.new_key("door"))
         walk_in = await door.post(f"/v1/events/{event}/walk-ins", json={"category": "sat", "scan_id": "1"})
         assert walk_in.json()["type"].endswith("category_not_on_sale")
@@ -127,11 +134,11 @@ async def test_a_days_link_sells_that_day_until_it_is_cancelled_and_then_refunds
 async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(rules):
     """A presale that ended as planned is still sold at the door.
 
-    Rules version 12 also sells withdrawn types.
+    Version 12 of the business rules also keeps selling ticket types that were taken off sale.
     """
     categories = [ticket("std"), ticket("dinner"), ticket("presale", closes_at="2020-01-01T00:00:00Z")]
     async with running_console(rules_version=rules) as (platform, _, sign_in):
-        (event, main), staff = await open_box_office(platform, categories=categories), await sign_in()
+        (event, main_cashier), staff = await open_box_office(platform, categories=categories), await sign_in()
         for key, action, is_sold in (
             ("dinner", "off", rules == 12),
             ("std", "off", rules == 12),
@@ -142,8 +149,12 @@ async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(ru
             await staff.client.post(
                 path, data={"csrf": staff.hidden_fields()["csrf"], "row": f"t-{key}", "action": action}
             )
-            assert ("dinner" in await main.offers()) == bool(await main.sell("dinner")) == is_sold
-            assert await main.sell("presale")
+            assert (
+                ("dinner" in await main_cashier.offers())
+                == bool(await main_cashier.sell("dinner"))
+                == is_sold
+            )
+            assert await main_cashier.sell("presale")
 
 
 async def test_a_workshops_link_handles_no_other_workshop_of_the_same_price():
@@ -153,11 +164,15 @@ async def test_a_workshops_link_handles_no_other_workshop_of_the_same_price():
     programme = [{"time": "14:00", "title": key, "slots": slots | {"key": key}} for key in ("fiddle", "harp")]
     times = {"starts_at": DAYS["starts_at"], "ends_at": DAYS["ends_at"]}
     async with running_console() as (platform, _, _):
-        event, main = await open_box_office(platform, categories=categories, programme=programme, **times)
+        event, main_cashier = await open_box_office(
+            platform, categories=categories, programme=programme, **times
+        )
         helper = await Cashier.join(platform, event, lists=["fiddle"])
         assert await helper.offers() == ["std", "class"]
         for slot, is_allowed in ("fiddle/1", True), ("harp/1", False):
             sale = {"n.std": "1", "n.class": "1", "slot.class": slot, "action": "at_door"}
             assert await helper.post("", sale) == is_allowed, slot
-            assert await main.post("", sale)
-            assert await helper.refund(re.findall("<code>(.+)</code>", main.page.text)[0]) == is_allowed
+            assert await main_cashier.post("", sale)
+            assert (
+                await helper.refund(re.findall("<code>(.+)</code>", main_cashier.page.text)[0]) == is_allowed
+            )

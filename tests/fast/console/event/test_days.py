@@ -1,4 +1,8 @@
-"""Console and public pages of an event with several days, such as a weekly course."""
+"""Tests of the console and public pages of an event with several days, such as a weekly course.
+
+The sample course costs €180 for eight days, so cancelling one day refunds €22.50 and leaves €157.50.
+`sign_in` returns the test browser of a new team member; its `send` submits a form of the open page.
+"""
 
 from datetime import UTC, datetime, timedelta
 from html import unescape
@@ -117,7 +121,7 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
         assert ">Bo<" in await ada.open(f"/console/events/{event}/attendance?cursor={cursor}")
         today += timedelta(days=3)
         wall_clock.move_to(round(today.timestamp() * 1000))
-        assert (await platform.public.get(order)).status_code == 200, "between days, the order comes first"
+        assert (await platform.public.get(order)).status_code == 200, "no redirect to tickets between days"
         today += timedelta(days=4)
         wall_clock.move_to(round(today.timestamp() * 1000))
         tickets = await platform.public.get(order, follow_redirects=True)
@@ -126,7 +130,7 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
         table = await (await sign_in()).open(f"/console/events/{event}/attendance")
         dates = [f">{day.day} " for day in (today, today - timedelta(weeks=1))]
         head = normalize_text(table.partition("<thead>")[2])
-        assert head.index(dates[0]) > head.index(dates[1]), "the days are in their order"
+        assert head.index(dates[0]) > head.index(dates[1]), "the days must be in chronological order"
 
 
 async def test_ticket_type_change_previews_price_without_refunded_day():
@@ -156,7 +160,7 @@ async def test_ticket_type_change_previews_price_without_refunded_day():
 
 
 async def test_a_conference_is_created_without_days_under_pinned_rules():
-    """Release 0.7.0 could not read days."""
+    """While the business rules are pinned to version 10, events must stay readable by release 0.7.0."""
     async with running_console(rules_version=10) as (platform, _, sign_in):
         ada = await sign_in()
         await ada.open("/console/events/new")
@@ -182,7 +186,7 @@ def test_splitting_into_days_keeps_overall_start_and_end(starts, ends, expected)
     ("dates", "title"), [((1, 8), "2 Thursdays"), ((1, 3), "2 dates"), ((1, 2), "Thursday 1 to Friday 2 May")]
 )
 def test_days_are_named_by_their_pattern(dates, title):
-    """Days without a gap are a period."""
+    """Consecutive days are shown as a date range."""
     days = [Day(f"day-{day}", f"2031-05-0{day}T18:00", f"2031-05-0{day}T20:00") for day in dates]
     assert (
         normalize_text(describe_days(days, "UTC", Formatter("en", days[0].starts_ms("UTC"))).title) == title
@@ -218,6 +222,7 @@ async def test_only_what_can_be_done_to_a_day_is_offered():
 
 
 async def test_payments_page_separates_decided_and_undecided_refunds():
+    """The cancelled day's refund is granted. The organizer has yet to decide whether to refund the rest."""
     async with running_console() as (platform, _, sign_in):
         ada = await sign_in()
         event = await create_course(platform, ada)

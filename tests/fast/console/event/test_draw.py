@@ -1,6 +1,9 @@
-"""Console pages of an event with a draw (ticket lottery).
+"""Tests of the console pages of an event with a draw (ticket lottery).
 
-The beacon is the draw's public source of randomness.
+People enter until a closing time and confirm their address by mail. The entries are then ordered using a
+public source of randomness, the beacon, which is reached through relay servers. An organizer may give up on a
+late beacon and draw without it. `open_draw` opens such an event and returns a helper that steps through these
+phases.
 """
 
 import re
@@ -91,8 +94,8 @@ async def test_draw_settings_lock_after_first_entry_and_survive_other_edits():
         assert "Entries have closed" in page and 'name="draw_closes"' not in page
 
 
-async def test_winners_get_the_time_of_a_bank_transfer_by_default():
-    """Three days can end before a transfer that was sent at once arrives."""
+async def test_payment_period_of_winners_defaults_to_the_bank_transfer_period():
+    """The usual three days could end before even a prompt bank transfer arrives."""
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         price = {"amount_minor": 2_000, "currency": "EUR"}
@@ -204,8 +207,7 @@ async def test_opening_warns_if_no_relay_answers(is_down):
         assert (await event_of(platform, event))["status"] == "open"
 
 
-async def test_the_planner_suggests_a_draw_only_to_an_event_that_could_have_one():
-    """For an event with a draw, nothing sells out."""
+async def test_capacity_planner_suggests_a_draw_only_where_one_is_possible():
     async with running_console() as (platform, _, sign_in):
         await save_calibration(platform.documents, CALIBRATION)
         drawn, ada = (await open_draw(platform)).event, await sign_in()
@@ -254,8 +256,11 @@ async def test_a_draft_opens_only_with_time_to_enter_its_draw(reason):
         assert (await event_of(platform, event))["status"] == "open"
 
 
-async def test_the_checklist_of_a_draw_needs_mail_and_has_the_winners_time_to_pay():
-    """Entrants confirm by mail, and the days of a bank transfer do not apply to them."""
+async def test_opening_checklist_requires_mail_and_shows_payment_period_of_winners():
+    """Entrants confirm by mail, so the draw cannot open while mail is not set up (`mail_leaves=False`).
+
+    The draw's payment period (3 days) replaces that of bank transfers (14 days).
+    """
     async with running_console(replace(FAST_SETTINGS, mail_leaves=False)) as (platform, _, sign_in):
         event, ada = await create_draft(platform), await sign_in()
         base = f"/console/events/{event}"

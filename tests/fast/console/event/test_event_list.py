@@ -1,4 +1,8 @@
-"""The event list on the console's start page: search, filters, sale status and sales figures."""
+"""Tests of the event list on the console's start page: search, filters, sale status and sales figures.
+
+`sale_of` returns an event's sale status and the planned opening time, or 0. `occupancy_of` returns (seats
+taken, capacity) from the event's pools, the capacities that ticket types share.
+"""
 
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
@@ -105,9 +109,9 @@ def test_capacity_counts_each_seat_once():
         PoolSeats("dinner", capacity=30, taken=3, free=27),
     ]
 
-    def room(*categories):
+    def occupancy(*categories):
         return occupancy_of(SimpleNamespace(categories=categories), SimpleNamespace(pools=pools))
 
-    assert room(ticket(pools=["all"]), ticket(pools=["all", "vip"])) == (5, 100)
-    assert room(ticket(pools=["all"]), ticket(pools=["vip"])) == (7, 110)
-    assert room(ticket(pools=["all"]), ticket(pools=["dinner"], is_for_people=False)) == (5, 100)
+    assert occupancy(ticket(pools=["all"]), ticket(pools=["all", "vip"])) == (5, 100)
+    assert occupancy(ticket(pools=["all"]), ticket(pools=["vip"])) == (7, 110)
+    assert occupancy(ticket(pools=["all"]), ticket(pools=["dinner"], is_for_people=False)) == (5, 100)

@@ -1,4 +1,9 @@
-"""Background jobs in the console: importing people, bulk actions and downloads."""
+"""Tests of background jobs in the organizer console: importing people, bulk actions and downloads.
+
+A job first shows a preview; the action "begin" runs it and "stop" discards it. `figures` returns the labelled
+numbers of a page. The sample CSV has German headings (who, contact, ticket), one valid row and one with an
+invalid address.
+"""
 
 import io
 import re
@@ -52,6 +57,7 @@ async def test_a_list_is_uploaded_and_its_columns_are_chosen():
 
 
 async def test_bulk_action_applies_to_filtered_orders_and_viewers_only_download():
+    """The action "more" opens the bulk actions for the current search, which matches Ada and Adam."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         for name in ("Ada", "Adam", "Bob"):

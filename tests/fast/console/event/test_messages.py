@@ -1,4 +1,9 @@
-"""Writing, scheduling and tracking messages to attendees in the console."""
+"""Tests of writing, scheduling and tracking mails to attendees in the organizer console.
+
+In the message form, the action "send" asks for confirmation and "sure" confirms. Previews address the
+placeholder recipient Alex Sample. `sign_in` returns the test browser of a new team member; its `send` submits
+a form of the open page.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,7 @@ TEXT = {"subject.en": "News: {{ title }}", "text.en": "Hello {{ name }}", "guest
 
 
 async def test_message_is_previewed_scheduled_drafted_and_deleted():
-    """Sending needs a confirmation (the action "sure"), and invalid input is preserved."""
+    """The message is scheduled two days before the event, which starts on 1 May 2031 at 08:00 UTC."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         await platform.register(event, person("Ada"))
@@ -88,7 +93,7 @@ async def test_a_message_that_is_sent_now_cannot_be_changed_any_more():
 
 
 async def test_a_message_to_selected_people_reaches_only_them():
-    """The form keeps a selection that it has no field for."""
+    """The selection comes from the URL and has no visible field, but must survive submitting the form."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         await platform.register(event, person("Ada"))

@@ -1,5 +1,8 @@
-"""An event's overview page: figures, tasks that need attention, and the sales chart with its comparison to
-an earlier event.
+"""Tests of an event's overview page in the console: figures, tasks that need attention, and the sales chart.
+
+A `Curve` holds the tickets sold in each hour since the epoch, and the event's start time. The chart draws it
+as an SVG path of 600 by 200 units, with the axis labels `counts` and `times`. An earlier event can be drawn
+`beside` it for comparison.
 """
 
 import asyncio
@@ -129,6 +132,7 @@ def test_multi_day_chart_has_day_labels_and_line_ends_now():
 
 
 def test_earlier_event_is_aligned_by_time_before_start():
+    """With 29 days to go, the earlier event had sold 4 tickets (`chart.then`). Its line has two steps."""
     start = 500_000 * HOURS_PER_DAY
     curve = Curve({start: 10}, (start + 30 * HOURS_PER_DAY) * HOUR_MS)
     earlier = start - 365 * HOURS_PER_DAY

@@ -1,4 +1,9 @@
-"""The console's capacity planning page ("Will it hold?"), which predicts waiting times for a sale."""
+"""Tests of the console's capacity planning page ("Will it hold?"), which predicts waiting times for a sale.
+
+Predictions need a calibration, a stored measurement of the server; the tests save a fixed one. The query
+parameter `arrival` is either the seconds over which people arrive, or an earlier event whose pattern is
+reused.
+"""
 
 import re
 from dataclasses import replace
@@ -24,7 +29,7 @@ SEATS = {"pools": [{"key": "main", "capacity": 2_000}]}
 
 
 async def test_prediction_reflects_mail_rate_and_connection_limit(tmp_path):
-    """The 36 minutes result from 1,000 mails at 30 a minute."""
+    """The 36 minutes result from 1,000 mails at 30 a minute. 600 people exceed the 400 connections."""
     async with mail_account_harness(tmp_path) as harness:
         platform, browser = harness.platform, await harness.sign_in()
         await save_calibration(
@@ -36,7 +41,7 @@ async def test_prediction_reflects_mail_rate_and_connection_limit(tmp_path):
         assert "Yes, everyone" not in text
 
 
-def test_processes_that_alone_fill_the_memory_are_named():
+def test_page_explains_when_idle_processes_already_exceed_the_memory():
     setup = replace(SETUP, memory_bytes=2**20)
     prediction = prediction_out(predict(Situation(people=9, seats=9), CALIBRATION, setup), "", setup)
     plan = PlanOut(
@@ -45,7 +50,7 @@ def test_processes_that_alone_fill_the_memory_are_named():
     assert "even without visitors" in PlanWords(Formatter("en", now_ms=0)).view(prediction, plan).detail
 
 
-async def test_the_page_answers_with_a_chart_and_changes_for_the_operator():
+async def test_page_shows_verdict_chart_and_suggestions_for_the_operator():
     """Without a queue, the page shows neither a chart nor suggestions."""
     async with running_console() as (platform, _, sign_in):
         await save_calibration(platform.documents, replace(CALIBRATION, setup=replace(SETUP, tls=Tls.RSA)))
@@ -58,9 +63,9 @@ async def test_the_page_answers_with_a_chart_and_changes_for_the_operator():
         for expected in "Sold out after", "operator", "faster certificate", "wait about 3 seconds longer":
             assert expected in text
         assert "No cache" in text and "RSA" in text
-        calm = await ada.open(f"{path}?people=100&arrival=300")
-        assert "There are tickets for everyone." in calm
-        assert "People waiting" not in calm and "operator" not in calm
+        low_load_page = await ada.open(f"{path}?people=100&arrival=300")
+        assert "There are tickets for everyone." in low_load_page
+        assert "People waiting" not in low_load_page and "operator" not in low_load_page
 
 
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)

@@ -1,4 +1,8 @@
-"""The page to print badges and lists."""
+"""Tests of the console page that designs name badges, certificates and attendee lists and prints them as PDF.
+
+`sign_in` returns the test browser of a new team member; its `send` submits a form of the open page. The field
+`labels` is the badge size in millimetres, or "own" for a custom width and height.
+"""
 
 import re
 from html import unescape

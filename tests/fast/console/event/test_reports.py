@@ -1,4 +1,7 @@
-"""The reports page, which sums up form answers and sales."""
+"""Tests of the console's reports page, which sums up form answers and sales.
+
+The imported `EVENT` has a question about diet, taxed tickets and an optional dinner.
+"""
 
 import re
 

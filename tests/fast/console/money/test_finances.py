@@ -1,6 +1,8 @@
-"""The finances page: bank statement import and totals across all events.
+"""Tests of the console's finances page: bank statement import and totals across all events.
 
-A "question" is an unmatched payment that awaits the organizer's decision.
+Statement rows are "date,amount,payer,IBAN,text", and are matched to orders by the payment reference in the
+text. A "question" is an unmatched payment that awaits the organizer's decision. `StatementImporter` imports
+and inspects payments through the API, and `figures` returns the labelled numbers of a page.
 """
 
 from __future__ import annotations
@@ -40,7 +42,7 @@ async def upload(browser, file):
 async def test_statement_is_imported_and_unmatched_payment_is_assigned():
     async with running_console() as (platform, _, sign_in):
         ada, bob = await create_two_unpaid_orders(platform)
-        owner, treasurer = await sign_in(), StatementImporter(platform)
+        owner, importer = await sign_in(), StatementImporter(platform)
         assert "open question" not in await owner.open(PAGE)
         await upload(owner, "")
         assert owner.page.status_code == 422
@@ -60,13 +62,13 @@ async def test_statement_is_imported_and_unmatched_payment_is_assigned():
         ):
             assert expected in page
         assert "Not for any event" in await owner.open(PAGE)
-        (question,) = await treasurer.questions()
+        (question,) = await importer.questions()
         assert "Autumn" in await owner.open(f"{PAGE}?payment={question['id']}")
         assert "Bob" in await owner.open(f"{PAGE}?payment={question['id']}&event={bob['event']}&find=bob")
         page = await owner.send({"action": "divide", f"amount.{bob['id']}": "8"})
         assert ("must add up" in page, "Bob" in page) == (True, True)
         assert "open question" not in await owner.send({"action": "divide", f"amount.{bob['id']}": "9"})
-        assert await treasurer.paid(ada, bob) == [2500, 900]
+        assert await importer.paid(ada, bob) == [2500, 900]
 
 
 async def test_the_page_asks_for_columns_that_are_not_recognized():
@@ -85,9 +87,9 @@ async def test_restricted_member_imports_and_sees_only_payments_of_own_events():
     """A payment that the member dismisses stays open for unrestricted members."""
     async with running_console() as (platform, _, sign_in):
         ada, bob = await create_two_unpaid_orders(platform)
-        manager, treasurer = await sign_in(Role.MANAGER, events=(ada["event"],)), StatementImporter(platform)
-        await treasurer.results("2026-04-19,25.00,Bob,,secret ticket", "2026-04-19,3.00,Eve,,secret gift")
-        hidden = await treasurer.questions()
+        manager, importer = await sign_in(Role.MANAGER, events=(ada["event"],)), StatementImporter(platform)
+        await importer.results("2026-04-19,25.00,Bob,,secret ticket", "2026-04-19,3.00,Eve,,secret gift")
+        hidden = await importer.questions()
         rows = [f"2026-04-20,25.00,,,{person['payment']['reference']}" for person in (ada, bob)]
         page = await upload(manager, statement(*rows, gift := "2026-04-20,7.00,Dora,,a gift"))
         assert (
@@ -95,7 +97,7 @@ async def test_restricted_member_imports_and_sees_only_payments_of_own_events():
             "Autumn" in page,
             "secret" in page,
         ) == (True, False, False)
-        assert await treasurer.paid(ada, bob) == [2500, 0]
+        assert await importer.paid(ada, bob) == [2500, 0]
         assert "secret" not in await manager.open(PAGE)
         await manager.send({"action": "divide", f"amount.{bob['id']}": "7"})
         assert manager.page.status_code == 422
@@ -105,7 +107,7 @@ async def test_restricted_member_imports_and_sees_only_payments_of_own_events():
             await manager.send({"action": "dismiss", "payment": question["id"]})
             assert manager.page.status_code == 404
         assert "1 was imported before" in await upload(manager, statement(gift))
-        assert await treasurer.results(gift) == ["no_reference"]
+        assert await importer.results(gift) == ["no_reference"]
 
 
 async def test_the_page_adds_up_all_events_and_lists_a_month():
@@ -154,9 +156,10 @@ async def test_recording_payments_without_a_file_asks_for_one():
 
 
 async def test_an_event_shows_the_same_open_refunds_as_finances():
-    """Both pages include undecided money.
+    """The price of a cancelled order is undecided until the organizer chooses to refund or keep it.
 
-    The event page lists it separately if it is only part of the total.
+    Both prices (€50) are undecided, while Bob's overpayment of €8 must be refunded. The page mentions the
+    undecided amount only if it differs from the total.
     """
     async with running_console() as (platform, _, sign_in):
         refund_client, owner = RefundFileClient(platform, await platform.open_event(**TERMS)), await sign_in()

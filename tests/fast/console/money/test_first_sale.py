@@ -1,4 +1,7 @@
-"""Defaults of the invoice setup form, and the CSV export of payments."""
+"""Tests of the defaults in the console's invoice setup form, and of the CSV export of payments.
+
+`TAXED` holds the settings of an event whose ticket has a VAT rate.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,7 @@ async def test_invoice_form_is_prefilled_with_name_and_address_from_branding():
 
 @pytest.mark.parametrize(("language", "heading"), [("en", "time,kind,"), ("de", "time;kind;")])
 async def test_csv_has_the_delimiter_that_excel_expects(language, heading):
-    """The API keeps its commas unless a request says otherwise."""
+    """The console chooses the delimiter by the browser's language. The API ignores the language."""
     async with running_console() as (platform, _, sign_in):
         event, owner = await platform.open_event(**TAXED), await sign_in()
         headers = {"accept-language": language}

@@ -1,4 +1,8 @@
-"""The invoice settings of a seller in France."""
+"""Tests that the invoice settings page warns a seller in France about VAT rates that France does not have.
+
+`restorable_shop` runs a platform with one event. `shop.console` fetches a path relative to that event's
+console page, so "/../../invoices" is /console/invoices.
+"""
 
 import pytest
 

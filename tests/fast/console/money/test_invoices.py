@@ -1,6 +1,8 @@
-"""Setting up and issuing invoices and receipts in the console.
+"""Tests of setting up and issuing invoices and receipts in the organizer console.
 
-The "books" are the monthly accounting export.
+Sellers who charge no VAT can issue receipts instead of invoices. The "books" are the monthly accounting
+export. The ticket of the sample event `TAXED` costs €100 plus 19% VAT. `sign_in` returns the test browser of
+a new team member; its `send` submits a form of the open page.
 """
 
 from __future__ import annotations
@@ -34,7 +36,7 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
         await owner.open("/console/invoices")
         text = await owner.send({"name": "Harbour Society", "city": "Hamburg", "action": "save"})
         assert "give the VAT ID, or the tax number" in text
-        assert 'value="Hamburg"' in text, "what was typed stays"
+        assert 'value="Hamburg"' in text, "the input must be preserved"
         text = await owner.send(SELLER | {"postal_code": "", "action": "save"})
         assert re.findall(r'id="(\w+)"[^>]*aria-invalid="true"', text) == ["postal_code"]
         await owner.send(SELLER | {"postal_code": "", "country": "AE", "tax_number": "1", "action": "save"})
@@ -68,7 +70,7 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
 
 
 async def test_a_dialog_changes_only_its_own_details():
-    """If a change needs more, such as an address for invoices, the whole form asks for it."""
+    """Switching from receipts to invoices needs an address, so that dialog falls back to the full form."""
     async with running_console() as (platform, _, sign_in):
         owner = await sign_in()
 
@@ -96,6 +98,7 @@ async def test_a_dialog_changes_only_its_own_details():
 
 
 async def test_books_page_lists_unpaid_invoices_and_missing_addresses():
+    """Ada's invoice for two tickets is unpaid. Bo has paid for three, an amount that requires an address."""
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         await platform.organizer.put("/v1/invoice-details", json=SELLER)

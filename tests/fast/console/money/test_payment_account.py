@@ -1,6 +1,8 @@
-"""The console page for connecting a payment provider.
+"""Tests of the console page for connecting a payment provider.
 
-The provider "practice" is test mode, in which no real money moves.
+The provider "practice" is Veltrix's own test mode, in which no real money moves. It differs from a Stripe
+test key ("rk_test_…"), which issues valid tickets. A payment "notice" is a webhook from the provider, and
+`notice_secret` is its signing secret.
 """
 
 from __future__ import annotations
@@ -128,7 +130,7 @@ async def test_connecting_from_a_checklist_asks_for_the_webhook_and_leads_back()
         assert owner.page.url.path == event
 
 
-async def test_ending_test_mode_is_confirmed_as_such():
+async def test_ending_test_mode_shows_its_own_success_message():
     async with running_console() as (platform, _, sign_in):
         owner = await sign_in()
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})

@@ -1,7 +1,11 @@
-"""Payments, refunds and disputes in the console.
+"""Tests of payments, refunds and disputes in the organizer console.
 
-A payment "question" is an unmatched bank payment. Money is "undecided" until the organizer chooses to refund
-or keep it.
+A ticket costs €25, and API amounts are in cents. A payment "question" is an unmatched bank payment. Money
+paid for a cancelled order is "undecided" until the organizer keeps it or grants a refund (`money-returns`).
+
+The form actions are "give_back" (refund online), "take_back" (undo a recorded payment), "enough" (waive the
+amount due), "returned" (record a direct refund) and "dealt_with" (dismiss a problem). A browser's `send`
+accepts any confirmation dialog and keeps its text in `confirmation`.
 """
 
 from __future__ import annotations
@@ -212,7 +216,7 @@ async def test_online_refund_from_person_page_goes_to_buyer_even_after_transfer(
         ]
         assert (balance["paid_minor"], balance["due_minor"]) == (2000, 0), "the ticket stays, and costs less"
         await platform.service.features.online_payments.work.run_round()  # reads the refund back
-        assert "Up to €20<" in await ada.open(page), "no more is left to give back"
+        assert "Up to €20<" in await ada.open(page), "only the remainder can be refunded"
         text = await ada.open(page)
         assert "€5 is being refunded" in text
         assert "Payment refunded" in text
@@ -224,7 +228,7 @@ async def test_online_refund_from_person_page_goes_to_buyer_even_after_transfer(
         page = f"/console/events/{event}/people/{received_id(registration, seat)}"
         text = await ada.open(page)
         assert "The refund goes to whoever bought it" in await refund_dialog(ada)
-        assert "is being refunded" not in text, "that was not money of this registration"
+        assert "is being refunded" not in text, "the earlier refund belongs to the original order"
         assert "The refund is on its way." in await ada.send(
             refund_form | {"key": new_idempotency_key()}, page
         )
@@ -296,6 +300,7 @@ async def test_dispute_and_failed_refund_stay_on_overview_until_handled():
 
 
 async def test_charged_back_payment_is_not_refunded_until_dispute_is_won():
+    """The event's cancellation terms (`STEPS`) refund half of the price."""
     provider = SimulatedProvider()
     async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
@@ -341,6 +346,10 @@ async def test_charged_back_payment_is_not_refunded_until_dispute_is_won():
 
 
 async def test_refund_confirmation_excludes_chargebacks_and_failed_refunds():
+    """Three people paid €25. Bo's payment was charged back, and a refund of €5 to Cy failed.
+
+    That leaves €45 (25 + 20) to refund online, and €30 (25 + 5) that is not sent.
+    """
     provider = SimulatedProvider()
     async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
@@ -349,23 +358,23 @@ async def test_refund_confirmation_excludes_chargebacks_and_failed_refunds():
         )
         event = await platform.open_event(payment={"online": {}}, pools=[{"key": "main", "capacity": 9}])
         path, owner = f"/v1/events/{event}", await sign_in()
-        (_, _, good), (_, _, disputed), (cy, _, closed) = [
+        (_, _, ada_payment), (_, _, bo_payment), (cy, _, cy_payment) = [
             await buy_online(platform, provider, event, name) for name in ("Ada", "Bo", "Cy")
         ]
-        body = {"payment": closed, "amount_minor": 500, "accept_less": True}
+        body = {"payment": cy_payment, "amount_minor": 500, "accept_less": True}
         refunded = await platform.organizer.post(f"/v1/registrations/{cy}/refunds", json=body)
-        await wait_for_refund(provider, closed, 500)
+        await wait_for_refund(provider, cy_payment, 500)
         assert provider.fail_refund(refunded.json()["refunds"][0]["id"])
-        page = provider.page_of(disputed)
+        page = provider.page_of(bo_payment)
         page.disputed, page.withdrawn_minor = True, 2500
-        for payment in (disputed, closed):
+        for payment in (bo_payment, cy_payment):
             await send_payment_webhook(platform, payment)
 
         async def both_are_listed():
             return len((await platform.organizer.get(f"{path}/online-payment-problems")).json()["items"]) == 2
 
         await eventually(both_are_listed)
-        await platform.organizer.post(f"{path}/online-payment-problems/{disputed}/dismiss")
+        await platform.organizer.post(f"{path}/online-payment-problems/{bo_payment}/dismiss")
 
         async def preview(**order):
             job = await platform.organizer.post(f"{path}/actions", json=order)
@@ -385,8 +394,8 @@ async def test_refund_confirmation_excludes_chargebacks_and_failed_refunds():
         text = await preview(action="return_money")
         assert "In total, €45 is refunded" in text and "Another €30 is not sent" in text
         await owner.send({"action": "begin"})
-        await wait_for_refund(provider, good, 2500)
-        await wait_for_refund(provider, closed, 2000)
+        await wait_for_refund(provider, ada_payment, 2500)
+        await wait_for_refund(provider, cy_payment, 2000)
         assert page.refunded_minor == 0
 
 
@@ -429,6 +438,7 @@ async def test_payment_after_cancellation_is_undecided_until_refund_is_granted()
 @pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 @pytest.mark.parametrize("action", ["returned", "dealt_with"])
 async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rules):
+    """Ada pays and transfers the ticket to Bo. Version 10 of the business rules mails her separately."""
     provider = SimulatedProvider()
     async with running_console(payment_providers={"stripe": provider}, rules_version=rules) as (
         platform,
@@ -469,7 +479,7 @@ async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rul
         direct = [
             to for to, _, text in series_mails(platform) if "€25" in text and "refunded you directly" in text
         ]
-        assert direct == (["ada@example.org"] if rules == 10 else []), "otherwise the fact notifies her"
+        assert direct == (["ada@example.org"] if rules == 10 else []), "newer rules send the regular mail"
 
 
 async def test_amount_due_after_partial_refund_can_be_waived():
@@ -600,10 +610,10 @@ async def test_organizer_grants_undecided_refund_and_it_is_paid_online():
         assert "The refund is granted." in text
         assert "Keep as fee" not in text
 
-        async def returned():
+        async def refunded_amount():
             return provider.page_of(payment).refunded_minor
 
-        assert await eventually(returned) == 2500
+        assert await eventually(refunded_amount) == 2500
 
 
 async def test_provider_refusal_is_shown_to_buyer_and_organizer(monkeypatch):

@@ -1,4 +1,8 @@
-"""Importing a bank statement whose columns or number format are not recognized."""
+"""Tests of importing a bank statement whose columns or number format the console does not recognize.
+
+The user assigns a meaning to each column ("column.A" and so on). The action "check" shows a preview, and
+"record" stores the payments.
+"""
 
 from tests.support.console.browsing import running_console
 from tests.support.payments.transfers import TERMS

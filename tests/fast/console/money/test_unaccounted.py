@@ -12,6 +12,10 @@ from veltrix.ports.payment_provider import ProviderPaymentState
 
 
 async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled():
+    """Three copies of a real payment are planted at the provider, and the takeover job discovers them.
+
+    Bo paid €40, so assigning his payment to a new order of €25 refunds €15.
+    """
     provider = SimulatedProvider()
     async with running_console(payment_providers={"stripe": provider}) as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
@@ -19,23 +23,30 @@ async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled()
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
         )
         event = await platform.open_event(**TERMS)
-        opening = provider.page_of((await buy_online(platform, provider, event))[2]).opening
+        payment_request = provider.page_of((await buy_online(platform, provider, event))[2]).opening
         for number, name in enumerate(("bo", "cleo", "dan")):
             link = platform.signer.link(f"reg_{number:032}", 1)
-            lost = replace(
-                opening, id=f"pay_{number:032}", email=f"{name}@example.org", success_url=f"/r/{link}/paid"
+            orphan = replace(
+                payment_request,
+                id=f"pay_{number:032}",
+                email=f"{name}@example.org",
+                success_url=f"/r/{link}/paid",
             )
-            lost = replace(lost, amount_minor=4000) if name == "bo" else lost
-            provider.pages[name] = Page(lost, ProviderPaymentState.PAID)
+            orphan = replace(orphan, amount_minor=4000) if name == "bo" else orphan
+            provider.pages[name] = Page(orphan, ProviderPaymentState.PAID)
         takeover = platform.service.features.payment_takeover
         await takeover.request()
         await takeover.work.run_round()
 
-        async def ids():
+        async def unaccounted_ids():
             items = (await platform.organizer.get("/v1/unaccounted-payments")).json()["items"]
             return {item["provider_id"]: item["id"] for item in items} if len(items) == 3 else None
 
-        payments, owner, path = await eventually(ids), await sign_in(), "/console/finances/unaccounted"
+        payments, owner, path = (
+            await eventually(unaccounted_ids),
+            await sign_in(),
+            "/console/finances/unaccounted",
+        )
         assert "3 online payments or refunds are" in await owner.open(f"/console/events/{event}")
         assert "3 online payments or refunds are unaccounted for" in await owner.open("/console/finances")
         assert "cleo@example.org" in await owner.open(path)

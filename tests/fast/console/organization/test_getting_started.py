@@ -1,4 +1,9 @@
-"""The dialogs in which a new organizer sets up a mail account, seller details and legal texts."""
+"""Tests of the console dialogs in which a new organizer sets up a mail account, seller details and legal
+texts.
+
+Without a mail account, mails are only written to files (`harness.files`). `harness.account` holds valid
+settings for a local SMTP server, and `harness.sent` returns what that server received.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The console announces mails only if they can be sent, and sends missed tickets once mail works."""
+"""Tests that the console announces mails only if they can be sent, and sends missed tickets once mail works.
+
+`mail_leaves=False` means that no mail server is set up. The mail account harness likewise only writes mails
+to files (`harness.files`) until `harness.save` connects it to a local SMTP server.
+"""
 
 import pytest
 
@@ -33,6 +37,7 @@ async def test_sending_missed_tickets_needs_confirmation_and_skips_silent_import
         platform, event = harness.platform, await harness.platform.open_event()
         await platform.register(event, person("Ada"))
         await until(harness.files)
+        # Import Ina from a CSV file without mailing her a ticket.
         rows, _ = await send(
             platform, event, "name,email,categories\nIna,ina@example.org,std\n", query="?mail=false"
         )
@@ -40,12 +45,12 @@ async def test_sending_missed_tickets_needs_confirmation_and_skips_silent_import
         message = {"texts": {"en": {"subject": "News", "text": "Hello"}}, "send": {"when": "now"}}
         await platform.organizer.post(f"/v1/events/{event}/messages", json=message)
 
-        async def is_written():
+        async def both_mails_are_unsent():
             return (await platform.organizer.get(f"/v1/events/{event}/messages")).json()["items"][0][
                 "unsent"
             ] == 2
 
-        await until(is_written)
+        await until(both_mails_are_unsent)
         await harness.save()
         assert await harness.status() == {"state": "working", "waiting": 1}
         owner = await harness.sign_in()

@@ -1,4 +1,9 @@
-"""The console's pages for branding, websites, mail texts, suppressed addresses and webhooks; and drafts."""
+"""Tests of the console's pages for branding, website embedding, mail templates, suppressed addresses,
+webhooks and event drafts.
+
+`sign_in` returns the test browser of a new team member; its `send` submits a form of the open page.
+`platform.organizer` is an API client, with which the tests check what was saved.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,7 @@ async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
     async with running_console() as (platform, _, sign_in):
         event, ada = await platform.open_event(), await sign_in()
 
-        async def send(path, files=None, **fields):
+        async def submit_branding(path, files=None, **fields):
             await ada.open(path if "events" in path else f"{path}/look")
             data = {"csrf": ada.hidden_fields()["csrf"], "colour": "#3b3fb6"} | fields
             no_file = {"logo": ("", b"", "application/octet-stream")}
@@ -22,22 +27,24 @@ async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
             return ada.page.text
 
         logo = {"logo": ("logo.png", image("PNG"), "image/png")}
-        await send("/console/branding", logo, name="Acme", colour="#0a7d5a", contact="a@example.org")
+        await submit_branding(
+            "/console/branding", logo, name="Acme", colour="#0a7d5a", contact="a@example.org"
+        )
         assert ada.page.url.query == b"done=saved"
         saved = (await platform.organizer.get("/v1/branding")).json()
         assert (saved["name"], saved["colour"], bool(saved["logo_url"])) == ("Acme", "#0a7d5a", True)
-        text = await send("/console/branding", name="Acme", colour="red")
+        text = await submit_branding("/console/branding", name="Acme", colour="red")
         assert re.search(r'id="colour"[^>]*aria-invalid="true"[^>]*value="red"', text)
-        text = await send("/console/branding", {"logo": ("a.svg", b"<svg/>")}, name="Acme")
+        text = await submit_branding("/console/branding", {"logo": ("a.svg", b"<svg/>")}, name="Acme")
         assert re.search(r'id="logo"[^>]*aria-invalid="true"', text)
-        await send(f"/console/events/{event}/branding", colour="#0a7d5a", name="Party people")
+        await submit_branding(f"/console/events/{event}/branding", colour="#0a7d5a", name="Party people")
         event_branding = (await platform.organizer.get(f"/v1/events/{event}/branding")).json()
         assert (event_branding["name"], event_branding["colour"], event_branding["logo"]) == (
             "Party people",
             "",
             "",
         ), "the rest is inherited"
-        await send("/console/branding", name="Acme", remove="1")
+        await submit_branding("/console/branding", name="Acme", remove="1")
         assert (await platform.organizer.get("/v1/branding")).json()["logo_url"] is None
 
 
@@ -70,7 +77,7 @@ async def test_mail_template_is_previewed_tested_saved_and_deleted():
         ada = await sign_in()
         await ada.open("/console/templates?kind=reminder&locale=en")
         assert ada.page.url.path == "/console/templates/reminder/en"
-        assert "Sample event" in ada.page.text, "the standard text"
+        assert "Sample event" in ada.page.text, "the default template must be previewed"
         template = {"subject": "See you: {{ title }}", "text": "Hello {{ name }} {{ link }}"}
         text = await ada.send(template | {"action": "preview"})
         assert "See you: Sample event" in text

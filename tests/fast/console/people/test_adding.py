@@ -1,6 +1,7 @@
-"""Organizers add people to an event by hand.
+"""Tests of organizers adding people to an event by hand, in the console and through the API.
 
-An "arrangement" says how such a person pays: later, elsewhere, or not at all.
+An "arrangement" says how such a person pays: later, elsewhere, or not at all. The console also offers "paid",
+which records a payment. The sample event has three seats at €50.
 """
 
 import asyncio
@@ -34,7 +35,7 @@ async def add_person(platform, member, event, fields):
         ({"arrangement": "free"}, 0, "Free of charge"),
     ],
 )
-async def test_an_added_person_has_no_deadline(fields, due_minor, expected):
+async def test_added_person_is_confirmed_without_payment_deadline(fields, due_minor, expected):
     """The default is to pay later. Orders that are free or paid elsewhere show no zero amounts."""
     async with running_console() as (platform, _, sign_in):
         event, member = await platform.open_event(**PAID), await sign_in()
@@ -82,6 +83,7 @@ async def test_only_organizers_make_an_arrangement():
 
 
 async def test_arrangements_are_unavailable_under_rules_version_10():
+    """Version 10 of the business rules predates arrangements, so the order is held until it is paid."""
     async with running_console(rules_version=10) as (platform, _, sign_in):
         event, member = await platform.open_event(**PAID), await sign_in()
         path = f"/v1/events/{event}/registrations"
@@ -130,7 +132,7 @@ async def test_a_guest_can_be_added_without_a_mail():
         assert mails == []
 
 
-async def test_money_is_recorded_only_by_organizers_and_only_for_a_seat():
+async def test_paid_flag_requires_an_organizer_and_a_free_seat():
     """A guest who has paid does not join the waitlist."""
     async with running_platform() as platform:
         path = f"/v1/events/{await platform.open_event(**PAID)}/registrations"
@@ -159,6 +161,7 @@ async def test_a_guest_who_has_paid_another_price_owes_nothing():
 
 
 async def create_course_with_first_day_cancelled(platform, categories):
+    """Create a four-day course and cancel one day, which lowers the prorated price from €50 to €37.50."""
     days = {"starts_at": "2031-10-04T19:00", "ends_at": "2031-10-04T22:00", "rule": "FREQ=DAILY;COUNT=4"}
     times = {"days": days, "starts_at": days["starts_at"], "ends_at": "2031-10-07T22:00"}
     event = await platform.open_event(**PAID | times | {"categories": categories, "prorated": True})

@@ -5,8 +5,9 @@ from tests.support.platform import new_idempotency_key, person
 
 
 async def test_only_console_adds_person_while_sale_is_closed():
-    """An ordinary API request is refused even with an organizer's key, and the public cannot use
-    `while_closed`.
+    """The console sets the request field `while_closed`, which only organizers may use.
+
+    Without that field, even a request with an organizer's API key is refused.
     """
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()

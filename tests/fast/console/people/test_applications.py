@@ -1,5 +1,8 @@
-"""Events that need approval: people apply, and the organizer approves or declines in the console or the
-API.
+"""Tests of events that need approval: people apply, and the organizer approves or declines.
+
+The sample event has three seats and a waitlist of two. It is paid by bank transfer to an IBAN that starts
+with "DE44", so an approved order is "held" until the money arrives. `sign_in` returns the test browser of a
+new team member; its `send` submits a form of the open page.
 """
 
 import asyncio
@@ -58,7 +61,7 @@ async def test_application_form_asks_for_no_payment_and_explains_next_steps():
 
 
 async def test_a_full_event_with_a_waitlist_still_takes_applications():
-    """The form does not offer the waitlist, which only an approval leads to."""
+    """Applicants join the waitlist only when they are approved."""
     async with running_platform() as platform:
         event = await platform.open_event(**APPROVAL)
         await platform.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
@@ -72,7 +75,7 @@ async def test_a_full_event_with_a_waitlist_still_takes_applications():
 
 
 async def test_the_organizer_reads_answers_and_approves():
-    """An application that changed after the page was loaded is not approved."""
+    """The `approve` field holds the application's id and version, so an outdated version is not approved."""
     async with running_console() as (platform, _, sign_in):
         event, member = await platform.open_event(**APPROVAL), await sign_in()
         (ada,) = await submit_applications(platform, event, "Ada")

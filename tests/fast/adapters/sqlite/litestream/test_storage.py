@@ -1,4 +1,4 @@
-"""Veltrix and Litestream find the same bucket behind a URL."""
+"""Tests that Veltrix parses an S3 replica URL in the same way as Litestream, the SQLite replication tool."""
 
 import pytest
 
