@@ -1,4 +1,8 @@
-"""Replays the scenarios in tests/golden/transcripts, which list commands with their expected results."""
+"""Golden tests of the registration rules.
+
+A transcript is a text file in tests/golden/transcripts that lists commands with their expected results.
+Running its commands must reproduce the file exactly.
+"""
 
 from __future__ import annotations
 
@@ -19,4 +23,5 @@ def test_replay_matches_the_transcript(goldens: Goldens, path: Path):
 
 
 def test_at_least_eight_transcripts_are_found():
+    """With a wrong path, the test above would silently run on no files."""
     assert len(TRANSCRIPTS) >= 8

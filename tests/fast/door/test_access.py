@@ -1,4 +1,9 @@
-"""Tests of helper links, which authorize volunteers' phones for check-in, and of walk-in sales."""
+"""API tests of helper links and walk-in sales, on an in-process platform.
+
+A helper link is a secret URL that authorizes a volunteer's phone (a "door" in the API) to check people in. A
+walk-in sale sells and checks in a ticket in one request, whose `scan_id` is its idempotency key. The default
+ticket type, "std", costs 2500 cents.
+"""
 
 from tests.support.platform import fast_settings, running_platform
 from veltrix.door.access import DOOR_DEVICE_PREFIX
@@ -12,28 +17,31 @@ async def test_helper_link_authorizes_devices_until_it_or_they_are_revoked():
             await platform.organizer.post(path, json={"label": "Main entrance", "lists": ["day-1"]})
         ).json()
         access = platform.service.features.door_access
-        entry = await platform.service.base.event_cache.find(event)
+        cached_event = await platform.service.base.event_cache.find(event)
         secret = created["url"].rpartition("/")[2]
-        link = await access.find_link(entry, secret)
-        assert await access.find_link(entry, secret[:-1]) is None
-        phones = [await access.join(entry, link, name, "Firefox") for name in ("Tom", "Eve")]
-        devices = [await access.authenticate_device(entry, phone) for phone in phones]
+        link = await access.find_link(cached_event, secret)
+        assert await access.find_link(cached_event, secret[:-1]) is None
+        device_tokens = [await access.join(cached_event, link, name, "Firefox") for name in ("Tom", "Eve")]
+        devices = [await access.authenticate_device(cached_event, token) for token in device_tokens]
         assert [device.value.name for device in devices] == ["Tom", "Eve"]
         other_event = await platform.service.base.event_cache.find(await platform.open_event())
-        assert await access.authenticate_device(other_event, phones[0]) is None, (
+        assert await access.authenticate_device(other_event, device_tokens[0]) is None, (
             "a device is bound to its event"
         )
         assert (await platform.organizer.delete(f"{path}/{devices[0].id}")).status_code == 204
-        assert [await access.authenticate_device(entry, phone) is None for phone in phones] == [True, False]
+        assert [await access.authenticate_device(cached_event, token) is None for token in device_tokens] == [
+            True,
+            False,
+        ]
         listing = (await platform.organizer.get(path)).json()
         assert {device["name"]: device["revoked"] for device in listing["devices"]} == {
             "Tom": True,
             "Eve": False,
         }
         assert (await platform.organizer.delete(f"{path}/{created['id']}")).status_code == 204
-        assert await access.authenticate_device(entry, phones[1]) is None
+        assert await access.authenticate_device(cached_event, device_tokens[1]) is None
         assert (await platform.organizer.get(path)).json()["links"] == []
-        assert await access.find_link(entry, secret) is None
+        assert await access.find_link(cached_event, secret) is None
 
 
 async def test_helper_link_rejects_unknown_lists_and_a_past_expiry():
@@ -62,6 +70,7 @@ async def test_walk_in_sale_is_idempotent_and_respects_capacity():
 
 
 async def test_walk_in_is_checked_in_without_a_hold():
+    """An online order for these events would be held (reserved) until it is confirmed or paid."""
     transfer = {"account_holder": "Acme", "iban": "DE02120300000000202051", "days": 14}
     async with running_platform() as platform:
         door = platform.client(await platform.new_key("door"))
@@ -83,7 +92,7 @@ async def test_undoing_a_walk_in_frees_the_seat_and_reverses_check_in_and_paymen
         for number, paid in enumerate((True, False, True)):
             body = {"category": "std", "scan_id": f"sale {number}", "paid": paid}
             sold = (await door.post(path, json=body)).json()
-            assert sold["checked_in_at"], "there is room for the next one"
+            assert sold["checked_in_at"], "the only seat must be free again after an undo"
             undone = await door.post(path, json=body | {"undo": True})
             assert undone.status_code == 200, undone.text
             assert (undone.json()["seat"], undone.json()["checked_in_at"]) == (sold["seat"], None)

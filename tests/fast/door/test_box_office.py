@@ -1,4 +1,9 @@
-"""The box office's API: sales, reservations, undo, refunds and the summary."""
+"""API tests of the box office: sales, reservations, undo, refunds and the cash summary.
+
+Two tills (box office devices) sell tickets at 2500 cents each. A sale is paid in cash ("at_door") or by card
+("terminal"), and `paid_by=None` makes a reservation. `payment_of` returns an order's status, amount paid and
+amount due. "Rules 12" is an older version of the business rules, which installations can still run.
+"""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -48,12 +53,14 @@ class Till:
         return (await self.client.get(f"{self.path}/{path}")).json()
 
     async def totals(self):
+        """Return the rows of the cash summary as (payment source, kind, ticket count, amount)."""
         totals = (await self.read("door-summary"))["totals"]
         return [(total["source"], total["kind"], total["tickets"], total["amount_minor"]) for total in totals]
 
 
 @asynccontextmanager
 async def two_tills(rules=NEWEST_RULES, **settings):
+    """Yield the platform and two tills for a new event with these settings."""
     async with running_platform(rules_version=rules) as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**({"payment": {"transfer": ACCOUNT}} | TWENTY_SEATS | settings))
@@ -62,29 +69,29 @@ async def two_tills(rules=NEWEST_RULES, **settings):
 
 async def test_summary_covers_only_the_calling_device():
     """A refund counts for the device that paid it out, and organizers see all devices."""
-    async with two_tills() as (platform, till, other):
+    async with two_tills() as (platform, till, other_till):
         assert (await platform.organizer.post(f"{till.path}/close")).is_success
         family = await till.sell(3)
         await till.sell(2, "terminal")
         mistake = await till.sell(check_in=True)
-        await other.sell()
+        await other_till.sell()
         assert mistake["tickets"][0]["checked_in_at"]
-        assert await other.undo(mistake) == "payment_refused"
+        assert await other_till.undo(mistake) == "payment_refused"
         await till.undo(mistake)
         assert await payment_of(platform, mistake["registration"]) == ("cancelled", 0, 0)
-        await other.post("door-refunds", ticket=family["codes"][1])
+        await other_till.post("door-refunds", ticket=family["codes"][1])
         assert await till.totals() == [
             ("at_door", "payment", 4, 10000),
             ("terminal", "payment", 2, 5000),
             ("at_door", "reversal", 1, -2500),
         ]
-        assert await other.totals() == [("at_door", "payment", 1, 2500), ("at_door", "refund", 1, -2500)]
+        assert await other_till.totals() == [("at_door", "payment", 1, 2500), ("at_door", "refund", 1, -2500)]
         organizer = Till(platform.client(await platform.new_key("door", "read")), till.event)
         assert len(await organizer.totals()) == 5
 
 
 async def test_sale_is_confirmed_and_paid_in_a_single_step():
-    """This holds even if the event's online checkout offers only bank transfers."""
+    """The sale needs no hold, although the event's online checkout offers only bank transfers."""
     async with two_tills() as (platform, till, _):
         sale = await till.sell(paid_by="terminal")
         order = (await platform.organizer.get(f"/v1/registrations/{sale['registration']}")).json()[
@@ -95,21 +102,25 @@ async def test_sale_is_confirmed_and_paid_in_a_single_step():
 
 
 async def test_a_reservation_is_collected_or_released_by_any_device():
-    """Whoever takes the money may print the tickets."""
-    async with two_tills() as (_, till, other):
+    """Only a device that sold the order or took its payment gets the ticket codes for printing."""
+    async with two_tills() as (_, till, other_till):
         ada, bo = [await till.sell(paid_by=None, name=name) for name in ("Ada", "Bo")]
-        assert [ticket["name"] for ticket in (await other.read("door-summary"))["reserved"]] == ["Ada", "Bo"]
-        assert (await other.read(f"door-sales/{ada['registration']}"))["codes"] == []
-        await other.post("door-payments", registration=ada["registration"], amount_minor=2500, terminal=True)
-        assert (await other.read(f"door-sales/{ada['registration']}"))["codes"] == ada["codes"]
+        assert [ticket["name"] for ticket in (await other_till.read("door-summary"))["reserved"]] == [
+            "Ada",
+            "Bo",
+        ]
+        assert (await other_till.read(f"door-sales/{ada['registration']}"))["codes"] == []
+        await other_till.post(
+            "door-payments", registration=ada["registration"], amount_minor=2500, terminal=True
+        )
+        assert (await other_till.read(f"door-sales/{ada['registration']}"))["codes"] == ada["codes"]
         assert await till.undo(ada) == "payment_refused"
-        assert (await other.undo(bo))["status"] == "cancelled"
-        assert (await other.read("door-summary"))["reserved"] == []
-        assert await other.totals() == [("terminal", "payment", 1, 2500)]
+        assert (await other_till.undo(bo))["status"] == "cancelled"
+        assert (await other_till.read("door-summary"))["reserved"] == []
+        assert await other_till.totals() == [("terminal", "payment", 1, 2500)]
 
 
-async def test_an_online_order_is_not_printed_undone_or_refunded():
-    """The door has no access to its codes or its money."""
+async def test_box_office_cannot_print_undo_or_refund_an_online_order():
     async with two_tills(payment={"at_door": True}) as (platform, till, _):
         order = (await platform.register(till.event)).json()["registration"]
         sale = await till.read(f"door-sales/{order['id']}")
@@ -124,11 +135,14 @@ async def test_an_online_order_is_not_printed_undone_or_refunded():
 @pytest.mark.parametrize("percent", [0, 30, 100])
 @pytest.mark.parametrize("cancelled", ["nothing", "order", "event"])
 async def test_each_ticket_is_refunded_once(cancelled, percent):
-    """The amount follows the refund terms, or is the full price after the organizer's cancellation."""
+    """The refund follows the event's terms (30% is 750).
+
+    It is the full price if the event has no terms, or if the organizer has cancelled the order or event.
+    """
     async with two_tills(refund_steps=[{"hours": 1, "percent": percent}] if percent else []) as (
         platform,
         till,
-        other,
+        other_till,
     ):
         sale = await till.sell(3, "terminal")
         if cancelled != "nothing":
@@ -139,7 +153,7 @@ async def test_each_ticket_is_refunded_once(cancelled, percent):
             preview = await till.post("door-refunds", ticket=code, dry_run=True)
             assert (preview["cash_minor"], preview["terminal_minor"]) == (0, refund_minor)
             results = await asyncio.gather(
-                *(device.post("door-refunds", ticket=code) for device in (till, other))
+                *(device.post("door-refunds", ticket=code) for device in (till, other_till))
             )
             assert results.count(preview) == 1
             assert await till.post("door-refunds", ticket=code) == "payment_refused"
@@ -168,7 +182,7 @@ async def test_box_office_refund_matches_its_preview_and_an_online_cancellation(
 
 
 async def test_a_return_under_rules_12_refunds_the_whole_price():
-    """An installation pinned to rules 12 must behave like the release that introduced them."""
+    """Rules 12 refund the discounted price (2500 less 25%), although the group drops below four tickets."""
     async with two_tills(12, quantity_discounts=[GROUP_OF_FOUR]) as (_, till, _):
         code = (await till.sell(4))["codes"][0]
         for dry_run in True, False:
@@ -189,9 +203,9 @@ async def test_undoing_an_invoiced_sale_issues_only_a_credit_note(rules, reissue
 
 async def test_an_undo_reverses_only_the_amount_that_is_handed_back():
     """Another device has refunded a ticket since the cashier saw the sale."""
-    async with two_tills() as (platform, till, other):
+    async with two_tills() as (platform, till, other_till):
         sale = await till.sell(3)
-        await other.post("door-refunds", ticket=sale["codes"][0])
+        await other_till.post("door-refunds", ticket=sale["codes"][0])
         for wrong_minor in 0, 2500, 7500:
             assert await till.undo(sale, paid_minor=wrong_minor) == "payment_refused"
         assert await payment_of(platform, sale["registration"]) == ("confirmed", 5000, 0)
@@ -200,10 +214,10 @@ async def test_an_undo_reverses_only_the_amount_that_is_handed_back():
 
 
 async def test_only_one_of_a_concurrent_undo_and_refund_succeeds():
-    async with two_tills() as (_, till, other):
+    async with two_tills() as (_, till, other_till):
         sale = await till.sell(2)
         results = await asyncio.gather(
-            till.undo(sale, paid_minor=5000), other.post("door-refunds", ticket=sale["codes"][0])
+            till.undo(sale, paid_minor=5000), other_till.post("door-refunds", ticket=sale["codes"][0])
         )
         assert sum(isinstance(result, dict) for result in results) == 1
 
@@ -236,8 +250,8 @@ def test_card_terminal_payment_needs_rules_12():
 
 
 @pytest.mark.parametrize(("rules", "is_refused"), [(12, False), (13, True)])
-async def test_a_ticket_with_a_full_appointment_is_not_sold(rules, is_refused):
-    """Rules 12 took the money for the ticket."""
+async def test_sale_is_refused_from_rules_13_if_its_addon_slot_is_full(rules, is_refused):
+    """Rules 12 took the money for the ticket anyway. An empty `addon_to` means an add-on to any ticket."""
     categories = [
         {"key": "std", "pools": ["main"], "price": {"amount_minor": 2500}},
         {"key": "meal", "pools": ["meals"], "addon_to": []},

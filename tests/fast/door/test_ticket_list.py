@@ -1,4 +1,9 @@
-"""Tests of the check-in API and of the ticket list that check-in devices sync."""
+"""Tests of the check-in API and of the ticket list that check-in devices download for offline use.
+
+A check-in list is an entrance or session at which tickets are scanned. The server answers sync requests from
+an in-memory list of changes, or else from the ledger (the database). In the API, `seat` is a ticket's number
+and `ticket` is the signed code in its QR code.
+"""
 
 import hmac
 
@@ -35,7 +40,7 @@ async def tickets_after(door, event, cursor=""):
 async def test_scan_accepts_qr_url_or_code_and_explains_each_refusal():
     async with running_platform() as platform:
         event = await platform.open_event(check_in_lists=LISTS)
-        other = await platform.open_event(title="Other party")
+        other_event = await platform.open_event(title="Other party")
         (seat,) = (await platform.register(event)).json()["registration"]["seats"]
         code = seat["ticket"]
         door = platform.client(await platform.new_key("check-in"))
@@ -51,8 +56,9 @@ async def test_scan_accepts_qr_url_or_code_and_explains_each_refusal():
         unknown = (await post_scan(door, event, "d", ticket=code, list="day-3")).json()
         assert unknown["errors"][0]["field"] == "/list"
         for text in (code, url):
-            foreign = (await post_scan(door, other, "e", ticket=text)).json()
-            assert foreign["other_event"] == {"id": event, "title": "Party"}
+            wrong_event = (await post_scan(door, other_event, "e", ticket=text)).json()
+            assert wrong_event["other_event"] == {"id": event, "title": "Party"}
+        # A key with only the "check-in" scope must present the code, not just the ticket's number.
         assert (await post_scan(door, event, "f", seat=seat["number"], holder=1)).status_code == 403
 
 
@@ -71,8 +77,9 @@ async def test_synced_list_contains_no_ticket_codes_or_email_addresses():
         number, link = seat["number"], (await platform.register(event, person("Eve"))).json()["link"]
         await post_scan(door, event, "a", seat=number, holder=1)
         await platform.public.post(f"/v1/registrations/{link}/cancel", json={})
-        board = platform.service.features.door_lists._by_event[event]
-        await until(lambda: board.last == platform.ledger._tables.partitions[0].head.next_seq - 1)
+        cached_list = platform.service.features.door_lists._by_event[event]
+        # Wait until the in-memory list has caught up with the ledger.
+        await until(lambda: cached_list.last == platform.ledger._tables.partitions[0].head.next_seq - 1)
         changed, cursor, _ = await tickets_after(door, event, cursor)
         assert changed[number]["checked_in_at"]
         assert sorted(row["status"] for row in changed.values()) == ["cancelled", "valid"]
@@ -80,6 +87,10 @@ async def test_synced_list_contains_no_ticket_codes_or_email_addresses():
 
 
 async def test_sync_falls_back_to_the_ledger_and_restarts_after_an_erasure():
+    """`reset_partition` drops the in-memory list.
+
+    After an erasure, devices must discard the names they hold.
+    """
     async with running_platform() as platform:
         event = await platform.open_event()
         door = platform.client(await platform.new_key("door"))

@@ -34,20 +34,22 @@ def test_attribute_names_and_types_conform_to_the_specification(kind: FactKind):
         assert re.fullmatch("[a-z0-9]{1,20}", name)
         assert value not in ("", None)
         assert not isinstance(value, dict | list | float)
-        assert isinstance(value, str) or value in INT32, f"{name} is no Integer of CloudEvents"
+        assert isinstance(value, str) or value in INT32, f"{name} is neither a string nor a 32-bit integer"
     assert RFC3339.fullmatch(event["time"])
     assert re.fullmatch(r"00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}", event["traceparent"])
 
 
 def test_empty_optional_attributes_are_omitted():
-    numbered = replace(FACTS[FactKind.RULES_ADOPTED], trace="")
-    event = json.loads(encode_fact(numbered))
+    """The sample fact concerns no event or registration, so it has no subject."""
+    fact = replace(FACTS[FactKind.RULES_ADOPTED], trace="")
+    event = json.loads(encode_fact(fact))
     assert "subject" not in event
     assert "traceparent" not in event
 
 
 @given(positions=st.lists(st.tuples(st.integers(0, 4_095), st.integers(1, 2**62)), unique=True, max_size=20))
 def test_source_and_id_uniquely_identify_a_fact(positions: list[tuple[int, int]]):
+    """A fact's position is its partition (shard) and its sequence number within that partition."""
     example = FACTS[FactKind.EVENT_OPENED]
     events = [
         json.loads(encode_fact(replace(example, partition=partition, seq=seq)))

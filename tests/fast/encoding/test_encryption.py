@@ -1,4 +1,8 @@
-"""Tests of the authenticated encryption of personal data, and of keyed hashes."""
+"""Unit tests of the authenticated encryption of personal data, and of keyed hashes.
+
+A payload's ciphertext (`sealed`) is bound to its event, command, key id and form version (3 in these tests).
+Personal data is erased by destroying its key, which the tests represent as a key of None.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +84,7 @@ def test_any_flipped_bit_is_detected(position, bit):
 
 
 def test_keyed_hashes_are_domain_separated():
-    """Each is an HMAC-SHA256, truncated to 128 bits."""
+    """Equal input hashes differently for each purpose: the HMAC-SHA256, cut to 128 bits, covers a prefix."""
     hashes = KeyedHashes(KEY)
     assert hashes.person("x") == hmac.digest(KEY, b"p\0x", hashlib.sha256).hex()[:32]
     assert len({hashes.person("x"), hashes.access_code("x"), hashes.request(b"x")}) == 3
@@ -90,6 +94,6 @@ def test_keyed_hashes_are_domain_separated():
 
 @pytest.mark.parametrize("code", ["Early Bird", "early–bird", "ÉTÉ 2031", "STRASSE", "\ua7c0x", "su\u200bn"])
 def test_access_codes_hashed_by_the_previous_release_still_match(code):
-    stored = unicodedata.normalize("NFC", code).casefold()
-    key = hmac.new(b"k" * 32, b"a\0" + stored.encode(), hashlib.sha256).digest()[:16].hex()
-    assert key in KeyedHashes(b"k" * 32).access_codes(code)
+    normalized = unicodedata.normalize("NFC", code).casefold()
+    old_hash = hmac.new(b"k" * 32, b"a\0" + normalized.encode(), hashlib.sha256).digest()[:16].hex()
+    assert old_hash in KeyedHashes(b"k" * 32).access_codes(code)

@@ -1,4 +1,9 @@
-"""Tests that decoding arbitrary bytes as a command or fact either succeeds or raises `WireError`."""
+"""Fuzz and boundary tests of the decoders for commands and facts (domain events).
+
+Any input must either decode or raise `WireError`, whose `refusal` gives the reason. The tests damage the
+valid samples in `ENVELOPES` and `FACTS`. An encoded command is a JSON envelope with a format version `v`, a
+`kind` and a `body`, in which `box` is the encrypted personal data.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +34,9 @@ INT_MAX = 2**53 - 1
 
 json_values = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=20),
-    lambda inner: st.lists(inner, max_size=4) | st.dictionaries(st.text(max_size=8), inner, max_size=4),
+    lambda container: (
+        st.lists(container, max_size=4) | st.dictionaries(st.text(max_size=8), container, max_size=4)
+    ),
     max_leaves=10,
 )
 
@@ -96,8 +103,8 @@ def test_arbitrary_json_in_any_field_raises_nothing_but_wire_error(
     kind: str, replacement: Any, data: st.DataObject
 ):
     value = command_json(kind)
-    inner = data.draw(st.sampled_from([value, value["body"] or value]))
-    inner[data.draw(st.sampled_from(sorted(inner)))] = replacement
+    container = data.draw(st.sampled_from([value, value["body"] or value]))
+    container[data.draw(st.sampled_from(sorted(container)))] = replacement
     with suppress(WireError):
         decode_command(json.dumps(value).encode())
 
@@ -198,18 +205,22 @@ def test_every_text_of_a_command_is_bounded(kind: str):
     assert describe_invalid_value(ENVELOPES[kind]) == ""
     value = command_json(kind)
     max_chars = limits.COMMAND_TEXT_MAX_CHARS
-    for inner, prefix in ((value, ""), (value["body"], "body."), (value["body"].get("box", {}), "body.box.")):
-        for name, text in list(inner.items()):
+    for container, prefix in (
+        (value, ""),
+        (value["body"], "body."),
+        (value["body"].get("box", {}), "body.box."),
+    ):
+        for name, text in list(container.items()):
             if isinstance(text, str) and name not in CHECKED_WHEN_READ:
-                inner[name] = "x" * max_chars
+                container[name] = "x" * max_chars
                 assert describe_invalid_value(decode_command(json.dumps(value).encode())) == ""
-                inner[name] = "x" * (max_chars + 1)
+                container[name] = "x" * (max_chars + 1)
                 message = describe_invalid_value(decode_command(json.dumps(value).encode()))
                 assert (
                     message
                     == f"{prefix}{name} has {max_chars + 1} characters; at most {max_chars} are accepted"
                 )
-                inner[name] = text
+                container[name] = text
 
 
 @pytest.mark.parametrize(
@@ -231,6 +242,7 @@ def test_every_text_of_a_command_is_bounded(kind: str):
 def test_overlong_nested_texts_and_impossible_times_are_reported(
     kind: str, change: dict[str, Any], expected_prefix: str
 ):
+    """A text may have 500 characters."""
     value = command_json(kind)
     value["body"].update(change)
     assert describe_invalid_value(decode_command(json.dumps(value).encode())).startswith(expected_prefix)
@@ -240,14 +252,14 @@ def test_overlong_nested_texts_and_impossible_times_are_reported(
 def test_numbers_inside_a_specification_are_bounded_too(path: str):
     value = command_json("create_event")
     *parents, last = path.split(".")
-    inner = value["body"]["spec"]
+    container = value["body"]["spec"]
     for step in parents:
-        inner = inner[int(step)] if step.isdecimal() else inner[step]
-    inner[last] = "here"
+        container = container[int(step)] if step.isdecimal() else container[step]
+    container[last] = "here"
     for digits in (16, 30, 5_000):
         raw = json.dumps(value).replace('"here"', "9" * digits).encode()
         assert refusal_of(raw) is Refusal.MALFORMED
-    inner[last] = 1
+    container[last] = 1
     decode_command(json.dumps(value).encode())
 
 

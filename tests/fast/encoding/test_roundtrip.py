@@ -1,4 +1,7 @@
-"""Property tests that commands, facts and event specifications survive encoding and decoding."""
+"""Property tests that commands, facts (domain events) and event specifications survive encoding and decoding.
+
+Most values are generated from the classes' type hints, so new fields are covered automatically.
+"""
 
 from __future__ import annotations
 
@@ -86,6 +89,9 @@ def test_any_command_round_trips(kind: str, data: st.DataObject):
 
 @given(kind=st.sampled_from(FactKind), data=st.data())
 def test_any_fact_round_trips(kind: FactKind, data: st.DataObject):
+    """The position is (partition, sequence number, log offset), and times reach to the end of the year
+    9999.
+    """
     hints = {name: hint for name, hint in get_type_hints(Fact).items() if name != "kind"}
     fact = Fact(kind, **{name: data.draw(values_of(hint), name) for name, hint in hints.items()})
     position = data.draw(st.tuples(st.integers(0, 4_095), st.integers(1, 2**62), st.integers(0, 2**62)))
@@ -117,14 +123,17 @@ def _fields(spec: EventSpec) -> dict[str, Any]:
 
 @given(st.randoms(use_true_random=True))
 def test_commands_and_facts_of_a_random_scenario_round_trip(random: Random):
+    """The facts come from the real rules: `Partition.judge` decides a command in memory and returns its
+    facts.
+    """
     partition = Partition(PartitionState(0, rules_version=NEWEST_RULES))
     created = partition.judge(
         partition.envelope(CreateEvent(any_spec(random, "conf", NEWEST_RULES), "key_hash"))
     )
-    asker = CommandGenerator(partition, [created.decision.event])
+    generator = CommandGenerator(partition, [created.decision.event])
     judgements = [created, partition.submit(OpenEvent(), created.decision.event)]
     for _ in range(20):
-        envelope = asker.envelope(any_intent(random, NEWEST_RULES))
+        envelope = generator.envelope(any_intent(random, NEWEST_RULES))
         if envelope is not None:
             judgements.append(partition.judge(envelope))
     for envelope, _ in partition.log:

@@ -1,4 +1,7 @@
-"""Tests of how an old process handles records in a newer format during an upgrade."""
+"""Tests that an old process rejects commands and facts (domain events) in a newer format.
+
+It can meet them during a rolling upgrade. The tests raise the version number in the golden sample files.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,7 @@ def test_newer_command_is_refused_as_an_unknown_version(path: Path):
 
 
 def test_newer_fact_is_rejected():
-    """A fact feed treats the rejected fact as a gap, and fills it from the ledger."""
+    """A consumer treats the rejected fact as missing, and reads it from the database instead."""
     for path in (GOLDEN / "facts").glob("v1/*.json"):
         fact = json.loads(path.read_text(encoding="utf-8"))
         fact["type"] = fact["type"].replace(f".v{FACT_VERSION}", f".v{FACT_VERSION + 1}")

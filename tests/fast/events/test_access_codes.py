@@ -1,4 +1,8 @@
-"""Tests that access codes are stored encrypted, and that only their organizer can read them back."""
+"""API tests that access codes are stored encrypted, and that only their organizer can read them back.
+
+An access code is a password that buyers enter to unlock tickets. Up to version 10 of the business rules, only
+its hash was stored. A series is a repeating event, whose occurrences are created from a template.
+"""
 
 from __future__ import annotations
 
@@ -35,6 +39,7 @@ async def test_code_is_returned_as_typed_to_the_organizer_but_not_to_the_public(
 
 
 async def test_a_code_is_never_stored_in_clear_text():
+    """The test searches for "peaker", which also matches the code in lower case."""
     async with running_platform() as platform:
         event = await platform.open_event(access_codes=SPEAKERS)
         log, facts = await log_of(platform), await platform.organizer.get("/v1/facts")

@@ -1,4 +1,8 @@
-"""Tests that a new time or venue is announced in mails and on pages without leaking private details."""
+"""Tests that a new time or venue is announced in mails and on pages without leaking private details.
+
+`/e/…` is an event's public page, and `/r/<link>` is a buyer's private order page. The organizer can add a
+`change_note` to the announcement, or suppress the announcement with `notify=False`.
+"""
 
 import asyncio
 import re
@@ -23,7 +27,7 @@ async def patch_event(platform, event, **patch):
 
 
 async def announcement_mails(mailbox):
-    """Wait for delivery, and return the recipient, subject and text of each announcement."""
+    """Wait 20 simulated seconds for delivery, and return each announcement's recipient, subject and text."""
     await asyncio.sleep(20)
     mails = [(mail.recipient, parse_mail(mail.content)) for mail in mailbox.sent.values()]
     rows = [(to, str(mail.message["subject"]), mail.text) for to, mail in mails]
@@ -67,7 +71,11 @@ async def test_mail_and_pages_say_what_changed():
 
 @in_simulated_time
 async def test_applicants_and_unanswered_invitees_are_notified_without_the_link():
-    """Neither the change note nor the previous venue may reveal the join link."""
+    """Neither the change note nor the previous venue may reveal the link for joining online.
+
+    Ada, the default invitee, has not answered, and Bob awaits approval. Grace has declined and Eve is invited
+    after the change, so they get no mail.
+    """
     async with inviting_organizer(venue=LINK, needs_approval=True) as host:
         await host.decline(await host.invite(GRACE))
         await host.invite("Bob <bob@example.org>")
@@ -119,7 +127,7 @@ async def test_change_note_and_notify_flag_apply_to_later_occurrences():
 
 @in_simulated_time
 async def test_earlier_rules_change_an_event_but_refuse_a_note():
-    """Rules 11 cannot store the note."""
+    """Version 11 of the business rules cannot store the note."""
     async with online_shop(rules_version=11) as (platform, _, event):
         assert "changes" not in await patch_event(platform, event, venue="Quay")
         refused = await platform.organizer.patch(f"/v1/events/{event}", json=MOVE)

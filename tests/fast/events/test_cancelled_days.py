@@ -1,4 +1,8 @@
-"""Tests of day tickets, all-day tickets and the waitlist when one day of a festival is cancelled."""
+"""Tests of day tickets, weekend tickets and the waitlist when one day of a festival is cancelled.
+
+Each day has its own pool (capacity), and Sunday ("day-2") has only three seats. The ticket type "pass" covers
+both days, and "meal" is an add-on to any ticket. An order is "held" while it awaits its bank transfer.
+"""
 
 from __future__ import annotations
 
@@ -59,9 +63,12 @@ async def test_cancelling_a_sold_out_day_makes_all_day_tickets_available_again()
         assert (await place_order(platform, event, "Cy", "pass"))["status"] == "held"
 
 
-@pytest.mark.parametrize(("refund", "amount"), [(True, "refund_minor"), (False, "undecided_minor")])
-async def test_tickets_without_another_day_are_cancelled(refund, amount):
-    """Paid, unpaid and waitlisted tickets are all cancelled, and none is confirmed or promoted meanwhile."""
+@pytest.mark.parametrize(("refund", "amount_field"), [(True, "refund_minor"), (False, "undecided_minor")])
+async def test_tickets_without_another_day_are_cancelled(refund, amount_field):
+    """Paid, unpaid and waitlisted tickets are all cancelled, and none is confirmed or promoted meanwhile.
+
+    Without `refund`, Ada's payment is "undecided": the organizer has yet to refund or keep it.
+    """
     async with running_platform() as platform:
         event = await platform.open_event(**FESTIVAL)
         ada = await place_order(platform, event, "Ada", "sun", addons=["meal"])
@@ -73,7 +80,7 @@ async def test_tickets_without_another_day_are_cancelled(refund, amount):
         assert (await platform.organizer.get(f"{path}/impact")).json()["refund_minor"] == 3500
         await platform.organizer.post(f"{path}/cancel", json={"refund": refund})
         rows = await wait_for_orders(platform, event, "cancelled", "held", "cancelled", "cancelled")
-        assert rows[0]["payment"][amount] == 3500
+        assert rows[0]["payment"][amount_field] == 3500
         assert [row["payment"]["due_minor"] for row in rows[1:]] == [3000, 0, 0]
         assert set(await notices_of(platform) - before) - {NoticeKind.DAY_CANCELLED} == {
             NoticeKind.CANCELLED,
@@ -96,8 +103,10 @@ def test_a_late_payment_brings_back_no_ticket_for_a_cancelled_day():
     assert partition.registration(held.id).status == "expired"
 
 
-async def test_the_impact_of_a_day_names_its_time_slots_separately():
-    """Slots are refunded whether or not the organizer ticks the refund."""
+async def test_cancellation_preview_lists_slot_refunds_separately():
+    """The day's workshop (€10) is always refunded, but half of the €50 ticket only if the organizer
+    chooses so.
+    """
     workshop = {"key": "workshop", "addon_to": [], "pools": ["main"], "price": {"amount_minor": 1000}}
     slots = {"minutes": 30, "count": 1, "capacity": 5, "categories": ["workshop"]}
     programme = [

@@ -1,4 +1,9 @@
-"""API tests of multi-day events: the list of days, moving and cancelling a day, attendance and refunds."""
+"""API tests of multi-day events: the list of days, moving and cancelling a day, attendance and refunds.
+
+The sample course has eight weekly evenings and costs 18,000 cents, so one day's share is 2,250. A background
+job refunds that share when a day is cancelled. Days need a recent version of the business rules, which a new
+platform adopts shortly after it starts (`wait_for_rules_adoption`).
+"""
 
 import csv
 import io
@@ -44,6 +49,7 @@ def set_clock(platform, date):
 
 
 def faults(response):
+    """Assert that validation failed, and return the field and fault code of each error."""
     assert response.status_code == 422, response.text
     return [(error["field"], _code_of(error)) for error in response.json()["errors"]]
 
@@ -73,16 +79,18 @@ async def wait_for_jobs(platform):
 
 
 async def balance(platform, registration):
+    """Return the order's total and the amount paid."""
     response = await platform.organizer.get(f"/v1/registrations/{registration}")
     payment = response.json()["registration"]["payment"]
     return payment["total_minor"], payment["paid_minor"]
 
 
 async def notices_since_cancellation(platform):
+    """Return the kinds of mail due to ticket holders, and to buyers, since the first day was cancelled."""
     facts = [numbered.fact for numbered in await platform.ledger.facts(0, 0, 1_000)]
     facts = facts[[fact.kind for fact in facts].index("event.day_cancelled") :]
-    holders = [addressee.kind for fact in facts for addressee in addressees(fact)]
-    return holders, [notice.kind for fact in facts for notice in buyer_notices(fact)]
+    holder_notices = [addressee.kind for fact in facts for addressee in addressees(fact)]
+    return holder_notices, [notice.kind for fact in facts for notice in buyer_notices(fact)]
 
 
 async def test_recurrence_rule_expands_to_days_with_the_same_local_times():
@@ -162,8 +170,8 @@ async def test_day_can_be_removed_only_before_anyone_registers():
         assert [day["key"] for day in longer.json()["days"]] == ["day-4", "day-1", "day-2", "day-3"]
 
 
-async def test_moving_and_cancelling_change_the_span_and_the_feed():
-    """A day keeps its UID, and a changed start lets buyers withdraw."""
+async def test_moving_and_cancelling_days_update_event_times_and_calendar_feed():
+    """A day keeps its calendar UID. Only a change of the event's start entitles buyers to a full refund."""
     async with online_shop(**COURSE) as (platform, _, event):
         await create_held_order(platform, event)
 
@@ -258,7 +266,11 @@ async def test_a_bulk_check_in_counts_for_the_current_day():
 
 
 async def test_each_cancelled_day_refunds_its_share_once_with_one_mail():
-    """Unpaid orders owe less, later buyers pay the price, and a cancellation refunds only the rest."""
+    """Ada has paid for two tickets, and Bo's unpaid order is reduced instead of refunded.
+
+    Cy orders at the full price when seven days are left, so the next cancelled day takes off a seventh
+    (2,572). When Ada finally cancels, only the rest of her 36,000 is refunded.
+    """
     async with online_shop(**COURSE, refund_steps=[{"hours": 24, "percent": 100}]) as (
         platform,
         provider,

@@ -1,6 +1,11 @@
-"""Tests of the published proof, entry list and results with which anyone can verify a draw (ticket lottery).
+"""API tests of the published proof, entry list and results with which anyone can verify a draw (lottery).
 
-The draw's randomness comes from a drand beacon, which is fetched from relays.
+The order of winners derives from the server's secret, the entry list, and a future round of drand, a public
+randomness beacon served by HTTP relays ("quicknet" is its real network). With `beacon=False`, or if the
+organizer gives up on an overdue round, the draw runs without the beacon. Verification reports failures, and
+weaknesses: circumstances that make a valid draw less trustworthy.
+
+The sample draw has three seats. `draw.request` creates an entry, and `draw.enter` also confirms its address.
 """
 
 import asyncio
@@ -40,6 +45,7 @@ async def verify_published_files(platform, event, directory, public_key=protocol
 
 
 def count_reads(platform):
+    """Return a list that records the event id whenever an entry list is read from the database."""
     reads, listed_entries = [], platform.ledger.listed_entries
 
     async def counted(event):
@@ -52,7 +58,12 @@ def count_reads(platform):
 
 
 async def test_each_phase_shows_only_what_is_known():
-    """The secret comes last, and the list exists from closing on. Nothing names a registration."""
+    """The list is published at closing, and the secret after the draw.
+
+    The proof contains no registration id.
+
+    The list's header counts removed entries by reason, seats to draw, and seats given outside the draw.
+    """
     async with running_platform() as platform:
         draw = await open_draw(platform)
         path = f"/v1/events/{draw.event}/draw"
@@ -98,8 +109,8 @@ async def test_each_phase_shows_only_what_is_known():
 
 async def test_published_files_reproduce_the_drawn_order(tmp_path):
     """Unconfirmed, withdrawn and late entries are not listed. Erasing a listed person changes no file."""
-    with drand_double(lambda: platform.clock.now_ms()) as double:  # noqa: PLW0108 - the variable is bound later
-        beacon = DrandRelays([double.url], PUBLIC_KEY, 60)
+    with drand_double(lambda: platform.clock.now_ms()) as fake_relay:  # noqa: PLW0108 - the variable is bound later
+        beacon = DrandRelays([fake_relay.url], PUBLIC_KEY, 60)
         async with running_platform(fast_settings(beacon_public_key=PUBLIC_KEY), beacon=beacon) as platform:
             draw = await open_draw(platform)
             entries = [await draw.enter(name) for name in NAMES]
@@ -171,8 +182,8 @@ async def test_files_disclose_removed_entries_and_seats_given_outside_the_draw(t
 @pytest.mark.parametrize("gives_up", [True, False])
 async def test_without_a_relay_entries_close_and_the_round_waits(gives_up, tmp_path):
     """The organizer sees a task until a relay is reachable again or the beacon is given up."""
-    with drand_double(lambda: platform.clock.now_ms()) as double:  # noqa: PLW0108 - the variable is bound later
-        double.fault, beacon = Fault.DOWN, DrandRelays([double.url], PUBLIC_KEY, 60)
+    with drand_double(lambda: platform.clock.now_ms()) as fake_relay:  # noqa: PLW0108 - the variable is bound later
+        fake_relay.fault, beacon = Fault.DOWN, DrandRelays([fake_relay.url], PUBLIC_KEY, 60)
         async with running_platform(fast_settings(beacon_public_key=PUBLIC_KEY), beacon=beacon) as platform:
             draw = await open_draw(platform)
             path = f"/v1/events/{draw.event}/draw"
@@ -184,7 +195,7 @@ async def test_without_a_relay_entries_close_and_the_round_waits(gives_up, tmp_p
             assert "no_relays" in (await platform.organizer.get("/v1/tasks")).text
             if gives_up:
                 (await platform.organizer.post(f"{path}/give-up-beacon")).raise_for_status()
-            double.fault = None
+            fake_relay.fault = None
             await draw.finish()
             assert "no_relays" not in (await platform.organizer.get("/v1/tasks")).text
             result = await verify_published_files(platform, draw.event, tmp_path, PUBLIC_KEY)
@@ -205,7 +216,7 @@ async def test_only_public_draws_have_files(file):
 
 
 async def test_concurrent_requests_share_one_build_of_the_list():
-    """Every coding has the same content, and the list can be revalidated."""
+    """The content is the same in every content encoding, and the ETag allows revalidation."""
     async with running_platform() as platform:
         draw = await open_draw(platform)
         for name in NAMES:
@@ -256,7 +267,10 @@ async def test_full_cache_evicts_old_lists_but_keeps_the_newest(monkeypatch):
 
 
 async def test_removals_before_closing_are_published_at_once_and_weaken_the_proof(tmp_path):
-    """An unconfirmed entry never took part, and a repeated request counts once."""
+    """Ada withdraws, Bob is cancelled, Cyd is erased, and Dan's and Eve's entries are changed: 1, 1, 1, 2.
+
+    Fay's unconfirmed entry does not count, and a repeated request counts once.
+    """
     async with running_platform() as platform:
         draw = await open_draw(platform, beacon=False)
         path = f"/v1/events/{draw.event}"

@@ -1,4 +1,10 @@
-"""API tests of draws (ticket lotteries), including the background worker that closes and reveals them."""
+"""API tests of draws (ticket lotteries), including the background worker that runs them.
+
+At closing, the entry list is fixed. Its order then derives from the server's secret and from a public
+randomness beacon (faked here; `beacon=False` does without it). The sample draw has three seats, and the other
+entrants join the waitlist. `draw.request` creates an entry, and `draw.enter` also verifies its e-mail
+address.
+"""
 
 import asyncio
 import csv
@@ -30,6 +36,7 @@ async def view_of(platform, entry):
 
 
 async def test_draw_runs_automatically_and_views_exports_webhooks_and_audit_agree(monkeypatch):
+    """The batch size is lowered to three, so that drawing eight entries takes several commands."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
     async with running_platform() as platform:
         draw = await open_draw(platform)
@@ -48,6 +55,7 @@ async def test_draw_runs_automatically_and_views_exports_webhooks_and_audit_agre
         assert [(row["entry"], int(row["draw_place"])) for row in rows] == list(
             zip(ids, range(1, 9), strict=True)
         )
+        # The final fact (domain event) ends the draw. The one before it is the last entrant's result.
         last_result = (await platform.ledger.facts(0, 0, 100))[-2]
         assert (
             f'"entry":{{"id":"{ids[-1]}","listed":true,"place":8}}'
@@ -99,10 +107,10 @@ async def test_restarted_service_resumes_a_draw_whose_follow_up_command_was_lost
         entry = await draw.enter()
         lost = []
 
-        async def lose(_, continuation):
+        async def drop_continuation(_, continuation):
             lost.append(continuation)
 
-        monkeypatch.setattr(Processor, "_append_continuation", lose)
+        monkeypatch.setattr(Processor, "_append_continuation", drop_continuation)
         await draw.close()
         await until(lambda: lost)
         await platform.service.stop()
@@ -158,7 +166,7 @@ async def test_an_unverified_entry_is_exported_and_erased():
         assert (await platform.organizer.post(f"/v1/events/{draw.event}/erasures", json=address)).is_success
         key = (await draw.stored(entry)).box.key_id
         async with asyncio.timeout(30):
-            while await platform.service.base.ports.vault.keys([key]):  # noqa: ASYNC110 - the relay destroys it
+            while await platform.service.base.ports.vault.keys([key]):  # noqa: ASYNC110 - polls for the erasure
                 await asyncio.sleep(POLL_S)
         assert (await draw.verify(entry)).is_error
 
@@ -193,7 +201,7 @@ async def test_paginated_scan_during_a_draw_returns_each_registration_once(scan,
         assert sorted(scanned) == sorted(ids)
 
 
-async def test_a_selection_keeps_its_order_through_a_draw():
+async def test_selected_registrations_keep_their_order_after_a_draw():
     """A bulk message that is being sent tracks its progress by this order."""
     async with running_platform() as platform:
         draw = await open_draw(platform)

@@ -1,4 +1,8 @@
-"""Tests of event times around daylight saving changes and across time zones."""
+"""API and page tests of event times around daylight saving changes and across time zones.
+
+The sample event is in Berlin, where clocks go forward on 30 March 2031 and back on 26 October. Validation
+tests run without the command processor (`deciding=False`).
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ from tests.support.site.ticket_form import words
 
 
 @pytest.mark.parametrize(
-    ("starts", "ends", "start_time", "end_time", "page"),
+    ("starts", "ends", "start_time", "end_time", "page_text"),
     [
         (
             "2031-10-25T20:00", "2031-10-26T04:00", "2031-10-25T20:00:00+02:00", "2031-10-26T04:00:00+01:00",
@@ -27,7 +31,7 @@ from tests.support.site.ticket_form import words
         ),
     ],
 )  # fmt: skip
-async def test_start_and_end_each_have_their_own_utc_offset(starts, ends, start_time, end_time, page):
+async def test_start_and_end_each_have_their_own_utc_offset(starts, ends, start_time, end_time, page_text):
     """The offsets disambiguate local times that occur twice."""
     async with running_platform() as platform:
         event = await platform.open_event(starts_at=starts, ends_at=ends, venue="Online")
@@ -35,7 +39,7 @@ async def test_start_and_end_each_have_their_own_utc_offset(starts, ends, start_
         assert (body["starts_at"], body["ends_at"]) == (starts, ends)
         assert (body["start_time"], body["end_time"]) == (start_time, end_time)
         text = (await platform.public.get(f"/e/{event}?lang=en")).text
-        assert page in words(text)
+        assert page_text in words(text)
         assert f'"startDate":"{start_time}","endDate":"{end_time}"' in text
 
 

@@ -1,4 +1,9 @@
-"""Tests of the HTTP API for creating, reading, changing and deleting events."""
+"""Tests of the HTTP API for creating, reading, changing and deleting events, on an in-process platform.
+
+`platform.organizer` is a client with an API key, and `platform.public` is anonymous. `open_event` creates and
+publishes the sample `EVENT`, which leaves it at version 2. In the API, `categories` are ticket types and
+`pools` are capacities. Validation tests run without the command processor (`deciding=False`).
+"""
 
 from __future__ import annotations
 
@@ -51,16 +56,18 @@ async def test_created_event_reads_back_with_defaults_filled_in():
 
 async def test_choices_keep_their_order_and_can_be_reordered():
 
-    def sizes(*keys: str) -> dict[str, Any]:
+    def form_with_sizes(*keys: str) -> dict[str, Any]:
         question = {"key": "size", "label": "Size?", "kind": "choice", "choices": {key: key for key in keys}}
         return {"form": {"version": 1, "questions": [question]}}
 
     async with running_platform() as platform:
-        event = (await platform.organizer.post("/v1/events", json=EVENT | sizes("s", "m", "l"))).json()
+        event = (
+            await platform.organizer.post("/v1/events", json=EVENT | form_with_sizes("s", "m", "l"))
+        ).json()
         path = f"/v1/events/{event['id']}"
         fetched = (await platform.organizer.get(path)).json()
         assert list(fetched["form"]["questions"][0]["choices"]) == ["s", "m", "l"]
-        await platform.organizer.patch(path, json=sizes("l", "m", "s"))
+        await platform.organizer.patch(path, json=form_with_sizes("l", "m", "s"))
         fetched = (await platform.organizer.get(path)).json()
         assert list(fetched["form"]["questions"][0]["choices"]) == ["l", "m", "s"]
 
@@ -149,7 +156,7 @@ def test_existing_implausible_value_does_not_block_other_changes():
 
 
 async def test_idempotency_key_replays_creation_and_rejects_a_different_body():
-    """The slugs vary because the slug determines the partition."""
+    """The slug determines the partition (shard), and key reuse must be detected across partitions."""
     async with running_platform(partitions=8) as platform:
         key = {"idempotency-key": "once"}
         first = await platform.organizer.post("/v1/events", json=EVENT, headers=key)

@@ -1,4 +1,8 @@
-"""The link to join an event online reaches the holders of a valid ticket, and nobody else."""
+"""Tests that the URL for joining an online event reaches the holders of a valid ticket, and nobody else.
+
+The tests search pages, API responses and captured mails for the URL's secret part. The `link` of a
+registration is something else: the token in the address of its private page, `/r/<link>`.
+"""
 
 import re
 
@@ -44,7 +48,10 @@ def full_content(mail):
 
 
 async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
-    """Every GET route is read without a key, also with the links of people who have no valid ticket."""
+    """Only Ada, and Bo, who receives Pia's ticket, hold valid tickets.
+
+    Every GET route is requested without an API key, using the registration links of all the others.
+    """
     async with message_harness(**ONLINE, venue="Boathouse, Quay Street 4") as harness:
         platform, event = harness.platform, harness.event
 
@@ -53,12 +60,12 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
             assert (await platform.public.post(path, json=body, headers=headers)).status_code == 200
 
         seats_stream = StreamClient(platform, f"/v1/events/{event}/seats/stream")
-        holder, cancelled, previous = [
+        holder, cancelled, former_holder = [
             await register_and_get_link(harness, name) for name in ("Ada", "Cy", "Pia")
         ]
         assert all(LINK in mails[0].text for mails in (await new_mails(harness)).values())
         await act(cancelled, "cancel", {})
-        await act(previous, "transfer", {"contact": {"name": "Bo", "email": "bo@example.org"}})
+        await act(former_holder, "transfer", {"contact": {"name": "Bo", "email": "bo@example.org"}})
         applicant = await register_and_get_link(harness, "Abe", category="asked")
         unpaid = await register_and_get_link(harness, "Una", category="paid", seats=2)
         waiting = await register_and_get_link(harness, "Walt")
@@ -101,7 +108,7 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
                 paths[path] for path in paths if SECRET.encode() in (await platform.public.get(path)).content
             }
 
-        assert await routes_showing_link([applicant, cancelled, previous, unpaid, waiting]) == set()
+        assert await routes_showing_link([applicant, cancelled, former_holder, unpaid, waiting]) == set()
         templates = [template for template in templates if "{event}" not in template]
         assert await routes_showing_link([holder]) >= {
             "/r/{link}",
@@ -163,7 +170,7 @@ async def test_only_https_links_are_accepted(link):
 
 
 async def test_join_url_is_refused_under_rules_10():
-    """Release 0.7.0 could not read such an event."""
+    """Release 0.7.0, which has version 10 of the business rules, could not read such an event."""
     async with running_platform(rules_version=10) as platform:
         refused = await platform.organizer.post("/v1/events", json=EVENT | {"join_url": LINK})
         assert refused.json()["type"].endswith("upgrade_in_progress")

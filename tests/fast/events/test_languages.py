@@ -1,4 +1,8 @@
-"""Tests of which language is chosen for an event's pages and stored for its registrants."""
+"""Tests of which language is chosen for an event's pages and stored for its registrants.
+
+The organizer's texts and the interface are matched separately. There is no Italian interface, so an Italian
+title appears on an English page.
+"""
 
 from __future__ import annotations
 

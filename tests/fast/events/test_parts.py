@@ -1,4 +1,6 @@
-"""Tests of the API routes that change a single ticket type, access code or question of an event."""
+"""Tests of the API routes that change a single ticket type ("category"), access code or question of an
+event.
+"""
 
 import asyncio
 
@@ -49,7 +51,7 @@ async def test_a_new_question_raises_the_form_version():
 
 
 async def test_a_refused_change_names_its_field_and_changes_nothing():
-    """An existing key is not overwritten, a published ticket type stays, and strangers find nothing."""
+    """Duplicates are refused, a published ticket type cannot be deleted, and other organizers get 404."""
     async with running_platform() as platform:
         path = f"/v1/events/{await platform.open_event(access_codes=[{'code': 'MEMBER-1'}])}"
         before = (await platform.organizer.get(path)).json()

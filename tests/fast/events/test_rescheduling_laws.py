@@ -1,6 +1,7 @@
 """Property tests of rescheduling, on random events that span midnight, several days or a clock change.
 
-A rescheduled event must behave like one created at the new time, and every medium must show that time.
+A rescheduled event must behave like one created at the new time, and pages, mails and files must all show
+that time. Some events have half-hour entry slots, of which the ticket books the second ("entry/2").
 """
 
 import base64
@@ -33,7 +34,7 @@ from veltrix.console.door.slot_settings import slot_settings
 ZONE = ZoneInfo("Europe/Berlin")
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 NOW, EARLIEST = "2031-10-01T10:00", datetime.fromisoformat("2031-10-20T00:00")
-"""The clocks go back on 26 October."""
+"""Events start within twelve days of `EARLIEST`, which includes the clock change on 26 October."""
 
 
 def format_local(moment):
@@ -50,6 +51,7 @@ class Plan:
 
     days: int
     slot_delay: timedelta | None
+    """The time from the start of the last day to its first slot, or None for an event without slots."""
     starts: list[datetime]
     """The start at which the event is created, and those to which it moves."""
 
@@ -63,6 +65,7 @@ class Plan:
         return start + (self.days - 1) * DAY
 
     def event(self, start):
+        """Return the request body that creates the event at this start."""
         last, ticket = self.last_day(start), {"key": "std", "closes_at": format_with_offset(start - HOUR)}
         body = EVENING | {
             "starts_at": format_local(start),
@@ -87,46 +90,52 @@ class Plan:
         return [{"category": "std"} | ({} if self.slot_delay is None else {"slot": "entry/2"})]
 
     def ticket_start(self, start):
+        """Return the start that the ticket should show: that of its slot, or else of its day."""
         first = (self.last_day(start) + (self.slot_delay or timedelta())).replace(tzinfo=ZONE)
         return datetime.fromtimestamp(first.timestamp() + (0 if self.slot_delay is None else 1800), ZONE)
 
 
-async def observable_state(show, order):
-    event = await show.call("GET")
+async def observable_state(event_client, order):
+    event = await event_client.call("GET")
     return {
         "event": [
             event[name] for name in ("status", "start_time", "end_time", "days", "windows", "categories")
         ],
-        "slots": await show.call("GET", "/slots"),
-        "links": [link["expires_at"] for link in (await show.call("GET", "/doors"))["links"]],
-        "reminder": (await show.platform.ledger.event(show.id)).event.remind_ms(),
-        "order": [(await show.read(order)).get(name) for name in ("status", "hold_deadline")],
+        "slots": await event_client.call("GET", "/slots"),
+        "links": [link["expires_at"] for link in (await event_client.call("GET", "/doors"))["links"]],
+        "reminder": (await event_client.platform.ledger.event(event_client.id)).event.remind_ms(),
+        "order": [(await event_client.read(order)).get(name) for name in ("status", "hold_deadline")],
     }
 
 
 @pytest.mark.parametrize("batch", range(4))
 async def test_a_moved_event_behaves_like_one_created_at_the_new_time(batch, full):
-    """Times, deadlines, slots, links and reminders are equal, and stay so while the events take place."""
+    """Each seed creates one event that is moved twice, and one directly at the final time.
+
+    The pair is compared at once and on 23, 27 and 31 October. The `full` test run uses more seeds.
+    """
     wall_clock.move_to(NOW)
     async with running_platform() as platform:
-        twins = {}
+        event_pairs = {}
         for seed in range(100 * batch, 100 * batch + (60 if full else 6)):
-            plan, twins[seed] = Plan.seeded(seed), []
+            plan, event_pairs[seed] = Plan.seeded(seed), []
             for first, *later in plan.starts, plan.starts[-1:]:
                 body = plan.event(first) | {
                     "payment": {"transfer": TRANSFER | {"days": 60}},
                     "transfers_in_time": batch < 2,
                 }
                 body["categories"][0]["price"] = {"amount_minor": 2000}
-                show = await open_event_client(platform, body)
-                await show.call("POST", "/doors")
-                twins[seed].append((show, await show.order(seats=plan.seats, payment="transfer")))
+                event_client = await open_event_client(platform, body)
+                await event_client.call("POST", "/doors")
+                event_pairs[seed].append(
+                    (event_client, await event_client.order(seats=plan.seats, payment="transfer"))
+                )
                 for start in later:
-                    await show.call("POST", "/reschedule", starts_at=format_local(start))
+                    await event_client.call("POST", "/reschedule", starts_at=format_local(start))
         for days in 0, 22, 4, 4:
             wall_clock.advance(days * 86_400_000)
             await settle()
-            for seed, (moved, created) in twins.items():
+            for seed, (moved, created) in event_pairs.items():
                 assert await observable_state(*moved) == await observable_state(*created), f"seed {seed}"
 
 
@@ -152,19 +161,19 @@ def date_time_pattern(start):
 
 @pytest.mark.parametrize("seed", range(6))
 async def test_every_medium_names_the_same_time_for_a_ticket(seed, wallets):
-    """Page, mail, PDF, calendar, wallets, API and door agree after each move."""
+    """The page, mail, PDF, calendar file, wallet passes, API and check-in page agree after two moves."""
     plan = Plan.seeded(seed)
     wall_clock.move_to(NOW)
-    async with event_with_mail(fast_settings(**wallets), **plan.event(plan.starts[0])) as host:
-        platform, show = host.platform, EventClient(host.platform, host.event)
-        order = await show.order(seats=plan.seats)
+    async with event_with_mail(fast_settings(**wallets), **plan.event(plan.starts[0])) as harness:
+        platform, event_client = harness.platform, EventClient(harness.platform, harness.event)
+        order = await event_client.order(seats=plan.seats)
         link = f"/r/{order['link']}"
         for start in plan.starts[1:]:
             await settle()
-            event = await show.call("POST", "/reschedule", starts_at=format_local(start))
+            event = await event_client.call("POST", "/reschedule", starts_at=format_local(start))
         await settle()
         old, new = map(plan.ticket_start, plan.starts[1:])
-        mail = mail_text(list(host.mailbox.sent.values())[-1])
+        mail = mail_text(list(harness.mailbox.sent.values())[-1])
         page = re.sub("<[^>]+>", " ", (await platform.public.get(f"{link}/tickets")).text)
         for text in mail, page:
             assert re.search(
@@ -182,11 +191,13 @@ async def test_every_medium_names_the_same_time_for_a_ticket(seed, wallets):
             datetime.fromisoformat((event["days"] or [event])[-1]["starts_at"])
         )
         wall_clock.advance(round(new.timestamp() * 1000) - wall_clock.now_ms())
-        scan = (await show.scan(order)).raise_for_status().json()
+        scan = (await event_client.scan(order)).raise_for_status().json()
         if plan.slot_delay is not None:
-            starts["API"] = (await show.call("GET", "/slots"))["items"][1]["start_time"]
+            starts["API"] = (await event_client.call("GET", "/slots"))["items"][1]["start_time"]
             assert scan["slots"] == ["entry/2"]
-            row = slot_settings((await platform.ledger.event(show.id)).event.spec, "en")["rows"]["entry"]
-            assert row["starts_ms"] + row["length_ms"] == new.timestamp() * 1000, "the door's page"
+            row = slot_settings((await platform.ledger.event(event_client.id)).event.spec, "en")["rows"][
+                "entry"
+            ]
+            assert row["starts_ms"] + row["length_ms"] == new.timestamp() * 1000, "check-in page"
         seconds = {medium: datetime.fromisoformat(text).timestamp() for medium, text in starts.items()}
         assert seconds == dict.fromkeys(starts, new.timestamp())

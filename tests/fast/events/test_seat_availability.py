@@ -1,4 +1,8 @@
-"""API tests of booking and changing reserved seats, and of reading which seats are taken."""
+"""API tests of booking and changing reserved seats, and of reading which seats are taken.
+
+In the API, a `spot` is a seat (section/row/number), `seats` are an order's tickets, and `hall` is the seating
+plan as text. `party` builds an order that requests the given seats.
+"""
 
 import asyncio
 from base64 import b64decode
@@ -17,16 +21,16 @@ async def platform():
         yield opened
 
 
-async def test_a_slower_buyer_gets_the_nearest_seats_and_changes_them(platform):
-    """The order, the plan and the webhook's data show the new seat, and the ticket's code stays."""
+async def test_buyer_of_taken_seats_gets_the_nearest_free_ones_and_can_change_them(platform):
+    """Bo moves ticket 3 to seat C/8 and keeps its code. `taken` is then a bitmap of A/1, A/2, A/4 and C/8."""
     event = await platform.open_event(**THEATRE)
     await platform.register(event, party("Ada", "A/1", "A/2"))
     created = (await platform.register(event, party("Bo", "A/1", "A/2"))).json()
-    seat, path = created["registration"]["seats"][0], f"/v1/registrations/{created['link']}"
-    assert (seat["spot"], seat["wished_spot"]) == ("Stalls/A/3", "Stalls/A/1")
+    ticket, path = created["registration"]["seats"][0], f"/v1/registrations/{created['link']}"
+    assert (ticket["spot"], ticket["wished_spot"]) == ("Stalls/A/3", "Stalls/A/1")
     assert (await platform.public.post(f"{path}/spots", json=moves("C/8", first=3))).status_code == 200
     order = (await platform.public.get(path)).json()["registration"]
-    assert (order["seated_apart"], order["seats"][0]["ticket"]) == (True, seat["ticket"])
+    assert (order["seated_apart"], order["seats"][0]["ticket"]) == (True, ticket["ticket"])
     assert "wished_spot" not in order["seats"][0]
     plan = (await platform.public.get(f"/v1/events/{event}/spots")).json()
     assert (plan["hall"], list(b64decode(plan["taken"]))) == (HALL, [0b11010000, 0, 1])
@@ -43,7 +47,10 @@ async def test_unknown_requested_seat_is_rejected_at_its_field(platform):
 
 
 async def test_a_changed_plan_sets_capacities_but_keeps_sold_seats(platform):
-    """The refusal names the row, and a removed area sells nothing more."""
+    """The plan's text ends with the sold seat C/8, so appending "x" invalidates that seat and " 9" adds one.
+
+    The removed area "box" remains with a capacity of zero.
+    """
     event = await platform.open_event(hall=HALL + "\n[box]\nD: 1-2")
     await platform.register(event, party("Ada", "C/8"))
     path = f"/v1/events/{event}"

@@ -1,4 +1,9 @@
-"""Tests run for every simple event setting declared in `SETTINGS`, so new ones are covered automatically."""
+"""Tests run for every boolean or numeric event setting in `SETTINGS`, so new ones are covered automatically.
+
+A numeric setting ranges from `least` to `most`. `since` is the version of the business rules that introduced
+the setting, and `BASE_RULES` is version 11. `fields_of` and `patch_of` convert an event to the console's form
+fields, and those fields to an API patch.
+"""
 
 import msgspec
 import pytest
@@ -29,15 +34,15 @@ async def test_a_setting_passes_through_the_api_the_form_and_a_copy(name):
     """A copy omits an unused setting that an earlier release would refuse, and is never archived."""
     setting, value = SETTINGS[name], non_default_value(name)
     async with running_platform() as platform:
-        plain = (await platform.organizer.post("/v1/events", json=EVENT)).json()
+        default_event = (await platform.organizer.post("/v1/events", json=EVENT)).json()
         changed = (
             await platform.organizer.post("/v1/events", json=EVENT | {"slug": "b", name: value})
         ).json()
-    assert (plain[name], changed[name]) == (setting.default, value)
-    assert patch_of(fields_of(changed, ("en",)), plain, ("en",)).body == {name: value}
-    assert patch_of(fields_of(plain, ("en",)), changed, ("en",)).body == {name: setting.default}
+    assert (default_event[name], changed[name]) == (setting.default, value)
+    assert patch_of(fields_of(changed, ("en",)), default_event, ("en",)).body == {name: value}
+    assert patch_of(fields_of(default_event, ("en",)), changed, ("en",)).body == {name: setting.default}
     assert copy_request_body(changed)[name] == (False if name == "archived" else value)
-    assert (name in copy_request_body(plain)) == (setting.since < BASE_RULES)
+    assert (name in copy_request_body(default_event)) == (setting.since < BASE_RULES)
 
 
 @pytest.mark.parametrize("name", [name for name, setting in SETTINGS.items() if not setting.is_switch])
@@ -62,6 +67,8 @@ def test_a_setting_needs_its_rules_version(name):
 
 
 def test_newer_settings_do_not_change_the_fingerprint_of_a_request():
-    """Newer settings default to `UNSET` in `EventIn`, so that a request can be retried across an update."""
+    """A retry is recognized by a hash of its parsed body, so an upgrade must not add defaults to that
+    body.
+    """
     body = msgspec.to_builtins(msgspec.convert(EVENT, EventIn))
     assert [name for name, setting in SETTINGS.items() if setting.since >= BASE_RULES and name in body] == []

@@ -1,4 +1,9 @@
-"""API tests of time slots and day tickets: booking, swapping, cancelling and check-in."""
+"""API tests of time slots and day tickets: booking, swapping, cancelling and check-in.
+
+A slot such as "tour/2" is the second half-hour of a programme item. `MUSEUM` has three slots each of "entry"
+(for three people) and of the add-ons "tour" and "roof" (for one), from 19:00 (17:00 UTC). In requests, `seat`
+is the number of a ticket or add-on, counted across the event's orders.
+"""
 
 from __future__ import annotations
 
@@ -32,10 +37,14 @@ def set_clock(platform, local):
 
 
 def outcome(response):
+    """Return "ok" or the response's error code."""
     return "ok" if response.is_success else response.json()["type"].rpartition(":")[2]
 
 
 async def book(platform, event, *choices, **options):
+    """Place an order, given the buyer's name, the ticket's slot ("" for none) and the slots of its
+    add-ons.
+    """
     response = await platform.register(event, visit(*choices, **options))
     assert response.is_success, response.text
     return response.json()
@@ -160,6 +169,10 @@ async def test_a_cancelled_slot_is_refunded_whatever_the_terms():
     [(["oral/1"], "organizer", 120), (["oral/1", "oral/2"], "organizer", 90), (["oral/1"], "holder", 90)],
 )
 async def test_a_ticket_whose_last_slot_was_cancelled_is_returned_without_a_fee(slots, cause, refund):
+    """The exam costs €120.
+
+    The €30 cancellation fee is waived only if the organizer cancelled its only slot.
+    """
     async with running_platform() as platform:
         event = await platform.open_event(**EXAM)
         ada = await book(platform, event, "Ada", "", *slots)
@@ -190,8 +203,7 @@ async def test_import_without_a_time_column_warns_about_slots(body, warning):
         assert warning in response.text
 
 
-async def test_a_ticket_names_its_item_if_there_is_a_choice():
-    """Time and ticket type do not say which examiner was booked."""
+async def test_ticket_names_its_programme_item_if_several_share_its_ticket_type():
     async with running_platform() as platform:
         programme = [item(key, "19:00", "std") for key in ("oral", "written")]
         ada = await book(platform, await platform.open_event(**EVENING, programme=programme), "Ada", "oral/1")

@@ -1,4 +1,8 @@
-"""Tests of validating, cleaning and canonicalizing e-mail addresses."""
+"""Tests of validating, cleaning and canonicalizing e-mail addresses.
+
+`accepted_email` validates user input, `cleaned_email` strips pasted decoration, and `mailable_email` returns
+the form for SMTP. `canonical_email` returns the form that is compared and hashed, or None if there is none.
+"""
 
 from __future__ import annotations
 
@@ -211,7 +215,7 @@ def test_domains_are_mapped_as_uts_46_does():
     for char in map(chr, range(0x80, 0x110000)):
         kind = unicodedata.ucd_3_2_0.category(char)
         if kind in ("Cn", "Cs", "Co") or (kind == "Lo" and not unicodedata.decomposition(char)):
-            continue  # unknown then, or without a case and other forms
+            continue  # not in Unicode 3.2, or a letter without case or compatibility forms
         try:
             expected = idna.encode(f"a{char}a.org", uts46=True).decode()
         except idna.IDNAError:

@@ -93,7 +93,7 @@ def test_time_span_names_the_end_date_only_if_it_differs(language, starts, ends,
             "Samstag, 27. März 2027, 20:00 Uhr (UTC) – Sonntag, 28. März 2027, 12:00 Uhr (UTC+01:00) "
             "(Europe/London)",
         ),
-        (  # the clock shows 02:30 twice that night, and the event is over when it does for the first time
+        (  # 02:30 occurs twice that night, and the event ends at the first
             "Europe/Berlin", "2027-10-31T01:00", "2027-10-31T02:30",
             "Sunday, 31 October 2027, 01:00–02:30 (Europe/Berlin, UTC+02:00)",
             "Sonntag, 31. Oktober 2027, 01:00–02:30 Uhr (Europe/Berlin, UTC+02:00)",
@@ -103,12 +103,12 @@ def test_time_span_names_the_end_date_only_if_it_differs(language, starts, ends,
             "Sunday, 31 October 2027, 02:30 (UTC+02:00) – 02:15 (UTC+01:00) (Europe/Berlin)",
             "Sonntag, 31. Oktober 2027, 02:30 Uhr (UTC+02:00) – 02:15 Uhr (UTC+01:00) (Europe/Berlin)",
         ),
-        (  # half an hour of summer time
+        (  # daylight saving shifts this zone by only 30 minutes
             "Australia/Lord_Howe", "2027-04-04T01:00", "2027-04-04T09:00",
             "Sunday, 4 April 2027, 01:00 (UTC+11:00) – 09:00 (UTC+10:30) (Australia/Lord Howe)",
             "Sonntag, 4. April 2027, 01:00 Uhr (UTC+11:00) – 09:00 Uhr (UTC+10:30) (Australia/Lord Howe)",
         ),
-        (  # no such time: a zone whose rules changed after the event was made
+        (  # a skipped start time, possible if the zone's rules change after the event is created
             "Europe/Berlin", "2027-03-28T02:30", "2027-03-28T06:00",
             "Sunday, 28 March 2027, 03:30–06:00 (Europe/Berlin, UTC+02:00)",
             "Sonntag, 28. März 2027, 03:30–06:00 Uhr (Europe/Berlin, UTC+02:00)",
@@ -139,6 +139,7 @@ def test_instant_is_shown_with_the_offset_in_effect(zone, expected):
 
 
 def test_seconds_are_truncated_so_that_a_deadline_is_never_shown_too_late():
+    """The instant is 01:00:59.999 UTC."""
     assert "01:00 (UTC)" in format_instant(1_806_195_659_999, "UTC", "en")
 
 

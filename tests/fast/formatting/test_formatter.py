@@ -1,4 +1,7 @@
-"""Tests of `Formatter`, which writes dates, deadlines and money in everyday language."""
+"""Tests of `Formatter`, which writes dates, deadlines and money in everyday language.
+
+Its output is relative to the current time, by default 10:00 on 12 January 2027 in Berlin.
+"""
 
 from datetime import date, datetime, timedelta
 
@@ -79,7 +82,7 @@ def test_omitting_the_year_never_makes_a_date_ambiguous(language, now):
         ("2027-05-06T09:00", "until 6 May, 09:00", "by 6 May, 09:00", "until 6 May, 09:00"),
     ],
 )
-def test_a_deadline_never_promises_too_much(end, until, by, in_a_mail):
+def test_deadline_is_never_shown_later_than_it_is(end, until, by, in_a_mail):
     """Minutes are rounded down, and the time is left out only if the whole day counts."""
     assert with_plain_spaces(formatter().deadline(end, BERLIN)) == until
     assert with_plain_spaces(formatter().deadline(end, BERLIN, "by")) == by
@@ -87,7 +90,7 @@ def test_a_deadline_never_promises_too_much(end, until, by, in_a_mail):
 
 
 def test_minutes_are_counted_across_the_start_of_summer_time():
-    """From 01:45 to 03:15 on that night are 30 minutes."""
+    """The clocks skip from 02:00 to 03:00 that night."""
     assert formatter("2027-03-28T01:45+01:00").deadline("2027-03-28T03:15", BERLIN) == "for 30 more minutes"
 
 

@@ -41,7 +41,10 @@ def test_each_locale_has_its_order_and_names(language, expected):
     ],
 )  # fmt: skip
 def test_an_update_of_babel_does_not_change_issued_invoices(language, expected):
-    """Template variables must not change either. If this fails, add the old value to our style overrides."""
+    """Invoices and mail templates use these texts.
+
+    If one changes, add its old value to our style overrides.
+    """
     months = [format_day(date(2027, month, 2), language).split()[1] for month in range(1, 13)]
     amounts = [amount(-123_450, currency, language) for currency in ("EUR", "CHF")]
     formatted = " ".join([*months, *weekday_names(language), *amounts, format_percent(750, language)])
@@ -64,7 +67,7 @@ def test_a_region_applies_to_its_official_languages():
     "language", ["en", "de", "fr", "de-CH", "en-ZA", "ar", "ar-TN", "fa", "hi", "zh-Hant"]
 )
 def test_calendars_and_amount_fields_work_in_any_language(language):
-    """Arabic weekdays all begin with the same two letters."""
+    """Headings must be distinct even in Arabic, whose weekdays all begin with the same two letters."""
     assert len(set(calendar_headings(language))) == 7
     assert parse_amount(format_amount_input(12_500, "TND", language), "TND", language) == 12_500
 

@@ -1,4 +1,7 @@
-"""Tests of parsing amounts, percentages and counts from user input."""
+"""Tests of parsing amounts, percentages and counts from user input.
+
+Amounts are returned in minor units (such as cents), and percentages in hundredths of a percent.
+"""
 
 import random
 

@@ -1,4 +1,8 @@
-"""Tests that parsers ignore the labels, quotes and other decoration pasted along with a value."""
+"""Tests that parsers ignore the labels, quotes and other decoration pasted along with a value.
+
+`decorated` randomly adds such decoration, using one of the given labels, and `grouped` splits a value into
+groups of characters.
+"""
 
 from random import Random
 
@@ -116,14 +120,14 @@ async def test_access_codes_match_however_they_are_pasted():
                 {"code": code, "discount": {"percent": percent}} for code, percent in percents.items()
             ],
         )
-        typed = {
+        price_by_input = {
             "Code: „early–bird“.": 900,
             "earlybird": 900,
             "code red": 800,
             "“Code Red”": 800,
             "Code: red": 700,
         }
-        for number, (text, minor) in enumerate(typed.items()):
+        for number, (text, minor) in enumerate(price_by_input.items()):
             body = person(f"Ada{number}") | {"access_code": text, "seats": [{"category": "conf"}]}
             created = (await platform.register(event, body)).json()
             assert created["registration"]["seats"][0]["price"]["amount_minor"] == minor, text

@@ -1,4 +1,8 @@
-"""Tests that our table-based QR encoder matches the segno library, scans correctly and is cheap."""
+"""Tests that our table-based QR encoder matches the segno library, scans correctly and is cheap.
+
+The encoder uses segno only to prepare shared tables for each size, with a fixed error correction level
+(`ERROR`) and mask pattern (`MASK`). In QR terms, a module is one square and a version is a size.
+"""
 
 from __future__ import annotations
 
@@ -67,6 +71,7 @@ def test_ticket_fast_path_matches_the_general_encoder_at_every_alignment(start):
 
 @pytest.mark.parametrize(("characters", "longest"), [("A/Z9:", 311), ("x\n", 213)])
 def test_code_matches_segno_at_each_version_boundary(characters, longest):
+    """`longest` is the capacity of version 10, in alphanumeric mode and in byte mode."""
     texts = [(characters * 200)[:length] for length in range(1, longest + 2)]
     sizes = [qr_code(text).modules for text in texts]
     boundaries = [index for index in range(1, len(texts)) if sizes[index] != sizes[index - 1]]
@@ -207,9 +212,9 @@ def decode_png(png: bytes) -> list[list[bool]]:
     rows: list[bytes] = []
     for start in range(0, len(raw), width + 1):
         line = raw[start + 1 : start + 1 + width]
-        assert raw[start] in (0, 2)  # no filter, or what differs from the row above
+        assert raw[start] in (0, 2)  # PNG filter types None and Up
         if raw[start]:
             line = bytes(delta ^ above for delta, above in zip(line, rows[-1], strict=True))
-            assert line == rows[-1], "the same row again"
+            assert line == rows[-1], "the Up filter must only be used to repeat a row"
         rows.append(line)
     return [[bool(byte >> (7 - bit) & 1) for byte in row for bit in range(8)][:size] for row in rows]

@@ -1,4 +1,8 @@
-"""Tests that sanitizing user input removes stray invisible characters and keeps meaningful ones."""
+"""Tests that sanitizing user input removes stray invisible characters and keeps meaningful ones.
+
+They also cover the tolerant matching of access codes that buyers type, and `is_clean_json`, a quick check
+that lets most request bodies skip sanitizing.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Numbers, phone numbers, dates and times are read as people type them in each of Veltrix's languages."""
+"""Tests of parsing numbers, phone numbers, dates and times as people type them in each supported language."""
 
 from datetime import date, time
 from decimal import Decimal
@@ -19,18 +19,21 @@ ZEROS = "0\N{ARABIC-INDIC DIGIT ZERO}\N{EXTENDED ARABIC-INDIC DIGIT ZERO}\N{FULL
 
 
 def with_digits(text, zero):
+    """Replace ASCII digits with those of the script whose digit zero is given."""
     return text.translate({ord("0") + digit: ord(zero) + digit for digit in range(10)})
 
 
 @given(NUMBERS, st.sampled_from(LANGUAGES), st.sampled_from(ZEROS))
 def test_a_number_is_read_as_its_language_writes_it(number, language, zero):
-    """The Unicode CLDR supplies the separators."""
+    """Babel formats the input with the language's separators."""
     assert parse_decimal(with_digits(format_decimal(number, locale=language), zero), language) == number
 
 
 @given(NUMBERS, st.sampled_from(LANGUAGES), st.sampled_from(".,"))
 def test_a_stored_number_keeps_its_value_in_a_form(number, language, separator):
-    """A stored answer has no thousands separators, whatever the language of the page that shows it."""
+    """A stored form answer such as "1.250" is a decimal, and must not become 1250 when the form is
+    resubmitted.
+    """
     stored = f"{number:f}".replace(".", separator)
     assert answer_number(stored) == parse_decimal(unambiguous(stored), language) == number
 

@@ -1,5 +1,9 @@
-"""Tests of imported registrations with a payment arrangement (`paid_elsewhere` or `pay_later`) when holds
-expire, events are cancelled or people rebook.
+"""Tests of imported orders with a payment arrangement when holds expire, events are cancelled or people
+rebook.
+
+An arrangement confirms an order without a payment: it was `paid_elsewhere`, or the buyer may `pay_later`.
+Most tests drive an in-process platform through a `Player`, with random seed 1. Its `observe()` refreshes
+`snapshot`, and its `sightings` are the pages and mails that people have seen (a mail has an `address`).
 """
 
 from __future__ import annotations
@@ -44,6 +48,7 @@ async def import_one_person(transport, kind, query):
     ],
 )
 def test_silent_import_sends_no_payment_reminder_or_expiry_mail(query, status):
+    """The 24 simulated days pass the payment deadline, so an order without an arrangement expires."""
 
     async def scenario(transport):
         player = await import_one_person(transport, "event", f"mail=false{query}")
@@ -83,6 +88,7 @@ def test_invoice_is_refused_for_a_ticket_paid_elsewhere():
 
 @pytest.mark.parametrize("kind", ["event", "series"])
 def test_cancelled_event_refers_people_who_paid_elsewhere_to_the_organizer(kind):
+    """The sentence must appear both in a mail (True) and on a page (False)."""
 
     async def scenario(transport):
         player = await import_one_person(transport, kind, "arrangement=paid_elsewhere")

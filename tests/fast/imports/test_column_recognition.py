@@ -1,4 +1,9 @@
-"""Tests that an import recognizes columns by their headings and values, and warns about unused ones."""
+"""Tests that an attendee import recognizes columns by their headings and values, and warns about unused ones.
+
+Tables are written compactly, with `|` between rows and `;` between cells, in English, German and French. A
+row's `arrangement` says why no payment is collected now: it is free, was paid elsewhere or will be paid
+later.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +24,7 @@ INA, TOM = ("Ina Berg", "ina@example.org"), ("Tom Wolf", "tom@example.org")
 
 
 def run_task(task, rows, **options):
+    """Run a file-parsing function on the rows as CSV, and return the JSON lines that it writes."""
     options = ReadOptions(
         {"std": ["Regular"], "low": ["Ermäßigt"]}, [], rows_max=100, category="std", **options
     )
@@ -131,7 +137,7 @@ def test_cancellation_and_payment_columns_are_recognized_in_any_wording(seed):
     ],
 )
 def test_the_column_of_tickets_is_recognized_by_its_values(column, tickets):
-    """Under a heading about tickets, the organizer is asked about unknown names."""
+    """An unknown ticket name ("Vollzahler") is kept, so that the organizer can map it."""
     rows = [
         row + extra_cells for row, extra_cells in zip(parse_table(LISTS[0]), parse_table(column), strict=True)
     ]
@@ -139,7 +145,7 @@ def test_the_column_of_tickets_is_recognized_by_its_values(column, tickets):
 
 
 @pytest.mark.parametrize("chosen", [{}, {"D": "paid"}])
-def test_an_unpaid_order_is_never_free(chosen):
+def test_unpaid_order_with_a_zero_amount_is_not_imported_as_free(chosen):
     """This holds whether or not the organizer maps the column with the payment status."""
     rows = parse_table(
         "Attendee #;Name;Email;Order Type;Total Paid|"

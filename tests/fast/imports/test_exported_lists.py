@@ -1,4 +1,9 @@
-"""Tests that Veltrix's own exports can be re-imported without duplicates or data loss."""
+"""API tests that Veltrix's own attendee exports can be re-imported without duplicates or data loss.
+
+An export has one row per order (`by=registration`) or per ticket (`by=seat`), and the "readable" format is a
+translated workbook. `send` imports a file and returns the report's rows and summary line. An import's
+`arrangement` is its default for payments: paid elsewhere, or to be paid later.
+"""
 
 from __future__ import annotations
 
@@ -55,10 +60,10 @@ async def test_readable_export_by_ticket_imports_with_orders_kept_together():
         event = await create_populated_event(platform)
         path = f"/v1/events/{event}/export?format=readable&by=seat&status=confirmed"
         exported = (await platform.organizer.get(path)).content
-        other = await platform.open_event(**EVENT, slug="next")
-        rows, _ = await send(platform, other, exported, XLSX)
+        other_event = await platform.open_event(**EVENT, slug="next")
+        rows, _ = await send(platform, other_event, exported, XLSX)
         assert [row["result"] for row in rows] == ["accepted", "accepted"], rows
-        assert [(name, seats) for name, _, _, seats in await confirmed_orders(platform, other)] == [
+        assert [(name, seats) for name, _, _, seats in await confirmed_orders(platform, other_event)] == [
             (name, seats) for name, _, _, seats in await confirmed_orders(platform, event)
         ]
 
@@ -91,10 +96,10 @@ async def test_reimport_adds_nobody_to_the_same_event_and_everybody_to_another(f
         rows, last_line = await send(platform, event, exported, media_type)
         assert last_line.get("summary", last_line).get("accepted") == 0, (rows, last_line)
         assert await confirmed_orders(platform, event) == before
-        other = await platform.open_event(**EVENT, slug="next")
-        rows, last_line = await send(platform, other, exported, media_type)
+        other_event = await platform.open_event(**EVENT, slug="next")
+        rows, last_line = await send(platform, other_event, exported, media_type)
         assert [row["result"] for row in rows] == ["accepted", "accepted", "refused"], rows
-        after = await confirmed_orders(platform, other)
+        after = await confirmed_orders(platform, other_event)
         if by == "seat":
             assert after == before
         else:
@@ -119,7 +124,7 @@ async def test_the_name_of_an_uploaded_file_does_not_make_a_row_invalid():
 @pytest.mark.parametrize("language", ["en", "de", "fr"])
 @pytest.mark.parametrize("by", ["registration", "seat"])
 async def test_a_readable_export_keeps_unpaid_orders_and_bills_no_settled_one(by, language):
-    """The organizer keeps the suggested columns, and says that people without a remark paid elsewhere."""
+    """Bo's row says that he still owes money, which overrides the import's default of "paid_elsewhere"."""
     ticket = {"key": "std", "price": {"amount_minor": 4000, "currency": "EUR"}}
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
@@ -142,7 +147,7 @@ async def test_a_readable_export_keeps_unpaid_orders_and_bills_no_settled_one(by
     [("en", 4000, 0), ("de", 4000, 0), ("fr", 4000, 0), ("en", 0, 10000)],
 )
 async def test_a_readable_export_by_ticket_bills_no_paid_order_again(language, price_minor, due_minor):
-    """The console suggests that people pay later, which still applies to the list of a free event."""
+    """The default "pay_later" must not bill a paid order. It does bill the two tickets from a free event."""
 
     def priced(amount_minor):
         ticket = {"key": "std", "price": {"amount_minor": amount_minor, "currency": "EUR"}}

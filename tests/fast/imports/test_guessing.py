@@ -1,4 +1,9 @@
-"""Tests that an import reports each guess about a status or payment, and lets the organizer override it."""
+"""Tests that an attendee import reports each guess about a status or payment, and lets the organizer override
+it.
+
+The `guess` parameter says what columns may be recognized by: nothing, their headings, or also their cells.
+`send` imports a file and returns the report's rows and summary line.
+"""
 
 import io
 import zipfile
@@ -37,7 +42,7 @@ async def amounts_due(platform, event):
     ],
 )
 async def test_each_row_says_what_was_guessed_or_ignored(content, guess, due):
-    """A part payment leaves the rest due."""
+    """`due` has one amount per imported order: 2000 cents per ticket, less any partial payment."""
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**SHOP)
@@ -47,7 +52,7 @@ async def test_each_row_says_what_was_guessed_or_ignored(content, guess, due):
 
 
 async def test_the_organizer_maps_statuses():
-    """Rows with an unknown status that the organizer does not map are skipped."""
+    """The form maps "Maybe" to attending and "Tier A" to paid. "Tier B" and the empty status are skipped."""
     async with running_console() as (platform, _, sign_in):
         await platform.wait_for_rules_adoption()
         event, member = await platform.open_event(**SHOP), await sign_in()

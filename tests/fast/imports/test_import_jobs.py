@@ -1,4 +1,8 @@
-"""Tests of background imports: uploading a list, mapping its columns, previewing and running the job."""
+"""API tests of background imports: uploading a guest list, mapping its columns, previewing and running the
+job.
+
+The sample list has unusual German headings (who, contact, ticket, food, internal) and one invalid address.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +33,7 @@ async def post_upload(platform, event, content, kind="text/csv"):
     )
 
 
-async def test_a_foreign_list_is_imported_by_chosen_columns():
+async def test_list_with_unusual_headings_is_imported_with_a_column_mapping():
     """Columns are also guessed from their cells. The preview registers nobody."""
     async with running_platform() as platform:
         event = await platform.open_event(**SMALL_EVENT)
@@ -93,6 +97,7 @@ async def test_job_retried_after_a_crash_registers_nobody_twice(monkeypatch):
 
 
 async def test_bad_column_mapping_unreadable_file_and_erased_upload_are_rejected():
+    """Erasing a person's data also deletes the uploaded file."""
     async with running_platform(deciding=True) as platform:
         event = await platform.open_event(**SMALL_EVENT)
         upload = (await post_upload(platform, event, delimited(GUEST_LIST).encode())).json()

@@ -1,4 +1,8 @@
-"""Tests of duplicate detection across repeated imports, and of dry runs."""
+"""API tests of duplicate detection across repeated attendee imports, and of dry runs.
+
+`LIST` is a CSV file with Ada and Byron, and `ROOM` gives the event ample capacity. `send` imports a file and
+returns the report's rows and summary line.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +18,7 @@ NDJSON = "application/x-ndjson"
 
 
 async def test_reimporting_an_extended_list_registers_only_new_people():
+    """`LIST[18:]` is the list without its header row."""
     async with running_platform() as platform:
         event = await platform.open_event(**ROOM)
         await send(platform, event, LIST)
@@ -49,7 +54,7 @@ async def test_shared_address_or_repeated_row_within_a_list_is_not_a_duplicate()
             _, last_line = await send(platform, event, b"Name,Email,Ticket\n" + rows)
             assert last_line["summary"]["accepted"] == accepted
         _, last_line = await send(platform, event, b"Name,Email,Ticket\nAda,family@example.org,vip\n")
-        assert last_line["summary"]["accepted"] == 1  # another ticket
+        assert last_line["summary"]["accepted"] == 1  # a different ticket type is not a duplicate
 
 
 async def test_duplicate_is_detected_after_its_name_or_ticket_type_changed():

@@ -1,4 +1,8 @@
-"""Tests of the API route that imports registrations from CSV or NDJSON and reports on each row."""
+"""Tests of the API route that imports registrations from CSV or NDJSON and reports on each row.
+
+Each valid row becomes a command, which a background processor accepts or refuses. In the API, `seats` are
+tickets and `categories` are ticket types. `person("A", 2)` is an order for two tickets.
+"""
 
 from __future__ import annotations
 
@@ -198,6 +202,10 @@ async def test_unreadable_or_oversized_import_is_rejected_as_a_whole(content, he
 
 
 async def test_rows_in_flight_stay_within_the_configured_limit():
+    """`gateway.held` counts the commands that await a decision.
+
+    `arrival` ends with the command's log offset.
+    """
     async with running_platform(fast_settings(import_in_flight=3)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 100}])
         peak = 0
@@ -229,6 +237,7 @@ async def test_row_not_decided_in_time_is_reported_with_a_url_to_poll():
 
 
 async def test_one_organizer_cannot_occupy_all_import_slots():
+    """Of three concurrent imports, one organizer may run two. Stopping the processor keeps them running."""
     async with running_platform(fast_settings(imports_at_once=3, wait_default_s=30.0)) as platform:
         other = platform.client(await platform.new_key("write", organizer="other"))
         own_event, other_event = (
@@ -237,7 +246,7 @@ async def test_one_organizer_cannot_occupy_all_import_slots():
         )
 
         async def send(client, event, name):
-            """Start an import; returns its task once it is refused or its file is being read."""
+            """Start an import, and return its task once it is refused or its file is being read."""
             settled = asyncio.Event()
 
             async def content():

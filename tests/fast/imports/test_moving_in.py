@@ -1,5 +1,8 @@
-"""Tests of importing other ticketing products' exports and clubs' spreadsheets: who is registered, with
-which tickets, and who still has to pay.
+"""API tests of importing other ticketing products' exports and clubs' spreadsheets.
+
+`SAMPLE_EXPORTS` maps each source to a file and the orders expected from it. An order is (buyer, e-mail,
+tickets), and a ticket is (ticket type, attendee, payment arrangement). An arrangement (free, paid elsewhere
+or pay later) confirms the order at once. Without one, the order is held until it is paid.
 """
 
 # ruff: noqa: E501 - the header rows of exports are long
@@ -188,8 +191,8 @@ async def test_attendee_number_column_is_not_mistaken_for_a_name():
         assert row["person"] == {"name": INA[0], "email": INA[1], "tickets": [{"category": "vip"}]}
 
 
-async def test_the_positions_of_a_workbook_are_read():
-    """pretix writes orders, positions and fees as sheets."""
+async def test_pretix_workbook_is_imported_from_its_positions_sheet():
+    """pretix exports orders, positions (tickets) and fees as separate sheets."""
     orders, positions = (
         [line.split(",") for line in file_of(name).decode().splitlines()]
         for name in ("pretix orders", "pretix positions")
@@ -249,7 +252,7 @@ async def test_payment_arrangement_confirms_without_a_hold(arrangement, due_mino
 
 
 async def test_rules_10_refuse_only_the_rows_paid_elsewhere():
-    """No job may be stored with parameters that release 0.7.0 cannot read."""
+    """Version 10 of the business rules (release 0.7.0) has no arrangements, and could not read such a job."""
     async with running_platform(rules_version=10) as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**SHOP)

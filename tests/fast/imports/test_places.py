@@ -1,4 +1,9 @@
-"""Tests that an import keeps reserved seats, time slots and add-ons, or warns where it cannot."""
+"""API tests that an attendee import keeps reserved seats, time slots and add-ons, or warns where it cannot.
+
+In the API, `seats` are tickets, a `spot` is a seat (section/row/number), and `hall` is the seating plan as
+text. The slot "entry/3" is the third half-hour of the programme item "entry". `send` imports a file and
+returns the report's rows and summary line.
+"""
 
 import pytest
 
@@ -8,6 +13,7 @@ from tests.support.platform import person, running_platform
 
 
 def event_on(day="2031-10-04", **changes):
+    """Return the settings of an event with two seating sections, timed entry and two add-ons."""
     entry = {"key": "entry", "minutes": 30, "count": 8, "capacity": 3, "categories": ["tour"]}
     talks = {"key": "talks", "minutes": 30, "count": 3, "capacity": 5, "categories": ["talk"]}
     return {
@@ -57,7 +63,7 @@ async def tickets_of(platform, event):
     ],
 )
 async def test_an_export_imported_into_a_copy_gives_the_same_tickets(file_format, language, by):
-    """The copy is on another day. The console's suggested columns keep the places too."""
+    """The copy is on another day. The suggested column mapping also includes seats, slots and add-ons."""
     talks = [{"category": "talk", "slot": slot} for slot in ("talks/1", "talks/3")]
     family = [
         {"category": "std", "spot": "Stalls; left/1/12", "addons": ["dinner"], "timed_addons": talks},
@@ -115,6 +121,9 @@ async def test_an_ordinary_list_names_seats_and_times(headings, cells, places):
 
 @pytest.mark.parametrize("query", ["", "?dry_run=true"])
 async def test_unavailable_seat_or_slot_is_reported_in_preview_and_import(query):
+    """B1 is sold, B9 is requested twice, A1 is in both sections, no slot is at 8:00, and a slot holds
+    three.
+    """
     cells = ["std,B1,", "std,B9,", "std,B9,", "std,A1,", "tour,,8:00", *["tour,,12:00"] * 4]
     lines = [f"Guest {number},{number}@example.org,{row}" for number, row in enumerate(cells)]
     async with running_platform() as platform:

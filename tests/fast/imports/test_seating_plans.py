@@ -1,4 +1,8 @@
-"""Tests of converting spreadsheets and pretix layouts into seating plans."""
+"""Tests of converting spreadsheets and layouts from pretix (another ticketing product) into seating plans.
+
+A plan (`hall`) is text: "= Stalls" starts a section, "[rear]" a price area, "A: 1-4" is a row and "#1: 1-8" a
+table. Within a row, "_" is an aisle, and the suffixes "w" and "x" mark wheelchair and blocked seats.
+"""
 
 from __future__ import annotations
 
@@ -150,7 +154,7 @@ async def test_chosen_columns_replace_the_headings():
 
 
 @given(st.integers(4, 16).flatmap(lambda count: st.permutations(range(count))), st.floats(0, 7))
-def test_neighbours_follow_from_positions(order, turn):
+def test_seat_order_is_derived_from_coordinates(order, turn):
     """Seats on a circle are a table, and seats on an arc are a row, in any order and at any angle."""
     count = len(order)
 
@@ -169,7 +173,7 @@ def test_neighbours_follow_from_positions(order, turn):
 
 @pytest.mark.parametrize(("settings", "name"), [({}, "#1"), ({"rules_version": 12}, "1")])
 async def test_a_round_table_of_pretix_keeps_its_neighbours(settings, name):
-    """Rules 12 have no tables, so there the table becomes an ordinary row."""
+    """Version 12 of the business rules has no tables, so there the table becomes an ordinary row."""
     points = [cmath.rect(40, number * cmath.pi / 4) for number in range(8)]
     seats = [
         {"seat_number": number, "position": {"x": point.real, "y": point.imag}}

@@ -111,7 +111,7 @@ def test_a_part_of_a_mistyped_address_is_never_invited(form, typo):
     ],
 )
 def test_a_contact_with_two_addresses_is_invited_once(text):
-    """The other address is listed."""
+    """The second address is reported as left out, with the reason "further"."""
     people = [(person.address, person.left_out) for person in read_people(text)]
     assert people == [("ada@example.org", None), ("king@example.com", "further")]
 

@@ -1,4 +1,9 @@
-"""Tests for accepting and declining invitations, and for the resulting answers and webhooks."""
+"""API tests of accepting and declining invitations, and of the resulting answers and webhooks.
+
+`host` is an organizer with a three-seat event and a fake mailbox. `host.invite()` invites Ada by default, and
+returns the token of her invitation link. An invitee's answer (yes, no or none) follows their registration,
+and a background review sends a webhook when it changes. Sleeps take only simulated time.
+"""
 
 import asyncio
 import json
@@ -179,7 +184,7 @@ async def test_an_expired_reservation_reopens_the_invitation():
 
 
 @in_simulated_time
-async def test_periodic_review_sends_webhooks_for_missed_facts(monkeypatch):
+async def test_periodic_review_sends_webhooks_for_changes_that_it_was_not_notified_of(monkeypatch):
     monkeypatch.setattr("veltrix.invitations.reviews.InvitationReviews.apply_fact", lambda *_: None)
     monkeypatch.setattr(limits, "INVITATION_REVIEW_MS", 60_000)
     async with inviting_organizer() as host:
@@ -194,7 +199,7 @@ async def test_periodic_review_sends_webhooks_for_missed_facts(monkeypatch):
 @pytest.mark.parametrize("limit", [{}, {"one_per_email": True}, {"seats_per_person": 1}])
 @in_simulated_time
 async def test_application_is_not_an_answer_and_accepting_replaces_it(limit):
-    """Anybody can apply with an invited person's address."""
+    """An application is a registration that awaits approval. Anybody can apply with an invitee's address."""
     async with inviting_organizer(needs_approval=True, **limit) as host:
         link, platform = await host.invite(), host.platform
         withdrawn = (await platform.register(host.event)).json()

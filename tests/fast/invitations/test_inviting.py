@@ -1,5 +1,8 @@
-"""Tests for previewing, sending and deleting invitations, and for reminding invitees who have not
-answered.
+"""API tests of previewing, sending and deleting invitations, and of reminding invitees who have not answered.
+
+`host` is an organizer with an event and a fake mailbox. `host.begin` starts a sending job, `host.invite` also
+waits for delivery (to Ada by default), and `host.invitations()` returns the delivered mails. With
+`sending=False`, mails stay queued. A suppression blocks mails to an address. Sleeps take only simulated time.
 """
 
 import asyncio
@@ -128,8 +131,10 @@ async def test_people_of_earlier_events_are_invited_only_with_their_consent():
         await host.invite("", earlier=[earlier])
         assert await host.answers() == {"ada": "none"}
         assert host.invitations()[0].message["content-language"] == "fr"
-        silent = await platform.open_event(slug="silent")
-        refused = await platform.organizer.post(f"{host.base}/invitations", json={"earlier": [silent]})
+        event_without_consent = await platform.open_event(slug="silent")
+        refused = await platform.organizer.post(
+            f"{host.base}/invitations", json={"earlier": [event_without_consent]}
+        )
         assert refused.json()["errors"][0]["field"] == "/earlier/0"
 
 
@@ -197,9 +202,10 @@ async def test_retried_job_step_sends_no_duplicate_mails(monkeypatch):
 
 @in_simulated_time
 async def test_a_list_that_spans_blocks_and_steps_is_sent_paged_and_exported():
-    """Invitations are stored in blocks.
+    """Invitations are stored in blocks of 250.
 
-    A list that does not fit into the last block starts a new one, which leaves a gap in the numbers.
+    The long list does not fit into Ada's block and starts a new one, so its numbers begin at 251. Grace's
+    name looks like a spreadsheet formula, which the export must escape.
     """
     async with inviting_organizer() as host:
         await host.invite()
@@ -393,6 +399,7 @@ async def test_invitations_are_deleted_when_answer_retention_ends(monkeypatch):
 
 @in_simulated_time
 async def test_sending_pauses_during_a_registration_rush_for_another_event():
+    """Jobs pause while `CROWD_HELD` requests await a decision. Stopping the processor keeps them waiting."""
     async with inviting_organizer(sending=False) as host:
         platform = host.platform
         gateway, other = platform.service.base.submitter.gateway, await platform.open_event(slug="other")

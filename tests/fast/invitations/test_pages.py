@@ -1,4 +1,9 @@
-"""Tests for the invitation pages and the public page of an invitation-only event."""
+"""Tests of the invitation pages (`/i/<link>`) and the public page (`/e/…`) of an invitation-only event.
+
+`host` is an organizer with a three-seat event, and `host.invite()` returns the link token of Ada's
+invitation. `/r/…` is the private page of an order. In the checkout form, "n.std" is the number of standard
+tickets, "s0.…" and "s1.…" describe each ticket, "q.…" answers a question, and "key" is an idempotency key.
+"""
 
 import re
 
@@ -30,7 +35,7 @@ async def test_opening_invitation_links_changes_nothing_and_is_not_cached(method
     async with inviting_organizer(invited_only=True) as host:
         link, platform = await host.invite(), host.platform
         for answer in ("none", "yes"):
-            appended = await platform.appended()
+            command_count = await platform.appended()
             for path in ("", "?answer=no", "/order", "/order?step=details&js=1"):
                 page = await platform.public.request(method, f"/i/{link}{path}")
                 assert page.status_code == 200
@@ -39,7 +44,7 @@ async def test_opening_invitation_links_changes_nothing_and_is_not_cached(method
                     "noindex",
                     "no-referrer",
                 )
-            assert (await host.answers(), await platform.appended()) == ({"ada": answer}, appended)
+            assert (await host.answers(), await platform.appended()) == ({"ada": answer}, command_count)
             await host.accept(link)
         public = await platform.public.get(f"/e/{host.event}?step=details&js=1")
         assert "ada@" not in public.text
@@ -55,7 +60,7 @@ async def test_invitee_accepts_and_declines_without_exposing_the_order_link():
         assert "Do &lt;b&gt;come" in page.text
         assert page.text.count("<option") == 2
         details = await say_yes(host, link, **{"n.std": "2"})
-        assert re.search(r'name="s1.attendee"[^>]* required', details.text), "the companion has a name"
+        assert re.search(r'name="s1.attendee"[^>]* required', details.text), "the companion must be named"
         names = {"name": "Ada", "email": "ada@example.org", "s1.attendee": "Ben"}
         ordered = await public.post(f"/i/{link}/order", data=hidden_fields(details) | names)
         assert ordered.headers["location"].startswith("/r/")

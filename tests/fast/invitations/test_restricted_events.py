@@ -1,5 +1,9 @@
-"""Tests for events that require an invitation or approval: adding companions, approving declined
-applications, and hiding details from the public.
+"""Tests of events that require an invitation or approval: companions, declined applications and hidden
+details.
+
+An application is a registration that awaits the organizer's approval, and a companion is an extra ticket that
+an invitation allows. The sample event has three seats. `/e/…` is its public page, `/i/…` an invitation page
+and `/r/…` an order page. Forms are posted twice with the same `key` to check idempotency.
 """
 
 import pytest
@@ -45,6 +49,7 @@ async def test_guest_can_add_companions_only_up_to_the_invitation_limit():
 
 @in_simulated_time
 async def test_a_companion_needs_an_invitation_a_seat_and_an_open_sale():
+    """Two tickets cost 13,000 cents. Together with Eve's, they fill the event."""
     async with inviting_organizer(**PAID) as host:
         platform = host.platform
         link = (await host.accept(await host.invite(companions=3))).json()["link"]

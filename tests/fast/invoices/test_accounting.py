@@ -1,5 +1,8 @@
-"""Randomized test: after any sequence of actions on an order, once all balances are settled, the invoices
-less their cancellations equal the money received.
+"""Randomized test that invoices, less their cancellations, equal the money received once an order is settled.
+
+The order has three tickets at 11,900 cents for each of one or three events. The organizer randomly records
+payments, reissues invoices, transfers and cancels tickets, and decides to refund or keep money
+("money-returns"). The monthly accounting export must then show no differences either.
 """
 
 from random import Random
@@ -100,6 +103,7 @@ class RandomOrganizer:
 @pytest.mark.parametrize("dates", [1, 3])
 @pytest.mark.parametrize("seed", range(SEEDS))
 async def test_invoices_equal_payments_after_random_actions_are_settled(monkeypatch, seed, dates):
+    """`INVOICE_QUIET_S` is the delay before an outdated invoice is corrected."""
     monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
     async with running_platform() as platform:
         await platform.organizer.put("/v1/invoice-details", json=SELLER)

@@ -1,4 +1,4 @@
-"""Tests for how imported bank transfers appear in the books (the monthly accounting export)."""
+"""Tests of how imported bank transfers appear in the books (the monthly accounting export)."""
 
 from tests.support.console.browsing import running_console
 from tests.support.invoices.business import workbook_rows
@@ -11,6 +11,7 @@ from tests.support.series.series import advance_clock_to
 
 
 async def test_payment_rows_show_the_statement_payer_and_payment_reference():
+    """Ada's mother pays €25, which is refunded through a file of bank transfers that is marked as sent."""
     async with running_platform() as platform:
         advance_clock_to(platform, "2031-01-02T12:00")
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
@@ -29,6 +30,7 @@ async def test_payment_rows_show_the_statement_payer_and_payment_reference():
 
 
 async def test_console_and_job_report_unmatched_payments_of_the_exported_month():
+    """Two transfers match no order ("open questions" in the API), and only one of them is from April."""
     async with running_console() as (platform, _, sign_in):
         await platform.open_event(**TERMS)
         await StatementImporter(platform).results(

@@ -1,6 +1,9 @@
-"""Tests for the single invoice that covers a booking of several dates (occurrences), and for its corrections.
+"""API tests of the single invoice that covers a booking of several dates, and of its corrections.
 
-`invoices()` returns an (is cancellation, total) pair for each document.
+A booking has one registration for each date (occurrence) of a repeating event, usually three here. After a
+change, a background check waits for a quiet period (`INVOICE_QUIET_S`), then cancels and reissues the
+invoice. `invoices()` returns an (is cancellation, total) pair for each document. The "money-returns" route
+grants a refund, and a negative payment records one.
 """
 
 from dataclasses import replace
@@ -43,8 +46,8 @@ async def test_paid_booking_gets_one_invoice_that_is_reissued_after_a_refund():
             return await invoices(platform, links[0])
 
         assert await eventually(issued_invoices) == [(False, 3 * PRICE_MINOR)]
-        assert await differences(platform) == [0, 0, 0, 0], "the money of each date is for this invoice"
-        assert await invoices(platform, links[2]) == [(False, 3 * PRICE_MINOR)], "all dates show the same one"
+        assert await differences(platform) == [0, 0, 0, 0], "all payments count towards the invoice"
+        assert await invoices(platform, links[2]) == [(False, 3 * PRICE_MINOR)], "all dates share the invoice"
         second = (await platform.public.get(f"/v1/registrations/{links[1]}")).json()["registration"]["id"]
         await platform.organizer.post(f"/v1/registrations/{second}/cancel", json={})
         await platform.organizer.post(f"/v1/registrations/{second}/money-returns", json={})
@@ -333,6 +336,7 @@ async def test_refund_corrects_the_invoice_after_scheduled_checks_have_ended():
 
 
 async def test_new_holder_of_a_date_cannot_see_the_booking_invoice():
+    """A transfer raises the registration's holder version to 2, for which the new holder's link is signed."""
     async with online_shop() as (platform, _, _event):
         _, ids = await book_dates_payable_at_door(platform)
         for registration_id in ids[:2]:
@@ -387,7 +391,7 @@ async def test_rescheduling_a_date_the_buyer_cancelled_issues_no_new_invoice():
 
 
 async def test_books_include_a_pending_credit_note(monkeypatch):
-    """Otherwise the books would count the cancelled course as a sale."""
+    """Otherwise the books (the monthly accounting export) would count the cancelled booking as a sale."""
     async with online_shop() as (platform, _, _event):
         _, (first, *_) = await book_dates_payable_at_door(platform)
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 3_600.0)

@@ -1,4 +1,8 @@
-"""Tests for the country names printed on invoices, which must not change after issue."""
+"""Tests of the country names printed on invoices, which must not change after issue.
+
+The seller is in Germany, and the buyer's `ADDRESS` is abroad. `sheet_of` builds the data for the PDF from an
+invoice and its stored `texts` (names, addresses and layout options).
+"""
 
 import msgspec
 
@@ -7,7 +11,7 @@ from veltrix.invoices.layout import sheet_of
 
 
 async def test_seller_country_is_printed_only_for_foreign_buyers():
-    """An older invoice, stored without a `look`, never shows the country."""
+    """An older invoice, stored without layout options (`look`), never shows the country."""
     async with invoicing_platform() as (platform, event):
         for buyer, shows_country in ((ADDRESS, True), (ADDRESS | {"country": "DE"}, False)):
             registration_id, link = await register_buyer(platform, event, buyer["country"])
@@ -15,8 +19,8 @@ async def test_seller_country_is_printed_only_for_foreign_buyers():
             registration = await platform.service.base.ports.queries.registration(registration_id)
             [(invoice, texts)] = await platform.service.features.invoices.read(registration)
             assert ("Germany" in sheet_of(invoice, texts).data["seller"]) == shows_country
-            earlier = msgspec.structs.replace(texts, look=None)
-            assert "Germany" not in sheet_of(invoice, earlier).data["seller"]
+            old_texts = msgspec.structs.replace(texts, look=None)
+            assert "Germany" not in sheet_of(invoice, old_texts).data["seller"]
 
 
 async def test_printed_country_name_does_not_follow_babel():

@@ -1,6 +1,8 @@
-"""Tests for closed months in the books (the monthly accounting export).
+"""API tests of closed months in the books (the monthly accounting export).
 
-Exporting a past month closes it, and later changes count in an open month.
+Exporting a past month closes it: its figures are then fixed, and later changes count in an open month. A
+ticket costs €40 including 19% VAT. Requests use cents, the workbook shows euros, and a negative payment is a
+refund. Some tests also run under version 10 of the business rules, which recorded payments in less detail.
 """
 
 import asyncio
@@ -46,6 +48,8 @@ OFFER = {
 
 @dataclass
 class Books:
+    """The rows of each sheet of an exported workbook. The last cell of a row is its amount."""
+
     documents: list
     payments: list
     taxes: list
@@ -63,6 +67,8 @@ class Books:
 
 
 class Treasurer:
+    """An organizer's API client that places orders, records payments and exports the books."""
+
     def __init__(self, platform, event):
         self.platform, self.event = platform, event
 
@@ -325,7 +331,9 @@ async def test_an_unpaid_invoice_that_is_cancelled_later_is_no_overpayment():
 
 
 async def test_month_closes_only_after_it_has_ended_in_every_event_time_zone():
-    """An event that is created further west afterwards has its documents in the next month."""
+    """The Honolulu event is created after February is closed, so its invoice of 28 February counts in
+    March.
+    """
     async with treasurer_in_february() as treasurer:
         platform = treasurer.platform
 
@@ -347,7 +355,10 @@ async def test_month_closes_only_after_it_has_ended_in_every_event_time_zone():
 
 
 async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
-    """Otherwise the stale journal position would move a payment into the month that is already closed."""
+    """The paused read returns None to request a retry.
+
+    Its stale data would move a payment into closed March.
+    """
     async with treasurer_in_february() as treasurer:
         ada, base = await treasurer.order(), treasurer.platform.service.base
         advance_clock_to(treasurer.platform, "2031-04-02T12:00")
@@ -366,11 +377,11 @@ async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
             throttle=None,
         )
         reader = BooksReader(base.ports, base.signer, base.journal, base.billing.reconciler, statements)
-        slow = asyncio.create_task(reader.read("acme", FEBRUARY, pause))
+        paused_read = asyncio.create_task(reader.read("acme", FEBRUARY, pause))
         await reading.wait()
         await treasurer.pay(ada, 4000, day="2031-02-20")
         march = await treasurer.books(MARCH)
         resumed.set()
-        assert await slow is None
+        assert await paused_read is None
         assert (await treasurer.books(FEBRUARY)).amounts == [40]
         assert await treasurer.books(MARCH) == march

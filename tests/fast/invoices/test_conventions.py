@@ -99,8 +99,8 @@ async def test_an_invoice_from_canada_follows_its_conventions():
         assert "1 Road London N1 1AA United Kingdom" in text
         assert "19% GST/HST on" in text
         assert "VAT" not in text
-        assert not text.partition(" Date ")[2][0].isdigit()
-        assert pypdfium2.PdfDocument(pdf)[0].get_size() == (612, 792)
+        assert not text.partition(" Date ")[2][0].isdigit()  # the month comes first
+        assert pypdfium2.PdfDocument(pdf)[0].get_size() == (612, 792)  # US Letter, in points
         assert "<ram:PostcodeCode>N1 1AA<" in xml
         assert "</ram:CountryID><ram:CountrySubDivisionName>Ontario<" in xml
 
@@ -124,6 +124,6 @@ async def test_issued_invoice_keeps_its_address_layout_when_the_library_changes(
         registration = await platform.ledger.registration(registration_id)
         ((texts,),) = await read_texts(platform.service.base.ports.vault, [registration])
     monkeypatch.setattr("veltrix.formatting.postal_addresses._rules", lambda _: {})
-    (invoice,), released = registration.invoices, msgspec.structs.replace(texts, conventions=None)
+    (invoice,), old_texts = registration.invoices, msgspec.structs.replace(texts, conventions=None)
     assert sheet_of(invoice, texts).data["buyer"][1:3] == ["London", "N1 1AA"]
-    assert sheet_of(invoice, released).data["buyer"][1] == "N1 1AA London"
+    assert sheet_of(invoice, old_texts).data["buyer"][1] == "N1 1AA London"

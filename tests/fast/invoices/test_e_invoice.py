@@ -1,4 +1,8 @@
-"""Validates electronic invoices against the official EN 16931 and French rules that ship with factur-x."""
+"""Validates XML invoices against the European standard EN 16931 and the additional French rules (BR-FR).
+
+The official rule sets ship with the factur-x library. `any_invoice` generates a random invoice with its names
+and addresses (`texts`), and `electronic_of` renders them as XML.
+"""
 
 import re
 from dataclasses import replace
@@ -31,25 +35,28 @@ def rules():
 
 
 async def test_french_invoices_obey_the_french_rules(rules):
-    """A seller without a SIREN (French company number) issues plain EN 16931 invoices."""
+    """The French VAT rates are 20% and 5.5%.
+
+    A seller without a SIREN (company number, required by BR-FR-10) issues plain EN 16931 invoices.
+    """
     documents = await documents_of_all_kinds(FRENCH_SELLER, [FRENCH_COMPANY, {}, ADDRESS], (20, 5.5))
     without_siren = FRENCH_SELLER | {"vat_id": "", "tax_number": "1"}
     plain = (await documents_of_all_kinds(without_siren, [{}], (20, 5.5)))[0]
-    with rule_set(BR_FR) as french_rules:
+    with rule_set(BR_FR) as french_violations:
         for xml in documents:
             facturx.xml_check_xsd(xml, flavor="factur-x", level="en16931")
-            assert rules(xml) + french_rules(xml) == [], xml.decode()
-        # A platform that routes it between businesses applies more rules.
+            assert rules(xml) + french_violations(xml) == [], xml.decode()
+        # French e-invoicing platforms mark business-to-business invoices, which enables more rules.
         note = b"<ram:Content>B2B</ram:Content><ram:SubjectCode>BAR</ram:SubjectCode>"
         end = b"</rsm:ExchangedDocument>"
         assert (
-            french_rules(
+            french_violations(
                 documents[0].replace(end, b"<ram:IncludedNote>%s</ram:IncludedNote>%s" % (note, end))
             )
             == []
         )
         assert rules(plain) == []
-        assert any("BR-FR-10" in rule for rule in french_rules(plain))
+        assert any("BR-FR-10" in rule for rule in french_violations(plain))
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,11 @@
-"""Tests for invoices through the API and pages: access, content, corrections, retention, and the books
-(the monthly accounting export).
+"""API and page tests of invoices: access, content, corrections, retention and the monthly accounting export.
+
+A ticket costs €119 including 19% VAT, and a negative payment is a refund. A request acts as the buyer if it
+uses the order's secret `link`, and as the organizer if it uses the registration id. An issued invoice never
+changes: a correction adds a cancellation and a new invoice.
+
+The export ("books") is a ZIP file with a workbook whose sheets are documents, payments, taxes, sums and open
+invoices. The tax sheet lists sales "With" and "Without" an invoice, and "Together".
 """
 
 import io
@@ -98,6 +104,7 @@ async def test_invoicing_requires_complete_seller_details():
 
 
 async def test_donation_receipt_shows_the_deductible_amount_and_no_vat():
+    """Of the $250 ticket, $80 is the value received, so $170 is deductible."""
     details = {"name": "River Trust", "registration": "EIN 12-3456789", "receipts": True, "deductible": True}
     details["note"] = "Your gift is tax-deductible."
     ticket = {"key": "std", "title": "Gala", "price": {"amount_minor": 25000, "currency": "USD"}}
@@ -128,11 +135,12 @@ async def test_donation_receipt_shows_the_deductible_amount_and_no_vat():
             (await platform.public.get(f"/v1/registrations/{link}/invoices/2/pdf")).content
         )
         assert "Receipt PARTY-0001 over USD 250.00 no longer counts." in " ".join(pdf_text.split())
-        assert "USD 170.00" not in pdf_text, "nobody deducts that gift"
+        assert "USD 170.00" not in pdf_text, "a refunded gift is not deductible"
         assert "deductible" not in pdf_text
 
 
 async def test_new_holder_cannot_see_the_buyers_invoice():
+    """A transfer raises the order's holder version to 2, for which the new holder's link is signed."""
     async with invoicing_platform() as (platform, event):
         registration, link = await register_buyer(platform, event)
         await request_invoice(platform, link)
@@ -180,6 +188,10 @@ async def test_prefix_is_unique_and_fixed_after_the_first_invoice():
 
 
 async def test_erased_persons_invoices_are_kept_until_legal_retention_ends(monkeypatch):
+    """Ada has overpaid by 100 cents.
+
+    Invoices are retained for eight years, after which their key is destroyed.
+    """
     async with invoicing_platform() as (platform, event):
         registration, link = await register_buyer(platform, event)
         [invoice] = (await request_invoice(platform, link))["items"]
@@ -313,7 +325,7 @@ async def test_the_books_of_a_month_match_payments_and_refunds():
         received = [row[-1] for row in payments if row[-1] > 0]
         assert received == [119.0, 119.0], "refunds do not reduce the payment rows"
         assert sum(row[-1] for row in documents) == 179.0, "what is invoiced is what was paid and kept"
-        assert [row[1:] for row in taxes] == [["EUR", 19.0, 150.42, 28.58, 179.0]] * 2, "for a tax return"
+        assert [row[1:] for row in taxes] == [["EUR", 19.0, 150.42, 28.58, 179.0]] * 2, "net, VAT and gross"
 
 
 async def test_pdf_text_is_not_hyphenated_and_xml_vat_ids_have_no_spaces():
@@ -344,7 +356,7 @@ async def test_invoice_renders_with_unsupported_characters_and_long_names():
         pdf = await platform.public.get(f"{base}/pdf")
         assert pdf.status_code == 200
         assert len(pypdfium2.PdfDocument(pdf.content)) == 1
-        assert "🎉" not in text_of_pdf(pdf.content), "also where a font has it"
+        assert "🎉" not in text_of_pdf(pdf.content), "emoji are omitted even if a font has them"
         assert "王小明" in (await platform.public.get(f"{base}/xml")).text
 
 
@@ -372,6 +384,11 @@ async def test_holder_of_a_transferred_ticket_cannot_see_or_request_an_invoice()
 
 
 async def test_buyer_gets_corrections_for_tickets_transferred_under_old_rules():
+    """Ada transfers two of three tickets, one of which is then cancelled with a refund of €100.
+
+    The documents are the invoice, that ticket's cancellation, an invoice for the €19 kept, and the
+    cancellation and reissue of the other two tickets.
+    """
     async with invoicing_platform(rules_version=10) as (platform, event):
         registration, link = await register_buyer(platform, event, seats=3)
         await post_payment(platform, registration, 35700)
@@ -405,6 +422,7 @@ async def test_buyer_gets_corrections_for_tickets_transferred_under_old_rules():
 
 
 async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_update(monkeypatch):
+    """The patched constant triggers a bug of rules version 8 that invoiced a ticket twice."""
     monkeypatch.setattr("veltrix.domain.rules.legacy.steps.invoices.OTHER_DATES_BEFORE_9", 1)
     async with running_platform(rules_version=8) as platform:
         await platform.wait_for_rules_adoption()
@@ -442,7 +460,7 @@ async def test_cancelling_an_event_cancels_the_unpaid_part_of_each_invoice():
             documents = (await platform.organizer.get(f"/v1/registrations/{registration}/invoices")).json()[
                 "items"
             ]
-            return [(registration_id["cancels"], registration_id["about"]) for registration_id in documents]
+            return [(document["cancels"], document["about"]) for document in documents]
 
         async def is_cancelled():
             return await documents_of(unpaid) == [(False, None), (True, "PARTY-0001")]
@@ -454,7 +472,7 @@ async def test_cancelling_an_event_cancels_the_unpaid_part_of_each_invoice():
             documents = (await platform.organizer.get(f"/v1/registrations/{partly_paid}/invoices")).json()[
                 "items"
             ]
-            return [registration_id["total_minor"] for registration_id in documents] == [11900, 11900, 5000]
+            return [document["total_minor"] for document in documents] == [11900, 11900, 5000]
 
         await eventually(is_reduced_to_paid_amount)
         sums = {row[0]: row[-1] for row in (await sheets_of_month(platform))[2]}
@@ -597,7 +615,7 @@ async def test_monthly_totals_explain_the_gap_between_invoices_and_payments():
         _, payments, *_ = await sheets_of_month(platform)
         view = (await platform.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
         assert payments[-1][5] == view["payment"]["reference"], "as on the invoice and the bank statement"
-        await post_payment(platform, registration, 2000)  # too much
+        await post_payment(platform, registration, 2000)  # an overpayment
         cleo, link = await register_buyer(platform, event, "Cleo", 2)
         await post_payment(platform, cleo, 23800)
         await request_invoice(platform, cleo)
@@ -695,7 +713,7 @@ async def test_overpayments_are_not_sales_and_price_reductions_lower_sales():
         await platform.organizer.post(
             f"/v1/registrations/{ids[2]}/cancel", json={}, headers={"idempotency-key": new_idempotency_key()}
         )
-        await post_payment(platform, ids[2], 11900)  # nobody has a ticket for it
+        await post_payment(platform, ids[2], 11900)  # a payment for a cancelled order
         assert await gross_sales() == [119.0, 119.0]
         await post_payment(platform, ids[3], 11900)
         for path, body in (
@@ -741,7 +759,7 @@ async def test_payment_for_a_cancelled_ticket_is_a_sale_only_if_kept():
         await post_payment(platform, bo, 11900)
         await post(f"/v1/registrations/{bo}/cancel")
         await post_payment(platform, bo, -11900)
-        await post_payment(platform, bo, 11900)  # once more
+        await post_payment(platform, bo, 11900)  # paid again after the refund
         assert await uninvoiced_sales() == {19: 119.0}
         cleo, _ = await register_buyer(platform, event, "Cleo")
         await post_payment(platform, cleo, 11900)
@@ -807,7 +825,7 @@ async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
         assert (await platform.register(event, person("Cleo", 2) | {"invoice": {}})).status_code == 201
         without_postcode = {"street": "1 Example Road", "city": "Dubai", "country": "AE"}
         (invoice,) = (await request_invoice(platform, link, without_postcode))["items"]
-        assert not invoice["lacks_address"], "there are no postcodes"
+        assert not invoice["lacks_address"], "the country has no postcodes"
 
 
 async def test_order_page_asks_for_the_address_once_the_invoice_exceeds_the_threshold():
@@ -965,6 +983,7 @@ async def test_buyer_can_request_an_invoice_until_six_months_after_the_event(mon
 
 
 async def test_payments_and_refunds_with_equal_timestamps_keep_their_order():
+    """The second payment arrives after the cancellation and refund, so it must not count as a sale."""
     async with invoicing_platform(payment={"transfer": BANK}) as (platform, event):
         registration, _ = await register_buyer(platform, event, "Bo")
         wall_clock.freeze()

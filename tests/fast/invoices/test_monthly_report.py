@@ -1,4 +1,8 @@
-"""Tests that the documents, workbook and payments of a monthly accounting export agree to the cent."""
+"""Tests that the documents, workbook and payments of a monthly accounting export agree to the cent.
+
+The export is a ZIP file with each invoice as PDF and XML, and a workbook whose rows end with an amount in
+euros. The prices are uneven to provoke rounding errors.
+"""
 
 import io
 import zipfile
@@ -70,7 +74,7 @@ class Bookkeeper:
         assert response.status_code < 300, response.text
 
 
-async def place_fifteen_orders(bookkeeper, event, other):
+async def place_fifteen_orders(bookkeeper, event, other_event):
     """Place orders that cover two VAT rates, a discount, add-ons, refunds, a receipt, a corrected name and
     a cancelled event.
     """
@@ -98,12 +102,14 @@ async def place_fifteen_orders(bookkeeper, event, other):
     await bookkeeper.record_payment(kim, due)
     await request_invoice(platform, kim, {})
     await platform.organizer.put("/v1/invoice-details", json=SELLER)
-    orders = [await bookkeeper.order(other, name, 2, dinner=True) for name in ("Lea", "Max", "Noa", "Oto")]
+    orders = [
+        await bookkeeper.order(other_event, name, 2, dinner=True) for name in ("Lea", "Max", "Noa", "Oto")
+    ]
     (lea, lea_due), (max_, _), (noa, noa_due), _ = orders
     await bookkeeper.record_payment(lea, lea_due)
     await bookkeeper.record_payment(max_, 12345)
     await bookkeeper.record_payment(noa, noa_due)
-    await platform.organizer.post(f"/v1/events/{other}/cancel")
+    await platform.organizer.post(f"/v1/events/{other_event}/cancel")
 
     async def max_invoice_is_corrected():
         documents = (await platform.organizer.get(f"/v1/registrations/{max_}/invoices")).json()["items"]
@@ -122,14 +128,15 @@ async def place_fifteen_orders(bookkeeper, event, other):
 
 
 async def test_pdfs_xml_workbook_and_payments_agree_to_the_cent():
+    """Hal's whole invoice (9999 cents) and 1234 cents of Ida's remain unpaid."""
     async with invoicing_platform(**OFFER) as (platform, event):
-        bookkeeper, name = Bookkeeper(platform), local_today().strftime("%Y-%m")
-        other = await platform.open_event(**(TAXED | OFFER | {"slug": "ball"}))
-        await place_fifteen_orders(bookkeeper, event, other)
-        with zipfile.ZipFile(io.BytesIO(await books(platform, name))) as archive:
+        bookkeeper, month = Bookkeeper(platform), local_today().strftime("%Y-%m")
+        other_event = await platform.open_event(**(TAXED | OFFER | {"slug": "ball"}))
+        await place_fifteen_orders(bookkeeper, event, other_event)
+        with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
             files = {filename: archive.read(filename) for filename in archive.namelist()}
-        workbook = CalamineWorkbook.from_filelike(io.BytesIO(files.pop(f"{name}.xlsx")))
-        documents, money, taxes, sums, unpaid = (
+        workbook = CalamineWorkbook.from_filelike(io.BytesIO(files.pop(f"{month}.xlsx")))
+        documents, payments, taxes, sums, unpaid = (
             workbook.get_sheet_by_index(index).to_python()[1:] for index in range(5)
         )
         gross, tax = Counter(), Counter()
@@ -146,7 +153,7 @@ async def test_pdfs_xml_workbook_and_payments_agree_to_the_cent():
                 root = ElementTree.fromstring(files[f"{number}.xml"])
                 totals = [root.findtext(f".//{{*}}{part}") for part in ("GrandTotalAmount", "TaxTotalAmount")]
                 assert totals == [f"{abs(amount) / 100:.2f}" for amount in (minor, tax[number])], number
-        assert sorted(round(row[-1] * 100) for row in money) == sorted(bookkeeper.money)
+        assert sorted(round(row[-1] * 100) for row in payments) == sorted(bookkeeper.money)
 
         totals = {row[0]: round(row[-1] * 100) for row in sums}
         invoices, cancelled, received, refunded, uninvoiced, open_, overpaid, still_open = totals.values()
@@ -157,32 +164,34 @@ async def test_pdfs_xml_workbook_and_payments_agree_to_the_cent():
         assert invoices + cancelled == sum(gross.values())
         assert still_open == open_ == 9999 + 1234 == round(sum(row[-1] for row in unpaid) * 100)
         assert overpaid == 0
-        together = [row for row in taxes if row[0] == "Together"]
-        assert [row[2] for row in together] == [7, 19]
-        assert round(sum(row[-1] for row in together) * 100) == invoices + cancelled + uninvoiced
+        tax_totals = [row for row in taxes if row[0] == "Together"]
+        assert [row[2] for row in tax_totals] == [7, 19]
+        assert round(sum(row[-1] for row in tax_totals) * 100) == invoices + cancelled + uninvoiced
         assert all(round(row[3] + row[4] - row[5], 2) == 0 for row in taxes)
 
 
 async def test_an_invoice_that_is_written_later_changes_no_closed_month():
-    """The sale stays in the month of the payment.
+    """Exporting the payment's month closes it, so the sale stays there.
 
-    The month of the invoice offsets it, so it is taxed once.
+    The invoice's month shows +99.99 with an invoice and -99.99 without one, so the sale is taxed once.
     """
     async with invoicing_platform(**OFFER) as (platform, event):
         bookkeeper, today = Bookkeeper(platform), local_today()
-        before = today.replace(day=1) - timedelta(days=1)
+        last_month = today.replace(day=1) - timedelta(days=1)
 
         async def taxes_and_sums(day):
-            name = day.strftime("%Y-%m")
-            with zipfile.ZipFile(io.BytesIO(await books(platform, name))) as archive:
-                workbook = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{name}.xlsx")))
+            month = day.strftime("%Y-%m")
+            with zipfile.ZipFile(io.BytesIO(await books(platform, month))) as archive:
+                workbook = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
             return [
                 [row[-1] for row in workbook.get_sheet_by_index(index).to_python()[1:]] for index in (2, 3)
             ]
 
         ada, due = await bookkeeper.order(event, "Ada", invoice=None)
-        await bookkeeper.post(f"/v1/registrations/{ada}/payments", amount_minor=due, day=before.isoformat())
-        closed = await taxes_and_sums(before)
+        await bookkeeper.post(
+            f"/v1/registrations/{ada}/payments", amount_minor=due, day=last_month.isoformat()
+        )
+        closed = await taxes_and_sums(last_month)
         await request_invoice(platform, ada, ADDRESS)
-        assert await taxes_and_sums(before) == closed
+        assert await taxes_and_sums(last_month) == closed
         assert await taxes_and_sums(today) == [[99.99, -99.99, 0], [99.99, 0, 0, 0, -99.99, 0, 0, 0]]

@@ -1,4 +1,6 @@
-"""The default prefix of an event's invoice numbers."""
+"""Tests of the default prefix of an event's invoice numbers, which is derived from its URL slug and start
+date.
+"""
 
 import pytest
 

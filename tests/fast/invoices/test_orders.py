@@ -1,5 +1,9 @@
-"""Tests that invoices belong to orders: ticket transfers and rebookings change neither an invoice's total
-nor its recipient.
+"""API tests that ticket transfers and rebookings change neither an invoice's total nor its recipient.
+
+An order can span several registrations: a booking has one for each date of a series, and transferring a
+ticket or rebooking it to another date creates another. The invoice stays with the order's buyer, and is
+corrected by a credit note and a new invoice. Version 10 of the business rules, which some tests start with,
+instead moved invoice lines along with a transferred ticket.
 """
 
 from contextlib import asynccontextmanager
@@ -77,12 +81,14 @@ async def create_invoiced_booking(platform, events):
 
 
 async def transfer_ticket(platform, registration, index=-1):
+    """Transfer one ticket to Bob, and return the id of his new registration."""
     seat = (await platform.ledger.registration(registration)).seats[index].number
     await post(platform, registration, "transfer", contact=BOB, seat=seat)
     return received_id(registration, seat)
 
 
 async def rebook(platform, registration, event):
+    """Move the registration to another date, and return the id of its replacement."""
     await post(platform, registration, "other-dates", event=event)
     return (await platform.ledger.registration(registration)).account.rebooked.to
 
@@ -93,6 +99,7 @@ async def cancel_and_refund(platform, registration):
 
 
 async def link_of(platform, registration):
+    """Return the secret link with which the registration's current holder accesses it."""
     return platform.signer.link(registration, (await platform.ledger.registration(registration)).holder)
 
 
@@ -176,9 +183,7 @@ async def test_a_new_holder_who_rebooks_leaves_the_invoice_with_its_buyer(monkey
 
 
 async def test_a_corrected_address_reaches_the_registration_that_issues_the_invoices():
-    """After a rebooking, the original registration still issues the invoices and its contact gets the
-    corrections.
-    """
+    """After a rebooking, corrections are still mailed to the contact of the original registration."""
     async with platform_with_series() as (platform, events):
         registration = await create_invoiced_order(platform, events[0])
         new_registration = await rebook(platform, registration, events[1])
@@ -266,7 +271,7 @@ async def test_the_invoice_of_a_booking_that_is_still_held_is_corrected():
 
 
 async def test_invoice_is_corrected_even_if_the_published_fact_was_missed():
-    """The journal also reports the changed charge."""
+    """The domain event (fact) is dropped, but the money journal also reports the changed charge."""
     async with platform_with_series() as (platform, events):
         first, second = await create_invoiced_booking(platform, events[:2])
 

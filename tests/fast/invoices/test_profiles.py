@@ -1,7 +1,8 @@
-"""Tests for national e-invoice profiles.
+"""Tests of the German and French variants of electronic invoices.
 
-German public bodies get an XRechnung, routed by their Leitweg-ID; French invoices identify companies by their
-SIREN.
+German public bodies get an XRechnung (an XML format), addressed by their Leitweg-ID (a routing number).
+French invoices identify companies by their SIREN (a register number). `values` returns the texts of an XML
+element.
 """
 
 import msgspec
@@ -77,11 +78,15 @@ async def test_a_leitweg_id_needs_its_check_digits_and_an_address():
 
 
 def test_empty_leitweg_id_is_omitted_from_the_encoded_buyer():
-    """Otherwise a request retried after an upgrade would have a different fingerprint."""
+    """Otherwise the hash of a request would change with an upgrade, and its retry would be rejected."""
     assert b"leitweg" not in msgspec.json.encode(Buyer())
 
 
 async def test_invoice_becomes_an_xrechnung_only_when_reissued_to_a_public_body():
+    """The seller must have contact details too.
+
+    Each of the two reissues adds a cancellation and an invoice.
+    """
     async with invoicing_platform() as (platform, event):
         registration, _ = await register_buyer(platform, event)
         assert not (await request_invoice(platform, registration, PUBLIC_BODY))["xrechnung"]

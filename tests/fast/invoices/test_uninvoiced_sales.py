@@ -1,6 +1,8 @@
-"""Tests for `SalesFold`, which derives sales by VAT rate from journal rows.
+"""Unit tests of `SalesFold`, which derives sales by VAT rate from the rows of the money journal.
 
-Charges record what is owed, and entries move money between pots such as a ticket's price or fee.
+A charge records what a buyer owes. An entry moves money between pots (accounts), written here as (pot, ticket
+number): `OUTSIDE` is the payer, `PRICE` pays for a ticket, `OWED` awaits a refund, `FEE` is kept after a
+cancellation, and `UNDECIDED` awaits the organizer's decision. Amounts are in cents, and the rate 1900 is 19%.
 """
 
 from veltrix.domain.accounts.account import MoneySource, Pot
@@ -19,10 +21,10 @@ def entry(amount_minor, origin, target, kind=EntryKind.ALLOCATION):
     return Entry("ada", kind, "pay_1", "ada", MoneySource.BY_HAND, amount_minor, *origin, *target, DAY)
 
 
-def sales(*facts):
-    """Return the change in sales that each fact's rows cause, keyed by VAT rate in basis points."""
+def sales(*steps):
+    """Apply each list of rows in turn, and return the change in sales by VAT rate for each list."""
     fold, changes = SalesFold(), []
-    for rows in facts:
+    for rows in steps:
         charges, entries = ([row for row in rows if isinstance(row, kind)] for kind in (Charge, Entry))
         changes.append({sale.tax_bp: sale.amount_minor for sale in fold.apply("reg_1", charges, entries)})
     return changes

@@ -1,5 +1,7 @@
-"""Tests for `DueWork`, which processes records when they are due, retries each with its own backoff, and
-reports failing records as stalled.
+"""Tests of `DueWork`, the background loop that processes stored records when they are due.
+
+It retries each record with its own backoff, and reports records that keep failing as stalled. Sleeps take
+only simulated time.
 """
 
 import asyncio
@@ -56,6 +58,7 @@ async def test_failing_record_is_retried_with_backoff_without_blocking_others():
 @pytest.mark.parametrize("error", [Unavailable, OutcomeUnknown])
 @in_simulated_time
 async def test_payment_and_refund_complete_soon_after_a_provider_outage(error):
+    """Ada's payment and Bob's refund each back off to fewer than 30 attempts in the five-minute outage."""
     provider, failed_calls = SimulatedProvider(), []
 
     def refuse():
@@ -71,18 +74,18 @@ async def test_payment_and_refund_complete_soon_after_a_provider_outage(error):
             await create_held_order(platform, event),
             await create_held_order(platform, event, "Bob"),
         )
-        payment, refunded = (
+        ada_payment, bob_payment = (
             (await start_online_payment(platform, ada_link))["id"],
             (await start_online_payment(platform, bob_link))["id"],
         )
-        provider.pay(refunded)
-        await send_payment_webhook(platform, refunded)
+        provider.pay(bob_payment)
+        await send_payment_webhook(platform, bob_payment)
         await asyncio.sleep(2 * limits.STALLED_AFTER_S)
-        assert await stalled_kinds(platform) == set(), "an open checkout waits on purpose"
+        assert await stalled_kinds(platform) == set(), "an unpaid checkout is not stalled"
 
         provider._raise_if_busy = refuse
-        provider.pay(payment)
-        await send_payment_webhook(platform, payment)
+        provider.pay(ada_payment)
+        await send_payment_webhook(platform, ada_payment)
         assert (await platform.organizer.post(f"/v1/registrations/{bob}/cancel")).is_success
         assert (await platform.organizer.post(f"/v1/registrations/{bob}/money-returns", json={})).is_success
         await asyncio.sleep(300)
@@ -91,5 +94,8 @@ async def test_payment_and_refund_complete_soon_after_a_provider_outage(error):
 
         del provider._raise_if_busy
         await asyncio.sleep(RESUMES_S)
-        assert (await status(platform, ada), provider.page_of(refunded).refunded_minor) == ("confirmed", 2500)
+        assert (await status(platform, ada), provider.page_of(bob_payment).refunded_minor) == (
+            "confirmed",
+            2500,
+        )
         assert await stalled_kinds(platform) == set()

@@ -1,4 +1,9 @@
-"""Tests that started jobs finish after an outage of any length, without a retry by the client."""
+"""Tests that started background jobs finish after an outage of any length, without a retry by the client.
+
+An outage stops the command processor for hours of simulated time, and `RESUMES_S` is the time allowed for
+recovery. A series is a repeating event, and a booking has one registration (2000 cents here) for each of
+several of its dates.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -62,7 +67,8 @@ async def occurrence_statuses(platform, series):
     return [occurrence["status"] for occurrence in await dates(platform, series)]
 
 
-# Each case prepares, yields the request that starts a job of its kind, and then checks the result.
+# There is one case for each kind of job. A case is an async generator that sets up its data, yields the
+# request that starts the job, and checks the result when it is resumed after the outage.
 
 
 async def action(platform):
@@ -91,6 +97,7 @@ async def all_dates(platform):
 
 
 async def answers(platform):
+    """No request starts this job: the clock advances until the form answers expire."""
     form = {"version": 1, "questions": [{"key": "diet", "label": "Diet", "required": False}]}
     event = await platform.open_event(**EVENINGS, form=form, answers_kept_days=1)
     await platform.register(event, person(answers={"diet": "vegan"}))
@@ -189,6 +196,7 @@ async def pass_offer(platform):
 
 
 async def pass_sync(platform):
+    """Cancelling a series closes the sale of its multi-visit passes."""
     series, sale = await create_pass_sale(platform)
     first = (await dates(platform, series))[0]["event"]
     yield platform.organizer.post(f"/v1/series/{series}/changes", json={"event": first, "what": "cancel"})

@@ -1,4 +1,8 @@
-"""Tests for `DueWork.run_overlapping`, which processes a limited number of due records concurrently."""
+"""Tests of `DueWork.run_overlapping`, a background loop that processes up to `at_once` due records
+concurrently.
+
+Sleeps take only simulated time.
+"""
 
 import asyncio
 
@@ -10,7 +14,7 @@ from veltrix.records.store import RecordStore
 
 @in_simulated_time
 async def test_slow_step_or_failed_poll_does_not_block_other_records():
-    """Record 5 never starts, because the slow records 0 and 4 occupy both slots."""
+    """A record's value is its duration. Record 5 never starts, because records 0 and 4 occupy both slots."""
     async with simulated_platform() as platform:
         base, started = platform.service.base, []
         records = RecordStore(base.ports.documents, base.signer, base.ports.entropy, "example", int)
@@ -37,6 +41,7 @@ async def test_slow_step_or_failed_poll_does_not_block_other_records():
 
 @in_simulated_time
 async def test_start_now_respects_the_concurrency_limit_and_leases_started_records():
+    """Nothing starts before the loop runs. A lease is a future `due_ms`, which keeps other processes away."""
     async with simulated_platform() as platform:
         base = platform.service.base
         records = RecordStore(base.ports.documents, base.signer, base.ports.entropy, "example", int)

@@ -1,4 +1,9 @@
-"""Tests for the background job runner: crash recovery, retries, idempotency and stopping."""
+"""Tests of the background job runner: crash recovery, retries, idempotency and stopping.
+
+A job runs in steps, and its progress is saved after each. A step returns when the next one is due (0 for at
+once), or None when the job is done. A stored job has its params in `order` and its progress in `state`. Most
+tests need no command processor (`deciding=False`).
+"""
 
 from __future__ import annotations
 
@@ -158,7 +163,7 @@ async def test_transient_errors_are_retried_and_a_client_error_fails_the_job(mon
 
 
 async def test_jobs_wait_while_many_requests_are_open():
-    """Requests made by the jobs themselves do not count."""
+    """Jobs pause once `CROWD_HELD` requests are pending (`gateway.held`), not counting their own."""
     async with running_platform(deciding=False) as platform:
         jobs, gateway = platform.service.jobs, platform.service.base.submitter.gateway
         throttle = jobs.create_throttle()

@@ -1,6 +1,7 @@
-"""Tests for stall detection.
+"""Unit tests of stall detection, with a manual clock.
 
-Background work is stalled while it is overdue or failing, but not while it waits for its scheduled time.
+Background work is a stored document with a due time. It is stalled while it is overdue or failing, but not
+while it waits for that time. `stalls.record` records a failure and returns the number of failures so far.
 """
 
 from __future__ import annotations
@@ -51,6 +52,7 @@ def store():
 
 
 async def test_work_is_stalled_once_it_is_overdue(store):
+    """The age counts at once, but the organizer sees the stall only after `STALLED_AFTER_S`."""
     await store.schedule_payment(due_in_s=3600)
     store.time_ms += 3_599_000
     assert await store.stall_ages_s() == {}

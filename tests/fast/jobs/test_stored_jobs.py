@@ -1,6 +1,8 @@
-"""Tests that every job kind stays compatible with the JSON that released versions store.
+"""Tests that every kind of background job stays compatible with the JSON that released versions store.
 
-A stored job has its params in `order` and its progress in `state`.
+A job may be started before an upgrade and finished after it. It has its params in `order`, their hash in
+`asked`, and its progress in `state`. The samples below use the stored field names, whose meaning does not
+matter here: they only have to survive decoding and encoding.
 """
 
 from __future__ import annotations

@@ -1,5 +1,8 @@
-"""Tests for the continuous check that the money journal's rows match each registration's account, and for
-the journal's lag metric.
+"""Tests of the money journal's continuous balance check and of its lag metric.
+
+The journal lists charges and money movements (entries), derived from the facts (domain events) in the ledger.
+The check compares a registration's rows with its stored account. `Sale` produces facts for one event in
+memory, under a given version of the business rules.
 """
 
 import asyncio
@@ -39,6 +42,8 @@ class FaultyJournalStore(MemoryJournal):
 
 
 class CheckedSale(Sale):
+    """A sale with a journal, a balance check and a store that can be made to fail."""
+
     def __init__(self, rules=limits.NEWEST_RULES):
         super().__init__(rules)
         self.store, self.metrics = FaultyJournalStore(), Metrics()
@@ -62,6 +67,7 @@ class CheckedSale(Sale):
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 async def test_only_registrations_with_new_rows_are_read(rules):
+    """Five sales and one later payment cause six checks. The second run finds nothing new."""
     sale = CheckedSale(rules)
     first, *_ = [sale.sell() for _ in range(5)]
     await sale.journal.catch_up()
@@ -89,7 +95,10 @@ async def test_missing_entry_is_detected_when_the_next_row_is_checked():
 
 
 async def test_money_in_transit_is_balanced():
-    """A rebooking that 0.7.0 left half done cannot be repaired, so its alert would never end."""
+    """Money is in transit when a rebooking has left its old date but not reached the new one.
+
+    Release 0.7.0 could leave it there permanently, so an alert would never end.
+    """
     sale = CheckedSale()
     old, new = sale.sell(), sale.register("std")
     sale.ask(LeaveOccurrence(old, sale.partition.registration(old).person, new, (1,)), actor=Actor.SYSTEM)
@@ -97,6 +106,7 @@ async def test_money_in_transit_is_balanced():
 
 
 async def test_check_is_retried_after_an_outage_and_skipped_after_a_journal_reset():
+    """The reset journal is rebuilt, which adds one check for each of the two sales."""
     sale = CheckedSale()
     sale.sell()
     sale.store.is_down = True

@@ -1,5 +1,9 @@
-"""Tests for converting facts of rules versions 1 to 10, which predate the money journal, into journal
-rows.
+"""Tests of converting facts (domain events) that predate the money journal into journal rows.
+
+`Sale(10)` sells tickets at 10,000 cents and 19% VAT under version 10 of the business rules, the last without
+a journal. Its clock starts on 15 January 2027, and `update()` upgrades the rules. A row is a `Charge` (an
+amount owed) or an `Entry`, which moves money between pots (accounts). An allocation is an entry within one
+registration.
 """
 
 from collections import Counter

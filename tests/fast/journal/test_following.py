@@ -1,5 +1,8 @@
-"""Tests that the stored money journal keeps up with the ledger's facts despite crashes, missed facts and
-concurrent processes.
+"""Tests that the stored money journal stays complete despite crashes, missed facts and concurrent processes.
+
+The journal derives its rows from facts (domain events), which are delivered to it or read from the ledger,
+the authoritative database. `Sale` produces facts in memory, under the newest business rules or an older
+version. An `Observer` records the orders whose charges a journal reports.
 """
 
 import asyncio
@@ -48,6 +51,7 @@ def small_pages(monkeypatch):
 
 
 def sell(sale, count):
+    """Add `count` orders. Each produces three facts and three rows: a charge and two payments."""
     registrations = [sale.register("std") for _ in range(count)]
     for registration in registrations:
         sale.pay(registration, 4_000)
@@ -61,6 +65,7 @@ def deliver_facts(journal, facts):
 
 
 async def rebuild_rows(sale):
+    """Return the expected rows, by building a new journal from the whole ledger."""
     return await all_rows(create_journal(sale.ledger, MemoryJournal()))
 
 
@@ -110,6 +115,7 @@ async def test_missed_or_evicted_facts_are_read_from_the_ledger(lost, buffer_siz
 
 @pytest.mark.parametrize("sold_since", [0, 6])
 async def test_journal_drops_rows_of_facts_lost_in_a_ledger_restore(sold_since):
+    """The journal has seen three orders when the ledger is restored from a backup with only one."""
     store, restored = MemoryJournal(), sell(Sale(), 1)
     await all_rows(create_journal(sell(sell(Sale(), 1), 2).ledger, store))
     restored.partition.advance_time(60)
@@ -163,6 +169,7 @@ async def test_only_one_process_writes_and_another_takes_over_when_it_dies():
         pass
 
     async def writers_of_sales(count):
+        """Sell `count` tickets, and return the observers of the journals that wrote rows."""
         for observer in observers:
             observer.orders.clear()
         for _ in range(count):

@@ -1,4 +1,9 @@
-"""Tests for the API endpoints of orders and the money journal."""
+"""Tests of the API routes for orders and the money journal.
+
+The journal has a row for each charge (an amount owed) and each entry (a movement of money), so a paid ticket
+has two rows. Some tests also run under version 10 of the business rules, which predates the journal and whose
+data is converted.
+"""
 
 from dataclasses import replace
 
@@ -90,7 +95,7 @@ async def test_journal_totals_match_the_event_summaries(rules):
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 async def test_nothing_is_due_for_a_cancelled_event(rules):
-    """This must hold before the accounts are settled, which pinned old rules postpone."""
+    """Nothing is due even before the charges are reversed, which under rules 10 waits for an upgrade."""
     async with running_platform(rules_version=rules) as platform:
         purchase = await register_and_pay(platform, 1000)
         assert (await platform.organizer.post(f"/v1/events/{purchase['event']}/cancel")).is_success

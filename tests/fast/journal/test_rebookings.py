@@ -1,5 +1,8 @@
-"""Tests that the money journal records a rebooking as a move between registrations and not as a new
-payment, under all rules versions.
+"""Tests that the money journal records a rebooking as a move of money, and not as a second payment.
+
+A rebooking replaces a registration with one for another date of a series. The amount appears in two "move"
+entries: out of the old registration and into the new one. Version 10 of the business rules predates the
+journal, and used an older kind of rebooking job.
 """
 
 import pytest
@@ -17,7 +20,7 @@ PRICED = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}
 
 
 async def pay_and_rebook(platform, *amounts_minor):
-    """Pay these amounts for one occurrence, and rebook to another. Returns the new registration."""
+    """Pay these amounts for one date, rebook to another, and return the new registration."""
     _, events = await create_rebookable_series(platform, categories=PRICED, **TERMS)
     created = (await platform.register(events[0], person("Ada", payment="transfer"))).json()
     for amount_minor in amounts_minor:
@@ -29,6 +32,7 @@ async def pay_and_rebook(platform, *amounts_minor):
 
 
 async def sums_by_kind(platform):
+    """Return the journal's total for each kind of entry, except allocations within a registration."""
     sums = {}
     for row in (await platform.organizer.get("/v1/journal")).json()["items"]:
         if row["entry"] and row["entry"]["kind"] != "allocation":
@@ -55,12 +59,14 @@ async def test_rebooking_is_recorded_as_moves_without_a_second_payment(
 
 
 class GatewayWithoutJournal:
+    """A stub that reports rules without a journal, so that the old kind of rebooking job is chosen."""
+
     async def has_journal(self, partition):
         return False
 
 
 async def test_share_of_a_joint_payment_is_not_recorded_as_a_move():
-    """The share has the same `moved` flag as rebooked money, and here it pays for a rebooked registration."""
+    """Rules 10 set `moved` both on rebooked money and on a share of one payment for several registrations."""
     async with running_platform(rules_version=10) as platform:
         new = await platform.ledger.registration((await pay_and_rebook(platform, 1000))["id"])
         base = platform.service.base

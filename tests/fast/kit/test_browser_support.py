@@ -1,4 +1,4 @@
-"""Scripts and styles use nothing that is known to break Safari 16.0."""
+"""Searches our JavaScript and CSS files for features that Safari 16.0 does not support."""
 
 import re
 

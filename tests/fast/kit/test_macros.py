@@ -44,6 +44,10 @@ def test_field_references_its_hint_and_error_and_keeps_its_value():
 
 
 async def test_dialog_request_gets_204_with_location_instead_of_a_redirect():
+    """The dialog script sends this header, and navigates itself.
+
+    The redirect is due to the missing sign-in.
+    """
     async with running_console() as (platform, _, _browser):
         for headers, status in (({}, 303), ({"veltrix-dialog": "1"}, 204)):
             response = await platform.client(**headers).get("/console/team/new")

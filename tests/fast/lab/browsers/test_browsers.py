@@ -1,5 +1,9 @@
-"""Tests for the browser load test, whose simulated visitors order on the real pages and report pages that
-fail or contradict the ledger.
+"""Tests of the browser load test, whose simulated visitors order tickets on the real pages.
+
+Its report must flag pages that fail or that contradict the ledger (the database). `served_shop` serves the
+platform over HTTP, records requests, and can intercept or rewrite responses. `shop.browse(n)` runs n visitors
+against an event with three seats by default, and `reloads` is the share of them who reload pages. Stopping
+the command processor keeps visitors queued.
 """
 
 import asyncio
@@ -255,6 +259,7 @@ async def test_sold_out_with_free_seats_fails_the_run():
 
 
 async def test_people_beyond_the_open_file_limit_wait_for_a_connection(monkeypatch):
+    """After the reserve for other files, a limit of 166 leaves connections for two visitors."""
     monkeypatch.setattr(crowd, "raise_file_limit", lambda: 166)
     async with served_shop() as shop:
         report = await shop.browse(5)

@@ -1,5 +1,7 @@
-"""Tests for `Lockstep`, which runs simulated visitors one step at a time to measure the server's CPU time
-per step.
+"""Tests of `Lockstep`, which moves all simulated visitors through the same checkout step together.
+
+This lets a load test attribute the server's CPU time to each step. The fake server here charges a fixed cost
+per request.
 """
 
 import asyncio
@@ -12,6 +14,7 @@ COSTS = {Step.EVENT_PAGE: 1, Step.FILES: 10, Step.ORDER: 100}
 
 
 async def test_cpu_time_is_attributed_per_step_with_at_most_100_concurrent_requests():
+    """All 250 visitors load the event page. Half of them also order once and load static files twice."""
     server = SimpleNamespace(used=0, in_flight=0, max_in_flight=0)
 
     async def settled_cpu_s(mails):

@@ -1,6 +1,11 @@
-"""Tests for the invariant checks on request histories.
+"""Tests of the checks that a load test runs on its history of requests and responses ("answers").
 
-The histories are written by hand, because a real server cannot easily be made to produce them.
+The checks compare the responses with the final registrations (the ledger), and with a first-come,
+first-served model in which a request's log offset is its place in line. Each check yields a message per
+violation. The histories are built in code, because a real server cannot easily be made to produce them.
+
+The sample event has only one student seat. Once anybody waits, all later requests must wait too, unless
+`where_short` limits that to the people who need the full pool.
 """
 
 from __future__ import annotations
@@ -108,8 +113,8 @@ def collect(breaches: Iterator[str]) -> list[str]:
 def test_missing_waitlist_promotion_is_reported():
     builder, statuses = promotion_scenario(limits.PROMOTIONS_PER_DECISION)
     assert collect(differences_from_model(builder.history(statuses))) == []
-    (breach,) = differences_from_model(builder.history({**statuses, "p3": "waitlisted"}))
-    assert "reg_p3" in breach
+    (violation,) = differences_from_model(builder.history({**statuses, "p3": "waitlisted"}))
+    assert "reg_p3" in violation
 
 
 def test_promotions_spanning_several_decisions_are_not_checked():
@@ -124,8 +129,8 @@ def test_where_short_rule_waitlists_only_people_who_need_a_full_pool():
     builder.add_request("second", "student", "waitlisted")
     builder.add_request("third", "standard", "confirmed")
     history = builder.history({})
-    [breach] = differences_from_model(history)
-    assert "third@example.org: told seated; in order of arrival it is waitlisted" in breach
+    [violation] = differences_from_model(history)
+    assert "third@example.org: told seated; in order of arrival it is waitlisted" in violation
     terms = replace(EVENT_RULES, where_short=True)
     assert list(differences_from_model(replace(history, rules=terms))) == []
 
@@ -146,8 +151,8 @@ def test_arrival_order_is_checked_only_for_requests_that_do_not_overlap():
     builder.add_request("bert", "standard", "confirmed", sent_ns=5, received_ns=40)
     assert collect(real_time_order_violations(builder.history({}))) == []
     builder.add_request("cleo", "standard", "confirmed", sent_ns=1, received_ns=4)
-    (breach, *_) = real_time_order_violations(builder.history({}))
-    assert "cleo" in breach
+    (violation, *_) = real_time_order_violations(builder.history({}))
+    assert "cleo" in violation
 
 
 def test_a_repeated_request_counts_from_its_first_sending():
@@ -175,8 +180,8 @@ def test_promotion_past_an_earlier_waitlisted_person_is_reported():
     builder = HistoryBuilder()
     builder.add_request("anna", "standard", "waitlisted")
     builder.add_request("bert", "standard", "waitlisted")
-    (breach,) = overtaken(builder.history({"bert": "confirmed"}))
-    assert breach == "offset 2 has a seat, while offset 1 with the same need waits"
+    (violation,) = overtaken(builder.history({"bert": "confirmed"}))
+    assert violation == "offset 2 has a seat, while offset 1 with the same need waits"
 
 
 def test_unanswered_registration_may_be_in_the_ledger_once_but_not_twice():
@@ -191,8 +196,8 @@ def test_unanswered_registration_may_be_in_the_ledger_once_but_not_twice():
         tuple(builder.attempts),
         (*(once.ledger or ()), Row("reg_other", "", "confirmed", (), "anna@example.org")),
     )
-    (breach,) = duplicate_registrations(twice)
-    assert "2 registrations in the export, 1 asked for" in breach
+    (violation,) = duplicate_registrations(twice)
+    assert "2 registrations in the export, 1 asked for" in violation
 
 
 def test_seat_confirmed_twice_is_oversold_unless_the_first_registration_changed():
@@ -200,8 +205,8 @@ def test_seat_confirmed_twice_is_oversold_unless_the_first_registration_changed(
     builder.add_request("anna", "student", "confirmed")
     builder.add_request("bert", "student", "confirmed")
     history = builder.history({})
-    (breach,) = oversold_in_answers(history)
-    assert breach == "pool students: 2 seats were confirmed in answers, 1 exist"
+    (violation,) = oversold_in_answers(history)
+    assert violation == "pool students: 2 seats were confirmed in answers, 1 exist"
     assert collect(oversold_in_answers(replace(history, changed=frozenset({"reg_anna"})))) == []
 
 
@@ -232,9 +237,9 @@ def test_request_sent_after_a_response_must_have_a_later_offset():
     )
     assert list(out_of_order([early, overlapping])) == []
     late = Arrival(offset=2, who="cyd", sent_ns=11, known_ns=20)
-    [breach] = out_of_order([early, overlapping, late])
-    assert breach.startswith("ada had the answer")
-    assert breach.endswith("before cyd asked, but arrival 4 is behind 2")
+    [violation] = out_of_order([early, overlapping, late])
+    assert violation.startswith("ada had the answer")
+    assert violation.endswith("before cyd asked, but arrival 4 is behind 2")
 
 
 def test_a_rebooking_explains_only_its_own_cancellation():
@@ -242,8 +247,8 @@ def test_a_rebooking_explains_only_its_own_cancellation():
     builder.add_request("rita", "standard", "held")
     builder.add_request("bob", "standard", "held")
     history = builder.history({"rita": "cancelled", "bob": "cancelled"})
-    (breach,) = lost_registrations(replace(history, rebooked=frozenset({"reg_rita"})))
-    assert breach == "reg_bob: answered held; exported as cancelled"
+    (violation,) = lost_registrations(replace(history, rebooked=frozenset({"reg_rita"})))
+    assert violation == "reg_bob: answered held; exported as cancelled"
 
 
 def test_registration_created_by_rebooking_is_not_a_duplicate():

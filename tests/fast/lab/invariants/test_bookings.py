@@ -1,4 +1,8 @@
-"""Tests for the invariant that dates booked together are confirmed all or none."""
+"""Tests of `check_bookings`, which verifies that dates booked together are confirmed all or none.
+
+The check reads facts (domain events). An in-memory partition produces them under the rules version that
+introduced bookings, returning a judgement with the facts of each command.
+"""
 
 from dataclasses import replace
 
@@ -11,6 +15,7 @@ from veltrix.lab.invariants.bookings import check_bookings
 
 
 def test_partly_confirmed_booking_is_reported():
+    """Both dates start as holds (reservations). Then one is confirmed and the other is released."""
     partition = under_rules(BOOKINGS)
     events = [partition.create(replace(event_spec(), slug=slug)) for slug in ("first", "second")]
     judgements = [partition.register(event, booking="bok_1") for event in events]

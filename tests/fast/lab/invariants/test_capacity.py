@@ -1,5 +1,8 @@
-"""Tests for `check_seats`, which replays an event's facts to detect overselling, invalid status changes
-and waitlist order violations.
+"""Tests of `check_seats`, which detects overselling, invalid status changes and unfair waitlist order.
+
+The check replays an event's facts (domain events), which the tests build directly. Opening the event is at
+log offset 1, and each further command is one offset and one second later. In messages, "0/4" means partition
+0, offset 4. A pool is a capacity, and a hold is a reservation with a deadline.
 """
 
 from __future__ import annotations
@@ -85,7 +88,7 @@ class EventHistory:
 
     def _add(self, fact: Fact) -> None:
         seq = offset = len(self.facts) + 1
-        if fact.kind is KIND.REGISTRATION_PROMOTED:  # by the decision that freed the seats
+        if fact.kind is KIND.REGISTRATION_PROMOTED:  # part of the command that freed the seats
             offset = self.facts[-1].offset
         self.facts.append(NumberedFact(0, seq, offset, f"cmd_{offset}", 1_000 * offset, "", fact))
 
@@ -204,6 +207,7 @@ def test_ticket_number_shared_by_two_registrations_is_reported():
 
 
 def test_unfinished_promotions_without_a_continuation_are_reported():
+    """Promotions may span commands, but only if a continuation command follows (here at offset 6)."""
     history = EventHistory(2)
     history.register("ann", STATUS.CONFIRMED, seats=2)
     history.register("ben", STATUS.WAITLISTED)
@@ -217,6 +221,9 @@ def test_unfinished_promotions_without_a_continuation_are_reported():
 
 
 def test_published_counts_must_match_the_state_at_their_offset():
+    """A `Count` has the event, the offset, (capacity, taken) for each pool, and the length of the
+    waitlist.
+    """
     history = EventHistory(2)
     history.register("ada", STATUS.CONFIRMED)
     history.register("bob", STATUS.CONFIRMED)

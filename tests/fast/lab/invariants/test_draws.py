@@ -1,4 +1,9 @@
-"""Tests that `check_draws` reports violations of the draw (ticket lottery) protocol."""
+"""Tests that `check_draws` reports violations of the draw (ticket lottery) protocol.
+
+A draw closes its entry list, picks a future round of a public randomness beacon, and reveals the server's
+secret with that round's signature, which together determine the results. Each case corrupts the facts (domain
+events) of a valid draw.
+"""
 
 from dataclasses import replace
 
@@ -15,7 +20,8 @@ from veltrix.lab.invariants.draws import check_draws
 def facts_of_a_draw():
     """Return the facts of a draw with five entries.
 
-    The last seven are the reveal, five results and the end.
+    By index, -11 is the last entry, -10 closes the draw, -9 fixes the beacon round, -8 fixes the list, -7
+    reveals the secret, -6 to -2 are the results, and -1 ends the draw.
     """
     draw = PartitionDraw()
     for _ in range(5):
@@ -34,6 +40,7 @@ def facts_of_a_draw():
 
 
 def with_progress(numbered, **changes):
+    """Return a copy of the fact with these fields of the draw's state replaced."""
     event = numbered.fact.event_after
     event = replace(event, draw=replace(event.draw, **changes))
     return replace(numbered, fact=replace(numbered.fact, event_after=event))

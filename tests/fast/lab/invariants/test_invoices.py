@@ -1,4 +1,8 @@
-"""Tests that the invoice invariant checks accept valid facts and report corrupted invoices."""
+"""Tests that the simulator's invoice checks accept valid facts (domain events) and report corrupted invoices.
+
+The recorder runs commands through the real business rules, for tickets at 100 cents, and collects the facts.
+Cancelling an invoiced ticket leaves three documents: the invoice, its cancellation and a new invoice.
+"""
 
 from __future__ import annotations
 
@@ -55,6 +59,7 @@ def test_changed_invoice_number_gap_and_wrong_total_are_reported(books: Books):
 
 
 def test_invoice_line_for_an_unbooked_date_is_reported(books: Books):
+    """Ticket numbers from `OTHER_DATES` on refer to other dates of a multi-date booking."""
     last = books.facts[-1]
     invoice = last.fact.registration.invoices[-1]
     lines = (*invoice.lines, replace(invoice.lines[0], seats=(OTHER_DATES + 1,)))
@@ -93,11 +98,11 @@ def test_invoice_that_differs_from_the_orders_charges_is_reported():
 
 
 def test_requested_invoice_is_reported_missing_only_once_paid():
-    books, wish = Books(NEWEST_RULES), InvoiceWish("A-", "en", dummy_payload("cmd_wish"))
+    books, invoice_request = Books(NEWEST_RULES), InvoiceWish("A-", "en", dummy_payload("cmd_wish"))
     held = books.register("std")
     books.pay(held, 100)
     paid = books.facts[-1].fact.registration
-    assert not list(missing_invoices([replace(held, invoice_wish=wish)]))
+    assert not list(missing_invoices([replace(held, invoice_wish=invoice_request)]))
     assert not list(missing_invoices([paid]))
-    (complaint,) = missing_invoices([replace(paid, invoice_wish=wish)])
-    assert "never issued" in complaint
+    (violation,) = missing_invoices([replace(paid, invoice_wish=invoice_request)])
+    assert "never issued" in violation

@@ -1,5 +1,10 @@
-"""Tests for the invariant checks on a ledger partition's decisions, facts and head (its current owner and
-positions).
+"""Tests of the simulator's consistency checks on one partition (shard) of the ledger, the database of
+decisions.
+
+Each command in the log gets one decision at its offset, which produces consecutively numbered facts (domain
+events). A relay publishes committed facts. The head records the next offset and fact number, the relay's
+progress, and the owning process with its term (a fencing token). `monitor.head(head, 10, 4)` checks a head
+against 10 stored decisions and 4 facts.
 """
 
 from __future__ import annotations
@@ -49,6 +54,7 @@ def violations(decisions: list[Decision], fact_count: int) -> str:
 
 
 def test_valid_partition_has_no_violations():
+    """A repeated command id is a duplicate if its fingerprint (body hash) matches, and else a reused key."""
     repeated = decision(2, outcome=Outcome.DUPLICATE, command="cmd_0", original=0, facts=0, first_seq=0)
     reused = decision(3, outcome=Outcome.KEY_REUSED, command="cmd_0", original=0, facts=0, first_seq=0)
     assert violations([decision(0), decision(1), repeated, replace(reused, fingerprint="g")], 2) == ""
@@ -93,6 +99,7 @@ def test_missing_or_misnumbered_facts_are_reported():
 
 
 def test_quarantined_command_is_reported():
+    """A command is quarantined when deciding it raises an exception."""
     quarantined = decision(0, outcome=Outcome.QUARANTINED, facts=0, detail="KeyError: 'x'")
     assert "KeyError" in violations([quarantined], 0)
 
@@ -135,6 +142,7 @@ def test_regressing_or_inconsistent_head_is_reported(changes, message):
 
 
 def test_log_time_may_decrease_from_rules_version_3():
+    """That version introduced the command that corrects a wrong clock."""
     earlier = replace(HEAD, log_time_ms=999, rules_version=3)
     assert list(healthy_monitor().head(earlier, 10, 4)) == []
 

@@ -1,4 +1,9 @@
-"""Tests that the money invariant checks accept valid facts and report corrupted ones."""
+"""Tests that the simulator's money checks accept valid facts (domain events) and report corrupted ones.
+
+The recorder runs commands through the real business rules, for tickets at 100 cents, and collects the facts.
+Its `violations(change)` applies `change` to the last fact before checking. A `Transfer` gives a ticket to
+another person, and a negative payment is a refund.
+"""
 
 from __future__ import annotations
 
@@ -36,6 +41,7 @@ def test_balance_above_the_recorded_payments_is_reported(books: Books):
 
 
 def test_expiry_of_an_almost_paid_ticket_is_reported(books: Books):
+    """The real rules do not let this reservation expire, so the test forges the expiry."""
     anna = books.register("std")
     books.pay(anna, 95)
     books.partition.advance_time(14 * 24 * 3600)

@@ -1,5 +1,8 @@
-"""Tests for the invariant checks on notices (outgoing mails and webhooks): counts, final status,
-deliveries and leases.
+"""Tests of the simulator's checks on notices (outgoing mails and webhooks).
+
+A fact (domain event) must cause one notice per recipient, which the receiving server accepts or refuses. To
+send a notice, a worker claims it with a lease and an increasing fencing token (`fence`). Each check yields a
+message per violation.
 """
 
 from __future__ import annotations
@@ -101,6 +104,7 @@ def test_unfinished_and_dead_notices_are_reported():
 
 
 def test_deliveries_that_contradict_the_notice_state_are_reported():
+    """The dictionaries count how often each notice arrived."""
     assert list(wrong_deliveries([notice_state()], {"ntc_1": 1})) == []
     assert list(wrong_deliveries([notice_state(attempts=3)], {"ntc_1": 2})) == []
     assert "accepted and never arrived" in "\n".join(wrong_deliveries([notice_state()], {}))
@@ -116,6 +120,7 @@ def test_deliveries_that_contradict_the_notice_state_are_reported():
 
 
 def test_recorded_result_of_a_stale_claim_is_reported():
+    """The dictionaries hold the notice's fencing token before and after the result was submitted."""
     late = Result("ntc_1", fence=1, status=NoticeStatus.ACCEPTED, detail="", at_ms=0)
     assert list(stale_results([late], {"ntc_1": 1}, {"ntc_1": 2})) == []
     assert list(stale_results([late], {"ntc_1": 2}, {"ntc_1": 2})) == []
@@ -124,6 +129,7 @@ def test_recorded_result_of_a_stale_claim_is_reported():
 
 
 def test_claim_before_the_previous_lease_expires_is_reported():
+    """The dictionary holds the previous claim's (fencing token, lease end). The last argument is the time."""
     reclaimed = Claimed(notice_state().notice, attempt=2, fence=4)
     assert list(early_claims([reclaimed], {}, 10.0)) == []
     assert list(early_claims([reclaimed], {"ntc_1": (3, 70.0)}, 70.0)) == []
@@ -133,6 +139,7 @@ def test_claim_before_the_previous_lease_expires_is_reported():
 
 
 def test_mail_must_be_marked_undelivered_exactly_when_rejected_or_bounced():
+    """The last two arguments are the ids of rejected mails and of bounced mails."""
     undelivered = [notice_state(status=NoticeStatus.REFUSED)]
     assert not [*lost_mails(undelivered, {"ntc_1"}, ()), *lost_mails(undelivered, (), {"ntc_1"})]
     assert "fault of the account" in next(lost_mails(undelivered, (), ()))

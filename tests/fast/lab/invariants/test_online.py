@@ -1,4 +1,10 @@
-"""Tests for the invariant checks that compare registrations with the payment provider's records."""
+"""Tests of `check_online`, with which the simulator compares registrations with the payment provider's
+records.
+
+Every ticket must be paid, and every payment must buy a ticket or be refunded. The tests produce registrations
+with the real business rules in memory (`partition`), and then corrupt them. On a cancelled ticket,
+`kept_minor` is the fee that the organizer may keep.
+"""
 
 from dataclasses import replace
 
@@ -125,15 +131,16 @@ def test_missing_refund_is_reported_despite_a_transferred_ticket(paid_registrati
     """The transferred ticket took its own money along, so it cannot account for the remainder."""
     (seat,) = paid_registration.seats
     returned = replace(seat, active=False, kept_minor=0)
-    passed_on = replace(seat, number=seat.number + 1, active=False, passed_on=True)
-    ended = replace(paid_registration, status=RegistrationStatus.CANCELLED, seats=(returned, passed_on))
+    transferred = replace(seat, number=seat.number + 1, active=False, passed_on=True)
+    ended = replace(paid_registration, status=RegistrationStatus.CANCELLED, seats=(returned, transferred))
     assert "for tickets given back, and is kept" in violations(
         ended, PaymentAtProvider(PAYMENT, PRICE_MINOR, refunded_minor=0)
     )
 
 
 def test_online_refund_is_not_required_for_a_new_holders_manual_payment(paid_registration):
-    """The organizer refunds that payment manually.
+    """`of_giver` marks the online payment as the previous holder's, so the organizer refunds the 500
+    manually.
 
     If one person made both payments, the refund must be online.
     """
@@ -151,7 +158,10 @@ def test_online_refund_is_not_required_for_a_new_holders_manual_payment(paid_reg
 
 @pytest.mark.parametrize(("pot", "is_kept"), [(Pot.OWED, False), (Pot.SENDING, False), (Pot.FEE, True)])
 def test_a_manual_payment_that_is_booked_for_a_refund_is_not_kept(pot, is_kept):
-    """Only the organizer can refund a manual payment. The online payment covers the cancellation fee."""
+    """The online payment covers the cancellation fee, so the further 500 must be refunded by the organizer.
+
+    The pot says what that money is set aside for: a refund that is owed or being sent, or a fee.
+    """
     partition = under_rules()
     event = partition.create(conference(payment=PaymentTerms(online=OnlinePayment())))
     held = registration_after(partition.register(event, "std"))

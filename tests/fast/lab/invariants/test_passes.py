@@ -1,4 +1,10 @@
-"""Tests for the invariant that each used visit of a multi-visit pass matches exactly one ticket."""
+"""Tests of `check_passes`, which verifies that each used visit of a multi-visit pass matches exactly one
+ticket.
+
+A pass (stored as "card") is sold through an event of its own. A visit takes two commands: one deducts it from
+the pass, and one registers for the date. The check reads their facts (domain events). `PASSES` is the version
+of the business rules that introduced passes.
+"""
 
 from dataclasses import replace
 
@@ -22,12 +28,12 @@ def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
     spec = event_spec(
         slug="card", categories=(category("card", card=PassTerms(visits=1, months=60, ticket="std")),)
     )
-    sale, date = partition.create(spec), partition.create(replace(event_spec(), slug="date"))
-    judgements = [partition.register(sale, "card")]
-    card = registration_after(judgements[0])
+    pass_event, date = partition.create(spec), partition.create(replace(event_spec(), slug="date"))
+    judgements = [partition.register(pass_event, "card")]
+    visit_pass = registration_after(judgements[0])
 
     def violations():
-        events = [partition.event(sale), partition.event(date)]
+        events = [partition.event(pass_event), partition.event(date)]
         facts = [fact for judgement in judgements for fact in judgement.facts]
         event_facts = [
             replace(facts[0], registration=None, event=event.id, event_after=event) for event in events
@@ -40,17 +46,20 @@ def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
         )
 
     assert violations() == []
-    judgements.append(partition.submit(commands.UsePass(card.id, "vis_1", date, 0), sale, actor=Actor.SYSTEM))
-    assert violations() == [f"{card.id}: the visit vis_1 is gone, and nobody has a seat for it"]
-    judgements.append(partition.register(date, visit=PassVisit("vis_1", card.id)))
+    judgements.append(
+        partition.submit(commands.UsePass(visit_pass.id, "vis_1", date, 0), pass_event, actor=Actor.SYSTEM)
+    )
+    assert violations() == [f"{visit_pass.id}: the visit vis_1 is gone, and nobody has a seat for it"]
+    judgements.append(partition.register(date, visit=PassVisit("vis_1", visit_pass.id)))
     assert violations() == []
     if rules == NEWEST_RULES:  # the used visit goes along with the pass
         judgements.append(
             partition.submit(
-                commands.Transfer(card.id, "bob", dummy_payload("cmd_1"), card.seats[0].number), sale
+                commands.Transfer(visit_pass.id, "bob", dummy_payload("cmd_1"), visit_pass.seats[0].number),
+                pass_event,
             )
         )
         assert (len(judgements[-1].facts), violations()) == (2, [])
-    judgements.append(partition.register(date, visit=PassVisit("vis_2", card.id)))
-    seat = registration_after(judgements[-1])
-    assert violations() == [f"{seat.id}: the seat has no visit of {card.id}"]
+    judgements.append(partition.register(date, visit=PassVisit("vis_2", visit_pass.id)))
+    unbacked_order = registration_after(judgements[-1])
+    assert violations() == [f"{unbacked_order.id}: the seat has no visit of {visit_pass.id}"]

@@ -1,6 +1,9 @@
-"""Tests that `check_seats` detects invalid add-ons, access codes, payments and transfers.
+"""Tests that the simulator's `check_seats` detects invalid add-ons, access codes, payments and ticket
+transfers.
 
-Most tests corrupt the last fact of a valid history.
+Most tests record valid facts (domain events) from the real business rules, and corrupt the last one. A
+registration's `seats` are its tickets and add-ons, and `addons=((0, "rust"),)` adds the Rust workshop to the
+first ticket.
 """
 
 from __future__ import annotations
@@ -60,7 +63,10 @@ class EventHistory:
 
 @pytest.fixture
 def history() -> EventHistory:
-    """Return a conference with three seats, two single-seat workshops and a ticket type for speakers."""
+    """Return a conference with three seats, a speaker ticket behind a single-use code, and two workshops.
+
+    The workshops are add-ons to any ticket (`addon_to=()`), and exclude each other as they share a group.
+    """
     return EventHistory(
         event_spec(
             pools=(PoolSpec("main", capacity=3), PoolSpec("rust", capacity=1), PoolSpec("cook", capacity=1)),

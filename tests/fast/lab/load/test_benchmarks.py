@@ -6,8 +6,13 @@ from benchmarks.metrics import Page
 
 
 def test_histogram_difference_gives_mean_and_quantiles_across_series():
+    """Two series gain 110 samples each.
+
+    The median is interpolated as sample 110 of the first bucket's 200.
+    """
 
     def page(*counts: int) -> Page:
+        """Return a metrics page with two series that both have these cumulative bucket counts."""
         lines = ["# TYPE t histogram"]
         for kind in ("a", "b"):
             for bound, count in zip(("0.01", "0.1", "+Inf"), counts, strict=True):

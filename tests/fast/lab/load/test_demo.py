@@ -1,4 +1,8 @@
-"""Tests for the demo command: configuration isolation, cleanup, verdict and interrupt handling."""
+"""Tests of the demo command: configuration isolation, cleanup, verdict and interrupt handling.
+
+The demo starts a platform, runs a load test, and checks that each notice (queued mail) was written to a spool
+directory and that an audit of the database passes. `serving` starts a fake server, optionally with faults.
+"""
 
 import signal
 from dataclasses import replace

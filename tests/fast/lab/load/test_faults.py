@@ -1,4 +1,9 @@
-"""Tests that the load test passes against a correct fake server and detects each fault injected into it."""
+"""Tests that the load test passes against a correct fake server and detects each fault injected into it.
+
+A number in `Faults` is a period: `lose=10` loses every tenth registration. `Mix` gives the shares of people
+who send a request twice at once, retry it, reuse its idempotency key with another body, register again, or
+cancel. The checks compare the responses with the server's final export (the ledger).
+"""
 
 import pytest
 

@@ -1,5 +1,8 @@
-"""Tests for the load test's mail check: expected mail counts, reading the spool directory, and waiting for
+"""Tests of the load test's mail check: expected counts, reading the spool directory, and waiting for
 delivery.
+
+The expected counts follow from the history: the requests sent, and each registration's final status in the
+ledger (the database). A notice is a queued mail, which is "accepted" once it is delivered.
 """
 
 from collections import Counter
@@ -124,6 +127,7 @@ class FakeMetricsClient:
 
 
 def test_unanswered_request_allows_zero_to_two_mails():
+    """The person may not have been registered at all, or may have been waitlisted and then promoted."""
     lost = attempt("anna@example.org", 1, "confirmed")
     lost.answer, lost.outcome = None, Outcome.TIMED_OUT
     history = make_history(lost)

@@ -1,6 +1,7 @@
-"""Tests for the load generator's retries, failover between URLs, polling after a 202, and mail counting.
+"""Tests of the load generator's retries, failover between URLs, polling after a 202, and mail counting.
 
-`patience_s` is how long a client keeps retrying.
+`serving` starts a fake server, on which `Faults(reset=5)` resets every fifth request. `patience_s` is how
+long a client keeps retrying, and `Mix` gives the shares of people who repeat, alter or cancel their request.
 """
 
 import asyncio
@@ -125,7 +126,7 @@ async def test_clients_fail_over_when_one_url_stops_listening(monkeypatch):
         server.post = post_and_close_listener
         report = await run_load_test(
             server, url, (second,), registrants=2_000
-        )  # the rest takes longer than to reopen
+        )  # enough to outlast the reconnection
     assert not listener.is_serving()
     assert failed_checks(report) == {}
     assert report.reopened > 0
@@ -160,6 +161,10 @@ async def test_impatient_share_of_clients_sends_prefer_wait_0():
 
 
 async def test_mails_of_all_spools_are_counted_once(tmp_path, monkeypatch):
+    """The "untold" check counts people with the wrong number of mails: here one with none and one with two.
+
+    A spool is a directory of sent mails, and `telling_s` is how long to wait for them.
+    """
     first, second = tmp_path / "one", tmp_path / "two"
     first.mkdir()
     second.mkdir()

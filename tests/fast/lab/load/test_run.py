@@ -1,4 +1,9 @@
-"""Tests for the load generator: request plans, schedules, connections, file limits and command output."""
+"""Tests of the load generator: request plans, schedules, connections, file limits and command output.
+
+A script is the sequence of requests of one simulated person. `serving` starts a fake server, whose `parties`
+are its registrations, and on which `Faults(lose=5)` loses every fifth. With `rate_per_s`, requests follow a
+fixed schedule (an open loop), and the run is invalid if the generator falls behind.
+"""
 
 import asyncio
 import io
