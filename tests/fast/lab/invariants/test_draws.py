@@ -20,8 +20,8 @@ from veltrix.lab.invariants.draws import check_draws
 def facts_of_a_draw():
     """Return the facts of a draw with five entries.
 
-    By index, -11 is the last entry, -10 closes the draw, -9 fixes the beacon round, -8 fixes the list, -7
-    reveals the secret, -6 to -2 are the results, and -1 ends the draw.
+    By index, -11 is the last entry, -10 closes the list, -9 fixes the beacon round, -8 confirms its
+    publication, -7 reveals the secret, -6 to -2 are the results, and -1 ends the draw.
     """
     draw = PartitionDraw()
     for _ in range(5):
