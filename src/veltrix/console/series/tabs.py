@@ -20,10 +20,10 @@ from veltrix.domain import limits
 from veltrix.kit.parts import Badge, Link
 from veltrix.ports.access import Scope
 from veltrix.registrations.lists import RegistrationPage
-from veltrix.registrations.summaries import EventSummary
+from veltrix.registrations.summaries import EventSummary, PaymentTotals
 from veltrix.schemas.registration_responses import RegistrationOut
 from veltrix.series.passes.sales import CardSaleOut
-from veltrix.series.revenue import SeriesSums
+from veltrix.series.revenue import SeriesSum, SeriesSums
 from veltrix.series.schemas import SeriesDateOut, SeriesDatePage
 from veltrix.web.requests import HttpResponse, Sendable
 
@@ -128,13 +128,27 @@ class SeriesTabs:
         adds_up = first.next_cursor is None or "money" in visitor.query
         sale = await api.read(CardSaleOut, f"{whole.api_path}/cards")
         summary = await api.read(EventSummary, f"/v1/events/{sale.event}/summary") if sale.event else None
+        sums = (await api.read(SeriesSums, f"{whole.api_path}/money")).items if adds_up else None
+        pass_sums = summary.payments if summary and summary.complete else None
         return visitor.page(
             "series_money.html",
-            sums=(await api.read(SeriesSums, f"{whole.api_path}/money")).items if adds_up else None,
+            sums=_with_passes(sums, pass_sums) if sums is not None and pass_sums else sums,
             sale=sale,
-            pass_sums=summary.payments if summary and summary.complete else None,
+            pass_sums=pass_sums,
             rows=[_date_row(visitor, whole, item) for item in whole.upcoming if item.taken][:_ROWS],
         )
+
+
+def _with_passes(sums: list[SeriesSum], passes: PaymentTotals) -> list[SeriesSum]:
+    """Add the money for passes, which the API reports separately, to the totals of the occurrences."""
+    by_currency = {total.currency: total for total in sums}
+    total = by_currency.setdefault(passes.currency, SeriesSum(passes.currency))
+    total.paid_minor += passes.paid_minor
+    total.due_minor += passes.due_minor
+    total.refund_minor += passes.refund_minor
+    total.undecided_minor += passes.undecided_minor
+    total.returned_minor += passes.returned_minor
+    return list(by_currency.values())
 
 
 def _is_past(whole: WholeSeries, query: dict[str, str]) -> bool:

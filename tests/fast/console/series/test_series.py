@@ -591,7 +591,9 @@ async def test_pass_is_offered_sold_and_adjusted_by_organizer():
         )
         assert paid.is_success, paid.text
         restricted_member = await sign_in(Role.MANAGER, events=(series,))
-        assert "€90.00" in await restricted_member.open(f"/console/series/{series}/money")
+        money_tab = await restricted_member.open(f"/console/series/{series}/money")
+        assert "€90.00" in money_tab
+        assert "<strong>€90</strong>" in money_tab, "the revenue includes passes"
         confirmation = await restricted_member.open(
             f"/console/series/{series}/later?event={event}&what=cancel"
         )
