@@ -1,5 +1,10 @@
-"""Tests for parsing bounce reports (DSN), spam complaints (ARF) and plain-text bounces, including
-malformed and hostile input.
+"""Tests for parsing bounce reports (DSN), spam complaints (ARF) and plain-text bounces, including malformed
+and hostile input.
+
+A report must identify its notice, the record of the mail that was sent: by a signed token in the bounce
+address, or by the Message-ID of the returned mail. `dsn()` and `arf()` build reports for the id `NOTICE`.
+`back=False` omits the returned mail, and `whole=False` returns only its headers. `report.said` is the
+classification.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
-"""Tests for `GET /v1/changes`, the paged list of an organizer's changes.
+"""Tests for `GET /v1/changes`, the paged list of changes to an organizer's events, orders and payments, on an
+in-memory platform.
 
-`test_change_webhooks.py` compares the list with the webhooks.
+Most changes come from facts (domain events), which each partition of the command log numbers separately.
+`ChangeReader` is a client that follows the list's cursor. `test_change_webhooks.py` compares the list with
+the webhooks.
 """
 
 import asyncio
@@ -31,7 +34,7 @@ async def test_reader_misses_nothing_during_writes_and_a_partition_takeover():
 
 
 async def test_a_late_change_with_an_early_time_is_not_skipped():
-    """An order waits in the log while the reader passes a later dispute."""
+    """An order is still unprocessed when the reader reads a later payment dispute."""
     async with running_platform() as platform:
         reader, event = ChangeReader(), await platform.open_event()
         await platform.stop_processing()
@@ -78,9 +81,9 @@ async def test_a_key_sees_only_the_changes_of_its_events():
     async with running_platform() as platform:
         reader, events = ChangeReader(), [await platform.open_event() for _ in range(2)]
         await sell_while_reading(platform, reader, events, range(2))
-        key, text = new_api_key("acme", [Scope.READ], platform.entropy, platform.clock)
+        key, key_secret = new_api_key("acme", [Scope.READ], platform.entropy, platform.clock)
         await platform.access.add(replace(key, events=frozenset(events[:1])))
-        visible = await ChangeReader().catch_up(platform.client(text))
+        visible = await ChangeReader().catch_up(platform.client(key_secret))
         assert [change["data"]["event"] for change in visible] == events[:1] * 4
         stranger = platform.client(await platform.new_key("read", organizer="other"))
         assert await ChangeReader().catch_up(stranger) == []
@@ -98,7 +101,10 @@ async def test_a_cursor_from_before_a_restore_is_refused():
 
 
 async def test_facts_read_per_page_do_not_grow_with_the_number_of_orders(monkeypatch):
-    """The SQLite and PostgreSQL tests cover the cost of each read."""
+    """A page of five reads six facts: one more to see whether another page follows.
+
+    The SQLite and PostgreSQL tests cover the cost of each read.
+    """
     async with running_platform() as platform:
         event, facts_of, counts = await platform.open_event(**ROOMY), platform.ledger.facts_of, []
 

@@ -1,4 +1,9 @@
-"""End-to-end tests for webhooks about invoices, refunds, disputes and series."""
+"""End-to-end tests for webhooks about invoices, refunds, disputes and series (recurring events).
+
+An endpoint receives these kinds (`CHANGE_KINDS`) only if it subscribes to them by name. The tests use an
+in-memory platform and a simulated payment provider. A notice is one queued webhook. The API calls test mode
+`practice`, and a multi-visit pass `card`.
+"""
 
 from __future__ import annotations
 
@@ -147,6 +152,7 @@ def advance_clock(platform, seconds):
 
 @pytest.mark.parametrize("ordered", [False, True])
 async def test_invoice_and_refund_webhooks_go_once_to_explicit_subscribers(ordered):
+    """The partial refund credits the first invoice and issues a corrected one, so two invoices are issued."""
     async with online_shop() as (platform, provider, event):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
         endpoint_id, default_endpoint = (
@@ -183,7 +189,7 @@ async def has_failed_refund(platform, registration):
 
 
 async def test_refund_in_test_mode_is_reported_and_flagged():
-    """Refunds in test mode have no journal rows."""
+    """Test refunds are missing from the accounting journal, but must still trigger a webhook."""
     async with online_shop() as (platform, _, event):
         await platform.organizer.put("/v1/payment-account", json={"provider": "practice"})
         endpoint_id, confirmation_endpoint = (
@@ -202,7 +208,10 @@ async def test_refund_in_test_mode_is_reported_and_flagged():
 
 
 async def test_refund_superseded_in_the_provider_dashboard_is_reported_as_failed():
-    """No fact records this failure, because no money was set aside for the refund."""
+    """The organizer has already refunded the amount at the provider (refund "theirs").
+
+    The order's history does not record the failure, because no money was set aside for the second refund.
+    """
     async with online_shop() as (platform, provider, event):
         endpoint_id = await subscribe(platform)
         registration, payment = await register_and_pay_online(platform, provider, event)
@@ -294,7 +303,8 @@ async def test_a_visit_is_reported_as_a_change_of_its_pass():
 
 
 async def test_nothing_new_is_stored_while_rules_10_are_pinned(monkeypatch):
-    """Release 0.7.0 cannot send these webhooks.
+    """Pinning version 10 of the business rules allows a rollback to release 0.7.0, which cannot send these
+    webhooks.
 
     The API rejects such a subscription, but the command line can still store one.
     """

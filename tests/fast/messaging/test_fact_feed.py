@@ -1,5 +1,9 @@
 """Tests for `GET /v1/facts`, the cursor-based feed of an organizer's facts (domain events) in CloudEvents
 format.
+
+Events are spread over partitions that number their facts separately, so a fact's id is `<partition>-<sequence
+number>`. A cursor has one sequence number per partition, and the partition to read next (`turn`). `FACTS` has
+a sample of each kind.
 """
 
 from __future__ import annotations
@@ -25,7 +29,7 @@ PRIVATE_FIELDS = ("person", "box", "hash_key", "sealed", "key_id", "access_code"
 
 
 async def wait_until_published(platform):
-    """Wait until the relay has marked every fact as published."""
+    """Restart the processing service until it has marked every fact as published."""
     for partition in range(platform.log.identity.partitions):
         head = await platform.ledger.head(partition)
         while head is not None and head.relayed_seq < head.next_seq - 1:
@@ -51,6 +55,9 @@ async def read_all_facts(platform, client, limit="2"):
 
 @pytest.mark.parametrize("partitions", [1, 3])
 async def test_every_fact_is_returned_once_in_partition_order(partitions):
+    """Each of the three events has five facts: its creation, its opening and three registrations, which
+    fill it.
+    """
     async with running_platform(partitions=partitions) as platform:
         events = [await platform.open_event() for _ in range(3)]
         for event in events:
@@ -144,6 +151,7 @@ def test_arbitrary_cursor_decodes_to_a_valid_position_or_raises_bad_cursor(text)
 
 
 async def test_invalid_cursors_return_400():
+    """The cursors are too long, made for too many partitions, or malformed."""
     async with running_platform(deciding=False) as platform:
         for after in (
             "A" * (FACTS_CURSOR_MAX_CHARS + 1),

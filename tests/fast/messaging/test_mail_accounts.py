@@ -1,5 +1,9 @@
-"""Tests for organizers' own SMTP and IMAP accounts, and for the status of mails that are only written to
-spool files because no mail server is configured.
+"""Tests for organizers' own SMTP and IMAP accounts, and for mails that are only written to spool files
+because no mail server is configured.
+
+The harness runs the platform, a local SMTP server and a fake Microsoft token endpoint. `harness.save()`
+stores an account for that server, `sent()` returns the mails that the server received, and `files()` the
+spooled mails. A `Target` is the circuit breaker of a mail server, so `OPEN` means failing.
 """
 
 from __future__ import annotations
@@ -112,6 +116,10 @@ async def test_mail_state_follows_the_transport_announced_by_the_notification_se
 
 
 async def test_new_account_sends_mail_and_catch_up_resends_spooled_tickets_once(tmp_path):
+    """A catch-up sends the tickets that were only spooled.
+
+    Bo has cancelled, so only Ada's ticket is waiting.
+    """
     async with mail_account_harness(tmp_path) as harness:
         platform, event = harness.platform, await harness.platform.open_event()
         await platform.organizer.put("/v1/branding", json={"name": "Töpferei", "contact": "hi@example.org"})
@@ -241,6 +249,7 @@ async def test_mails_of_a_failing_account_use_the_default_transport_after_its_re
 
 
 async def test_sign_in_link_sent_through_an_account_opens_only_that_team(tmp_path):
+    """The user belongs to two organizers' teams. The deployment's own mail (the file) offers both."""
     async with mail_account_harness(tmp_path) as harness:
         await harness.sign_in(), await harness.sign_in(organizer="other")
         await harness.save()
@@ -262,7 +271,9 @@ def test_with_sender_rewrites_headers_but_not_the_body(name):
 
 
 async def test_account_cannot_be_saved_while_old_rules_are_pinned(tmp_path, monkeypatch):
-    """After a rollback, the previous release would never send the mails in the account's queue."""
+    """Rules version 10 permits a rollback to a release that would never send the mails in the account's
+    queue.
+    """
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
     async with mail_account_harness(tmp_path, rules_version=10) as harness:
         assert (await harness.save()).status_code == 503
@@ -271,7 +282,7 @@ async def test_account_cannot_be_saved_while_old_rules_are_pinned(tmp_path, monk
 
 
 async def test_calendar_replies_go_to_the_account(tmp_path):
-    """This holds even after the same mail text was rendered for the deployment's address."""
+    """The first registration caches the mail text with the deployment's address, which must not be reused."""
     async with mail_account_harness(tmp_path) as harness:
         event = await harness.platform.open_event()
         await harness.platform.register(event, person())
@@ -419,6 +430,7 @@ def test_limits_are_prefilled_for_known_providers():
 
 
 async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion(tmp_path):
+    """Of ten mails a day, bulk mail may use eight and tickets nine. A forecast of None means no delay."""
     async with mail_account_harness(tmp_path) as harness:
         platform, event = harness.platform, await harness.platform.open_event(**ROOMY)
         browser = await harness.sign_in()

@@ -1,4 +1,10 @@
-"""Tests for the mail template API: validating, saving, previewing, test-sending and deleting."""
+"""Tests for the API with which organizers customize mail templates: validating, saving, previewing,
+test-sending and deleting.
+
+The platform runs in memory, and its sample event is called "Party". No mail is sent: a test mail is queued as
+an encrypted task for the notification service, and `notification_settings.actions(0, 10)` lists the first ten
+tasks.
+"""
 
 from __future__ import annotations
 
@@ -91,9 +97,7 @@ INVALID_TEMPLATES: list[tuple[dict[str, str], str, str]] = [
 ]
 
 
-@pytest.mark.parametrize(
-    ("change", "field", "fault"), INVALID_TEMPLATES, ids=lambda response: str(response)[:40]
-)
+@pytest.mark.parametrize(("change", "field", "fault"), INVALID_TEMPLATES, ids=lambda value: str(value)[:40])
 async def test_invalid_template_is_rejected_by_save_preview_and_test_send(
     platform: Platform, change: dict[str, str], field: str, fault: str
 ):
@@ -157,6 +161,7 @@ async def test_a_test_mail_goes_to_the_domains_ascii_form(platform: Platform):
 
 
 async def test_sample_mail_is_queued_once_and_stored_encrypted(platform: Platform):
+    """`order` in the response is the number of the queued task."""
     body = TEMPLATE | {"to": "me@example.org"}
     responses = [
         await platform.organizer.post(
@@ -173,10 +178,10 @@ async def test_sample_mail_is_queued_once_and_stored_encrypted(platform: Platfor
     assert to == "me@example.org"
     mail: Any = message_from_bytes(raw, policy=policy.default)
     assert (mail["to"].addresses[0].addr_spec, mail["subject"]) == ("me@example.org", "Soon: Sample event")
-    bad = await platform.organizer.post(
+    injection_response = await platform.organizer.post(
         f"{TEMPLATE_PATH}/test", json=TEMPLATE | {"to": "me@example.org\r\nBcc: x@y.z"}
     )
-    assert bad.status_code == 422
+    assert injection_response.status_code == 422
 
 
 async def test_templates_are_isolated_per_organizer_and_need_write_scope(platform: Platform):

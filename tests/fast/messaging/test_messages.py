@@ -1,4 +1,9 @@
-"""End-to-end tests for messages that an organizer mails to an event's attendees."""
+"""End-to-end tests for messages that an organizer mails to an event's attendees.
+
+A background job queues a message's text, and then batches ("portions") of its recipients, as actions for the
+notification service. The harness has an event with three seats, and `harness.write()` creates a message
+through the API. With `sending=False`, the notification service is not started.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +33,8 @@ async def _has_processed_actions(harness: MessageHarness, actions: int) -> bool:
     return (await harness.platform.notices.progress()).seq >= actions
 
 
-async def test_a_message_reaches_its_group_once():
+async def test_message_to_the_waitlist_reaches_each_waiting_person_once():
+    """Three people fill the event, and Zoe joins the waitlist twice."""
     async with message_harness() as harness:
         for name in ("Ada", "Bob", "Eve"):
             await harness.register(name)
@@ -68,6 +74,10 @@ async def test_recipients_are_selected_at_send_time(monkeypatch):
 
 
 async def test_stopping_a_message_suppresses_its_queued_mails(monkeypatch):
+    """The two queued actions are the text and a batch of one recipient.
+
+    The second DELETE removes the stopped message.
+    """
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MIN", 1)
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MAX", 1)
     async with message_harness(sending=False) as harness:
@@ -247,11 +257,11 @@ async def test_retried_request_creates_one_message():
 async def test_sending_resumes_after_a_crash_without_duplicate_mails(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MIN", 1)
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MAX", 2)
-    save, lost = JobRunner._save_step, []
+    save, unsaved_steps = JobRunner._save_step, []
 
     async def fail_save_once(self, record, running, due_ms, *, last):
-        if running.job.done == 3 and not lost:
-            lost.append(record)
+        if running.job.done == 3 and not unsaved_steps:
+            unsaved_steps.append(record)
             raise Unavailable("the process dies before it saves the step")
         return await save(self, record, running, due_ms, last=last)
 
@@ -263,13 +273,13 @@ async def test_sending_resumes_after_a_crash_without_duplicate_mails(monkeypatch
             await harness.register(name)
         created = await harness.write(send=NOW)
         result = await harness.wait_until_ended(created["message"]["id"])
-        assert lost
+        assert unsaved_steps
         assert list(harness.received_texts()) == [name.lower() for name in names]
         assert result["message"]["people"] == len(names)
 
 
 async def test_new_recipient_filters_are_rejected_while_old_rules_are_pinned(monkeypatch):
-    """After a rollback, release 0.7.0 must be able to send the message."""
+    """Rules version 10 permits a rollback to release 0.7.0, which must be able to send the message."""
     async with running_platform(rules_version=10) as platform:
         path = f"/v1/events/{await platform.open_event()}/messages"
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)

@@ -1,5 +1,9 @@
-"""Tests for the API of notices (outgoing mails and webhooks): listing, filtering, delivery attempts,
-replays and releasing held notices.
+"""Tests for the API of notices (outgoing mails and webhooks): listing, filtering, delivery attempts, replays
+and releasing held notices.
+
+Each notice reports a fact (domain event), and the tests identify it by that fact's sequence number. A dead
+notice has run out of retries. A held one may have arrived, and waits for a person's decision. Replays and
+releases are only queued, as admin actions for the notification service.
 """
 
 from __future__ import annotations
@@ -18,8 +22,9 @@ from veltrix.ports.notification.notices import NoticeStatus, Planned, Result
 
 @pytest.fixture
 async def platform():
-    """Yield a platform with six notices: accepted, refused, dead, held with unknown outcome, pending, and
-    another organizer's.
+    """Yield a platform with six notices, created a second apart from 17:46:41 on.
+
+    They are 1 accepted, 2 refused, 3 dead, 4 held, 5 pending (the only mail), and 6 another organizer's.
     """
     async with running_platform(deciding=False) as running:
         notices = [make_notice(seq) for seq in range(1, 5)] + [

@@ -1,4 +1,8 @@
-"""Tests for messages that announce an event to consenting attendees of earlier events."""
+"""Tests for messages that announce an event to consenting attendees of earlier events.
+
+People consent through a form question of the kind `permission`, and their latest answer counts.
+`harness.event` is the new event, and `harness.write()` creates a message through the API.
+"""
 
 from __future__ import annotations
 
@@ -36,6 +40,9 @@ async def create_earlier_events(harness):
 
 
 async def test_only_consenting_unregistered_people_get_the_message_until_they_unsubscribe():
+    """Only Ada qualifies: Eve never consented, Bob withdrew, and Kim has already registered for the new
+    event.
+    """
     async with message_harness() as harness:
         platform, earlier = harness.platform, await create_earlier_events(harness)
         await harness.register("Kim")
@@ -73,7 +80,7 @@ async def test_only_other_events_with_a_consent_question_can_be_selected():
 
 
 async def test_template_syntax_in_the_event_title_does_not_break_sending():
-    """The event's texts are substituted before the message is rendered for each person."""
+    """The event's texts are substituted before the message is rendered for each recipient (Ada and Kim)."""
     async with message_harness(title="{{ name }} {% if %}") as harness:
         earlier = await create_earlier_events(harness)
         created = await harness.write(texts=WORDS, earlier=earlier, send=NOW)

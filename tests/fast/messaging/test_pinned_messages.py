@@ -1,5 +1,8 @@
-"""Tests for messages that are pinned to their recipients' order pages, and for messages to all dates of a
-series.
+"""Tests for organizers' messages that are pinned (also shown on their recipients' order pages), and for
+messages to all dates of a recurring event (series).
+
+The harness has an event with three seats, and `harness.write()` creates a message through the API. A guest
+holds a ticket of somebody else's order.
 """
 
 import pytest
@@ -27,29 +30,29 @@ async def test_only_recipients_see_a_pinned_message_until_it_is_deleted():
     Waitlisted people see it without the join link.
     """
     async with message_harness(join_url="https://meet.example.org/secret-room") as harness:
-        platform, party = harness.platform, person("Ada", seats=3)
-        party["contact"]["name"] = "Ada & *Co*"
-        party["seats"][1]["attendee"] = {"name": "Grace", "email": "grace@example.org"}
-        ada = (await platform.register(harness.event, party)).json()
-        waiting = (await platform.register(harness.event, person("Bob"))).json()["link"]
+        platform, group_order = harness.platform, person("Ada", seats=3)
+        group_order["contact"]["name"] = "Ada & *Co*"
+        group_order["seats"][1]["attendee"] = {"name": "Grace", "email": "grace@example.org"}
+        ada = (await platform.register(harness.event, group_order)).json()
+        waitlisted_link = (await platform.register(harness.event, person("Bob"))).json()["link"]
         message = (await harness.write(texts=TEXTS, pinned=True, guests=False, send=NOW))["message"]["id"]
         await harness.wait_until_ended(message)
-        later = (await platform.register(harness.event, person("Eve"))).json()["link"]
+        later_link = (await platform.register(harness.event, person("Eve"))).json()["link"]
         registration = await platform.ledger.registration(ada["registration"]["id"])
-        guest = platform.signer.ticket_link(
+        guest_link = platform.signer.ticket_link(
             registration.id, registration.seats[1].number, registration.seats[1].holder
         )
         for link in (ada["link"], f"{ada['link']}/tickets"):
             assert f"Hello Ada &amp; *Co*, {PINNED}" in await order_page(platform, link)
-        html = await order_page(platform, waiting)
+        html = await order_page(platform, waitlisted_link)
         assert PINNED in html and "secret-room" not in html
-        assert PINNED not in await order_page(platform, later) + await order_page(platform, guest)
+        assert PINNED not in await order_page(platform, later_link) + await order_page(platform, guest_link)
         await platform.organizer.delete(f"{harness.path}/{message}")
         assert PINNED not in await order_page(platform, ada["link"])
         await harness.wait_until_ended(
             (await harness.write(texts=TEXTS, pinned=True, send=NOW))["message"]["id"]
         )
-        assert f"Hello Grace, {PINNED}" in await order_page(platform, guest)
+        assert f"Hello Grace, {PINNED}" in await order_page(platform, guest_link)
 
 
 async def test_a_message_to_a_series_is_mailed_once_and_pinned_at_every_date():
@@ -74,6 +77,10 @@ async def test_a_message_to_a_series_is_mailed_once_and_pinned_at_every_date():
 
 
 async def test_console_counts_recipients_of_all_dates_and_saves_pin_and_date_options():
+    """The action "send" shows a confirmation page, and "sure" confirms.
+
+    The estimate counts Ada once per date.
+    """
     async with running_console() as (platform, _, sign_in):
         events, member = (
             [date["event"] for date in await dates(platform, await create_weekly_series(platform))],

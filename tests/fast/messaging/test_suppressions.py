@@ -1,4 +1,9 @@
-"""Tests for the mail suppression list: manual entries, unsubscribing, bounces and complaints."""
+"""API and page tests for the mail suppression list: manual entries, unsubscribing, bounces and complaints.
+
+An entry blocks one category of mail, or all mail ("*"), to a hashed address. `signer.choice()` creates the
+token of an unsubscribe link. A notice is the record of an outgoing mail. `dsn()` builds a bounce report
+(without the returned mail if `back=False`), and `arf()` a spam complaint.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +46,7 @@ async def platform_with_notice(name: str = "Ada"):
 
 
 def bounce_report(notice: str, status: str = "5.1.1", raw: bytes | None = None) -> bytes:
-    """Return a bounce report for the notice's mail."""
+    """Return a bounce report in which the sample notice id is replaced with `notice`."""
     return (raw or dsn(recipient_status(status))).replace(b"ntc_" + b"cd" * 16, notice.encode())
 
 
@@ -398,6 +403,7 @@ async def test_bounce_for_another_organizers_notice_returns_404():
 
 
 async def test_bounce_for_an_erased_person_is_accepted_without_suppression():
+    """Erasing a person destroys the key that encrypts their address."""
     async with platform_with_notice() as (platform, created, notice):
         registration = await platform.ledger.registration(created["registration"]["id"])
         await platform.vault.destroy([registration.box.key_id])

@@ -1,4 +1,9 @@
-"""Tests for the API of webhook endpoints: creating, updating, deleting, rotating secrets and pinging."""
+"""Tests for the API of webhook endpoints: creating, updating, deleting, rotating secrets and pinging.
+
+Signature scheme `v1` uses a shared secret (`whsec_`), while `v1a` and `v2a` use a key pair (public `whpk_`,
+private `whsk_`). No webhook is sent here: a ping is only queued, as an admin action for the notification
+service.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +53,7 @@ async def test_endpoint_secret_is_shown_once_and_stored_encrypted(platform):
     assert secret.startswith("whsec_")
     assert endpoint["enabled"] is True
     assert endpoint["kinds"] == ["registration.confirmed"]
-    assert endpoint["contact"]["state"] == "closed"
+    assert endpoint["contact"]["state"] == "closed"  # the endpoint's circuit breaker
     (stored,) = await platform.notification_settings.secrets([endpoint["id"]])
     assert secret.encode() not in stored.sealed
     assert decrypt_secret(stored.sealed, b"t" * 32, endpoint["id"], stored.id).decode() == secret
@@ -68,7 +73,7 @@ async def test_key_pair_schemes_expose_only_the_public_key(platform, scheme):
 
 
 async def test_endpoint_with_undecryptable_secrets_can_be_read_and_rotated(platform):
-    """This happens after the master key is replaced."""
+    """Secrets become undecryptable when the master key is replaced. The test corrupts them instead."""
     created = await create_endpoint(platform, scheme="v1a")
     async with running_platform(deciding=False) as other:
         other.notification_settings._endpoints, other.notification_settings._secrets = (
@@ -100,13 +105,14 @@ async def test_retried_request_returns_the_same_endpoint_and_secret(platform):
 
 
 async def test_retry_completes_an_endpoint_whose_secret_was_not_stored(platform):
-    add, platform.notification_settings.add_secret = platform.notification_settings.add_secret, None
+    """Setting `add_secret` to None makes the first request fail after it has stored the endpoint."""
+    add_secret, platform.notification_settings.add_secret = platform.notification_settings.add_secret, None
     request = {"url": "/v1/endpoints", "json": {"url": URL}, "headers": {"idempotency-key": "one"}}
     assert (await platform.organizer.post(**request)).status_code == 500
     assert [endpoint.enabled for endpoint in await platform.notification_settings.endpoints("acme")] == [
         False
     ]
-    platform.notification_settings.add_secret = add
+    platform.notification_settings.add_secret = add_secret
     response = await platform.organizer.post(**request)
     assert response.status_code == 201
     assert response.json()["endpoint"]["enabled"] is True

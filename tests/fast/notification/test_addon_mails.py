@@ -1,4 +1,9 @@
-"""Tests for the mails sent when an add-on is chosen or promoted from its waitlist."""
+"""Tests the text of the mails sent when an add-on (an extra for a ticket, such as a workshop) is chosen or
+promoted from its waitlist.
+
+An add-on is stored as another `Ticket` in the order's `seats`, here number 2. `HELD` means reserved until it
+is paid.
+"""
 
 import pytest
 
@@ -11,7 +16,9 @@ from veltrix.domain.orders.registration import AddOn, AddOnStatus, RegistrationS
 @pytest.mark.parametrize("kind", [NoticeKind.ADDON_PROMOTED, NoticeKind.ADDON_CHOSEN])
 @pytest.mark.parametrize("status", [RegistrationStatus.HELD, RegistrationStatus.CONFIRMED])
 def test_unpaid_addon_mail_calls_the_ticket_valid_only_if_it_is_confirmed(kind, status):
-    """A reserved ticket expires unless it is paid too."""
+    """If the whole order is unpaid, the main ticket can expire too, so the mail must not promise that it
+    stays valid.
+    """
     addon = Ticket(
         number=2,
         category="std",

@@ -1,5 +1,8 @@
 """Tests for the mails to applicants of events that require approval: an acknowledgement, then exactly one
 decision.
+
+`NotificationHarness` runs real commands in memory, here under the newest version of the business rules, and
+collects the mails.
 """
 
 import pytest
@@ -59,8 +62,10 @@ async def test_an_approval_is_sent_at_once(payment):
 
 async def test_decline_mail_includes_the_organizers_note():
     harness, ada = await set_up_application()
-    box = await harness.encrypt_person(ada.event, Person("Ada", address_of("Ada"), decline_note="Next year!"))
-    await harness.submit(Decline(ada.id, ada.person, box), ada.event)
+    encrypted_person = await harness.encrypt_person(
+        ada.event, Person("Ada", address_of("Ada"), decline_note="Next year!")
+    )
+    await harness.submit(Decline(ada.id, ada.person, encrypted_person), ada.event)
     _, declined = await mails(harness)
     assert "Next year!" in declined
 
@@ -76,7 +81,10 @@ async def test_applicant_is_notified_when_the_event_ends_or_is_cancelled(command
 
 
 async def test_mail_for_a_late_payment_says_that_there_is_no_ticket():
-    """The receipt alone would sound like a confirmation."""
+    """The payment arrives after the reservation has expired.
+
+    A receipt alone would sound like a confirmation.
+    """
     harness, ada = await set_up_application(payment=PaymentTerms(online=OnlinePayment(30)))
     await harness.submit(Approve(ada.id), ada.event)
     harness.clock.ms += 8 * limits.DAY_MS

@@ -1,4 +1,7 @@
-"""Tests for the gauges that report unsent notices."""
+"""Tests for `BacklogGauges`, the metrics about unsent notices (outgoing mails and webhooks).
+
+A held notice may already have been delivered, so it waits until an operator releases or drops it.
+"""
 
 from __future__ import annotations
 
@@ -51,6 +54,6 @@ async def test_held_notices_are_queried_only_if_some_may_exist(held: bool) -> No
     )
     await notices.record(0, 0, 1, Planned([notice]))
     if held:
-        await notices.hold(0, 1)
+        await notices.hold(0, 1)  # partition 0, up to sequence number 1
     await BacklogGauges(notices, notices, ManualClock(), metrics).update(NOW_MS, None)
-    assert (metrics.held, notices.held_queries) == (held, held)
+    assert (metrics.held, notices.held_queries) == (held, held)  # both counts are 1, or both are 0

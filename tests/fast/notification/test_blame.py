@@ -1,5 +1,9 @@
 """Tests for attributing an SMTP rejection either to the sending account, which pauses all mail, or to the
 single mail, which is then refused.
+
+`create_mail_provider(step, reply)` fakes a server that answers this SMTP step with `reply(recipient number)`,
+where "" accepts the mail. `register(n)` queues n mails, and `wait(n, step_s)` advances the clock n times
+while sending the mails that are due.
 """
 
 from __future__ import annotations
@@ -93,7 +97,7 @@ async def test_a_limit_that_is_reached_twice_within_seconds_loses_no_mail():
     assert await provider.statuses() == {"accepted": 4}
 
 
-async def test_only_queued_mail_is_retried_for_a_day_and_then_refused():
+async def test_lone_rejected_mail_is_retried_for_a_day_and_then_refused():
     """Without other mails, a bad mail cannot be distinguished from a daily sending limit."""
     provider = await create_mail_provider("content", lambda _: "554 5.2.0 no")
     await provider.register(1)

@@ -1,4 +1,8 @@
-"""Tests for what circuit breakers log and store when a webhook endpoint fails, recovers or is gone."""
+"""Tests for what circuit breakers log and store when a webhook endpoint fails, recovers or is gone.
+
+A notice is a queued webhook, and a `Target` is the stored breaker state of its endpoint. Each worker collects
+results with `record(notice, attempt, latency in seconds)`, and `flush()` merges them into the shared store.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +26,8 @@ async def create_webhook_notice() -> Notice:
     """Return a webhook notice for endpoint `ep_1`."""
     harness = await WebhookHarness.build(lambda post: OK, endpoint())
     await harness.register(1)
-    [hook] = await harness.hooks()
-    return hook.notice
+    [webhook] = await harness.hooks()
+    return webhook.notice
 
 
 def breaker_log_lines(lines: list[dict[str, Any]]) -> list[tuple[str, str, str]]:
@@ -32,20 +36,20 @@ def breaker_log_lines(lines: list[dict[str, Any]]) -> list[tuple[str, str, str]]
 
 
 async def test_each_breaker_transition_is_logged_once_across_workers():
-    hook, store, clock = await create_webhook_notice(), MemoryNotices(), ManualClock()
+    webhook, store, clock = await create_webhook_notice(), MemoryNotices(), ManualClock()
     workers = [CircuitBreakers(store, store, clock), CircuitBreakers(store, store, clock)]
     with captured() as lines:
         for _ in range(limits.BREAKER_FAILURES):
             for breakers in workers:
-                breakers.record(hook, DOWN, 0.1)
+                breakers.record(webhook, DOWN, 0.1)
         for breakers in workers:
             await breakers.flush()
         assert breaker_log_lines(lines) == [("warning", "breaker_opened", "connection refused")]
         for _ in range(2):
             for breakers in workers:
-                breakers.record(hook, OK, 0.1)
+                breakers.record(webhook, OK, 0.1)
                 await breakers.flush()
-        workers[1].record(hook, GONE, 0.1)
+        workers[1].record(webhook, GONE, 0.1)
         await workers[1].flush()
     assert breaker_log_lines(lines)[1:] == [
         ("info", "breaker_closed", ""),
@@ -66,11 +70,11 @@ class InterleavingNotices(MemoryNotices):
 
 
 async def test_attempt_recorded_during_a_flush_is_stored_by_the_next_flush():
-    hook = await create_webhook_notice()
+    webhook = await create_webhook_notice()
     store = InterleavingNotices()
     breakers = CircuitBreakers(store, store, ManualClock())
-    store.meanwhile = lambda: breakers.record(hook, GONE, 0.1)
-    breakers.record(hook, DOWN, 0.1)
+    store.meanwhile = lambda: breakers.record(webhook, GONE, 0.1)
+    breakers.record(webhook, DOWN, 0.1)
     await breakers.flush()
     await breakers.flush()
     [target] = await store.targets()

@@ -1,4 +1,9 @@
-"""Tests for mail budgets, an account's sending limits per minute, hour and day."""
+"""Tests for mail budgets, an account's sending limits per minute, hour and day.
+
+Usage is a list of (time, number of mails) pairs. The async tests use a fake provider whose reply function
+returns an SMTP error, or "" to accept. Its `register(n)` queues n mails, and `wait(n, step_s)` advances the
+clock n times while sending.
+"""
 
 from __future__ import annotations
 
@@ -46,13 +51,18 @@ def test_no_sliding_window_exceeds_its_limit(period_limits, gaps_ms):
     ],
 )
 def test_forecast_matches_the_actual_send_time_within_two_percent(budget):
+    """The forecast is for the last of 620 mails, which has 619 ahead of it."""
     assert budget.due_ms([], Priority.BULK, 0, 619) == pytest.approx(
         send_times_ms(budget, Priority.BULK, [0] * 620)[-1], 0.02
     )
 
 
 async def test_processes_share_the_budget_and_use_all_of_it():
-    """The claim count shows that the whole queue is not reclaimed whenever one more mail may be sent."""
+    """Two processes send 100 mails at five a minute, which takes about 20 minutes.
+
+    They must not claim the whole queue again whenever one more mail may be sent. A mail's `fence` counter
+    rises by two for each finished claim.
+    """
     provider = await create_mail_provider("RCPT", lambda _: "", 2, budget=MailBudget(per_minute=5))
     await provider.register(100)
     await provider.wait(20 * 35, step_s=2)

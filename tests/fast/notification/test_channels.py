@@ -1,4 +1,8 @@
-"""Tests the recipe "Add a notification channel" in docs/contributors/recipes.md with an SMS channel."""
+"""Tests the recipe "Add a notification channel" in docs/contributors/recipes.md with an SMS channel.
+
+A notice is one queued notification for one recipient on one channel. `harness.new_process()` builds an
+in-memory notification process, here with the SMS sender in addition to e-mail.
+"""
 
 from __future__ import annotations
 
@@ -87,18 +91,18 @@ async def test_a_new_channel_has_retries_and_a_circuit_breaker():
     for number in range(people):
         await harness.register(event, f"P{number}", answers={"phone": f"+4930{number}"})
     await harness.publish()
-    parts = harness.new_process(
+    process = harness.new_process(
         NotificationStores(settings, store, store, ScriptedPoster(lambda post: DOWN), b"s" * 32),
         more=lambda loader: {"sms": SmsSender(gateway, loader)},
     )
-    await parts.run()
+    await process.run()
     [target] = await store.targets(["sms"])
     assert target.state is TargetState.OPEN
     assert len(harness.mails()) == people
     gateway.down = False
     for _ in range(4):
         harness.clock.ms += round(limits.BREAKER_PAUSE_MAX_S * 1000)
-        await parts.dispatch()
+        await process.dispatch()
     assert len(gateway.sent) == people
     sms_notices = await store.search(Wanted(channel="sms"), None, 100)
     assert {state.status for state in sms_notices} == {NoticeStatus.ACCEPTED}

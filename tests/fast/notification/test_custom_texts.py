@@ -1,5 +1,8 @@
-"""Tests for organizers' custom mail templates: selection by language, caching, escaping and resource
-limits.
+"""Tests for organizers' custom mail templates, which use a restricted Jinja syntax: selection by language,
+caching, escaping and resource limits.
+
+The sample event's default language is English. A `Draft` is a template's source (mail kind, locale, subject,
+text, HTML), and a `CustomText` is its compiled form. `TEMPLATED` lists the mail kinds that can be customized.
 """
 
 from __future__ import annotations
@@ -68,7 +71,7 @@ async def test_recipients_language_takes_precedence_over_custom_wording():
     english, _ = await custom_texts(template("en", "Mine"))
     assert subject_for(english, ADA) == "Mine"
     assert subject_for(english, ANNA) == "Erinnerung: Herbsttagung & Messe"
-    assert subject_for(english, LUC) == "Mine", "unchanged since French built-in texts were added"
+    assert subject_for(english, LUC) == "Mine", "exception: custom text beats the newer built-in French"
     multilingual, _ = await custom_texts(
         template("en", "Mine"), template("de", "Meine"), template("de-AT", "Servus"), template("fr", "Mien")
     )
@@ -227,14 +230,14 @@ def test_filtering_a_long_literal_counts_as_many_steps():
 
 def test_largest_accepted_template_stays_within_the_output_limit():
     loops = "{% for a in range(100) %}" + "y" * 1_900 + "{% endfor %}"
-    template_ = compile_template("text", loops, TEMPLATE_VOCABULARY, html=False)
-    text = said("text", template_, {})
+    largest_template = compile_template("text", loops, TEMPLATE_VOCABULARY, html=False)
+    text = said("text", largest_template, {})
     assert len(text) == 190_000 <= limits.TEMPLATE_OUTPUT_MAX_CHARS
     with pytest.raises(TemplateFault, match="template_long"):
         compile_template("text", loops.replace("(100)", "(110)"), TEMPLATE_VOCABULARY, html=False)
     values = dict.fromkeys(TEMPLATE_VOCABULARY.common, "v" * limits.TEXT_MAX_CHARS)
-    many = compile_template("html", "{{ title|title }}" * 300, TEMPLATE_VOCABULARY, html=True)
-    assert len(said("html", many, values)) <= limits.TEMPLATE_OUTPUT_MAX_CHARS
+    repeated_title = compile_template("html", "{{ title|title }}" * 300, TEMPLATE_VOCABULARY, html=True)
+    assert len(said("html", repeated_title, values)) <= limits.TEMPLATE_OUTPUT_MAX_CHARS
 
 
 def test_custom_template_is_rendered_once_for_all_recipients():

@@ -1,7 +1,9 @@
-"""Tests for the mails, reminders, calendar entries and refunds of multi-day events.
+"""Tests for the mails, reminders, calendar entries and refunds of multi-day events (courses).
 
-When a day is cancelled with a refund, a background job sends `RefundDay` for each registration; these tests
-send it directly.
+`NotificationHarness` runs real commands in memory. By default, Ada registers for a four-day course at €100,
+so each day is worth €25; `_minor` amounts are cents. When a day is cancelled with a refund, a background job
+submits `RefundDay` for each registration, which these tests do directly. `addon_to=()` makes a ticket type an
+add-on to any ticket.
 """
 
 from __future__ import annotations
@@ -59,11 +61,13 @@ TODAY = datetime.fromtimestamp(NOW_MS / 1000, UTC).replace(hour=18, minute=0, se
 
 
 def times(days):
+    """Return the start (18:00) and end (20:00) of the evening that is `days` days from today."""
     start = TODAY + timedelta(days)
     return f"{start:%Y-%m-%dT%H:%M}", f"{start + timedelta(hours=2):%Y-%m-%dT%H:%M}"
 
 
 async def create_course(offsets=(10, 17, 24, 31), **changes):
+    """Return a harness and the id of a course with nine seats, whose days are `offsets` days from today."""
     harness = await NotificationHarness().begin()
     await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket_types = (
@@ -195,7 +199,9 @@ async def test_a_late_payment_gets_the_refunds_that_its_expired_hold_has_missed(
 
 
 async def test_applicant_waitlisted_after_a_day_moved_is_notified_once():
-    """The approval assigns a new arrival number before the notices are planned."""
+    """The approval changes Ada's position in the order of arrival before the mails about the move are
+    planned.
+    """
     harness, event = await create_course(needs_approval=True, waitlist=Waitlist(5))
     for number in range(9):
         await harness.submit(Approve((await harness.register(event, f"Pupil{number}")).id), event)
@@ -230,7 +236,10 @@ async def refund_day(harness, event, key, *registrations):
 
 
 async def test_day_refund_is_the_days_share_of_the_price_at_purchase():
-    """Days that were over, cancelled or not yet planned at the time of purchase are not part of the price."""
+    """Days that were over, cancelled or not yet planned at the time of purchase are not part of the price.
+
+    Ada bought five days at €20 each. Bo bought only days 3 and 4, at €50 each.
+    """
     harness, event = await create_course((10, 17, 24, 31, 38), payment=DOOR)
     ada = await harness.register(event)
     await harness.submit(CancelDay("day-5"), event)
@@ -255,7 +264,7 @@ async def test_cancelling_before_or_after_the_refund_job_gives_the_same_totals(a
     await refund_day(harness, event, "day-2", ada)
     view = await harness.view(event)
     preview = preview_cancellation(view, latest(harness, bo), {bo.seats[0].number}, harness.clock.ms, {})
-    assert preview.fee_minor == 3_750
+    assert preview.fee_minor == 3_750  # half of the €75 that remain after the day's refund
     sums = []
     for registration in ada, bo:
         await harness.submit(Cancel(registration.id, registration.seats[0].number), event, actor=actor)
@@ -393,6 +402,7 @@ async def test_join_link_is_sent_after_payment_but_not_for_a_cancelled_day():
 
 
 async def test_a_missed_reminder_is_not_published():
+    """After 12 days, the first evening is over. After 4.9 more, the reminder for day 17 is still in time."""
     harness, event = await create_course()
     published = []
     for days in 12, 4.9:
@@ -545,7 +555,7 @@ async def test_mail_explains_why_an_unpaid_order_for_a_cancelled_day_is_cancelle
     assert not any("going" in body or "IBAN" in body for body in bodies)
 
 
-async def test_a_lapsed_waiting_order_gets_one_mail_that_names_only_its_own_day():
+async def test_expired_waitlist_order_gets_one_mail_that_names_only_its_own_day():
     harness = await NotificationHarness().begin()
     await harness.submit(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     tickets = (TicketType("std", text("Day ticket"), ("all",), valid_days=("day-1",)),)

@@ -1,5 +1,8 @@
 """Tests for direct mails, such as sign-in links, which the registration service renders and queues for the
 notification service to send.
+
+The queue entry is an `AdminAction` with the encrypted mail as its payload. A notice tracks the delivery, and
+`DEAD` means that it failed for good.
 """
 
 from __future__ import annotations
@@ -57,6 +60,7 @@ async def test_a_withdrawn_mail_is_suppressed_and_a_damaged_one_fails():
 
 
 async def test_sign_in_mail_expires_with_its_link_and_other_direct_mails_do_not():
+    """A sign-in link is valid for 15 minutes (900,000 ms). A direct mail without a kind is a test mail."""
     action = AdminAction(AdminActionKind.DIRECT_MAIL, "acme", created_ms=1_000, seq=1)
     for kind, expires_ms in ((NoticeKind.SIGN_IN, 901_000), (NoticeKind.INVITATION, None), ("", None)):
         notice = notice_for_direct_mail(replace(action, target=kind), "email")
@@ -65,6 +69,7 @@ async def test_sign_in_mail_expires_with_its_link_and_other_direct_mails_do_not(
 
 
 def calendars(content: bytes) -> list[bytes]:
+    """Return the mail's calendar files with their lines unfolded."""
     parts = message_from_bytes(content, policy=policy.default).iter_attachments()
     return [part.get_payload(decode=True).replace(b"\r\n ", b"") for part in parts]
 

@@ -1,6 +1,10 @@
-"""Tests for the dispatcher, which claims due notices (planned mails), sends them and records each outcome.
+"""Tests for the dispatcher, which claims due notices (queued mails) under a lease, sends them and records
+each outcome.
 
-`stage` is an in-memory test environment, and each `stage.parts()` acts as a separate notification process.
+The harness runs real commands, stores their facts (domain events) in an in-memory ledger, and announces them
+with `publish()`. `new_process()` builds a notification process: `plan()` turns facts into notices,
+`dispatch()` sends them, and `run()` does both. `only_notice()` returns (notice, status, attempts, detail). A
+dead notice has failed for good.
 """
 
 from __future__ import annotations
@@ -95,16 +99,16 @@ async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(stage
     event = await stage.event()
     ada = await stage.register(event)
     await stage.publish()
-    parts = stage.new_process(metrics=meters)
-    await parts.run()
+    process = stage.new_process(metrics=meters)
+    await process.run()
     _, status, attempts, _ = await stage.only_notice(ada)
     expected_status = NoticeStatus.UNKNOWN if sent is Sent.UNKNOWN else NoticeStatus.PENDING
     assert (status, attempts) == (expected_status, 1)
     stage.clock.ms += round(limits.MAIL_RETRY_S[1] * (1 - limits.MAIL_RETRY_JITTER) * 1000) - 1
-    await parts.dispatch()
+    await process.dispatch()
     assert len(stage.mailbox.tries) == 1
     stage.clock.ms += round(limits.MAIL_RETRY_S[1] * 2 * limits.MAIL_RETRY_JITTER * 1000) + 1
-    await parts.dispatch()
+    await process.dispatch()
     first, second = stage.mailbox.tries
     assert first == second
     assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
@@ -115,10 +119,10 @@ async def test_refused_mail_is_not_retried(stage):
     stage.mailbox.script(Attempt(Sent.REFUSED, "RCPT: 550 5.1.1"))
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.new_process()
-    await parts.run()
+    process = stage.new_process()
+    await process.run()
     stage.clock.ms += 10**9
-    await parts.dispatch()
+    await process.dispatch()
     _, status, attempts, detail = await stage.only_notice(ada)
     assert (status, attempts, detail) == (NoticeStatus.REFUSED, 1, "RCPT: 550 5.1.1")
 
@@ -127,12 +131,12 @@ async def test_notice_is_dead_after_the_last_attempt(stage):
     stage.mailbox.script(*[Sent.NOT_SENT] * 100)
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.new_process()
+    process = stage.new_process()
     with captured() as lines:
-        await parts.run()
+        await process.run()
         for _ in range(2 * limits.MAIL_ATTEMPTS_MAX):
             stage.clock.ms += 2 * round(max(limits.MAIL_RETRY_S) * 1000)
-            await parts.dispatch()
+            await process.dispatch()
     _, status, attempts, detail = await stage.only_notice(ada)
     assert (status, attempts) == (NoticeStatus.DEAD, limits.MAIL_ATTEMPTS_MAX)
     assert detail.startswith(f"gave up after {limits.MAIL_ATTEMPTS_MAX} attempts")
@@ -140,16 +144,16 @@ async def test_notice_is_dead_after_the_last_attempt(stage):
 
 
 def test_retry_delays_have_jitter_and_honour_a_capped_retry_after():
-    dice = SeededRandomBytes()
+    entropy = SeededRandomBytes()
     for attempt in range(1, limits.MAIL_ATTEMPTS_MAX):
         planned_ms = limits.MAIL_RETRY_S[attempt] * 1000
-        delays_ms = {delay_ms(attempt, dice) for _ in range(50)}
+        delays_ms = {delay_ms(attempt, entropy) for _ in range(50)}
         assert min(delays_ms) >= planned_ms * (1 - limits.MAIL_RETRY_JITTER) - 1
         assert max(delays_ms) <= planned_ms * (1 + limits.MAIL_RETRY_JITTER) + 1
         assert len(delays_ms) > 25
-    assert delay_ms(1, dice, retry_after_s=60.0) == 60_000
-    assert delay_ms(1, dice, retry_after_s=10**9) == limits.MAIL_RETRY_AFTER_MAX_S * 1000
-    assert delay_ms(7, dice, retry_after_s=1.0) > 10**7
+    assert delay_ms(1, entropy, retry_after_s=60.0) == 60_000
+    assert delay_ms(1, entropy, retry_after_s=10**9) == limits.MAIL_RETRY_AFTER_MAX_S * 1000
+    assert delay_ms(7, entropy, retry_after_s=1.0) > 10**7
 
 
 async def test_notice_is_reclaimed_after_its_lease_expires(stage):
@@ -157,11 +161,11 @@ async def test_notice_is_reclaimed_after_its_lease_expires(stage):
     await stage.publish()
     await stage.new_process().plan()
     await stage.notices.claim(stage.clock.ms, 10, 60_000)
-    parts = stage.new_process()
-    await parts.dispatch()
+    process = stage.new_process()
+    await process.dispatch()
     assert stage.mails() == []
     stage.clock.ms += 60_000
-    await parts.dispatch()
+    await process.dispatch()
     assert len(stage.mails()) == 1
     assert (await stage.only_notice(ada))[1:3] == (NoticeStatus.ACCEPTED, 2)
 
@@ -181,20 +185,24 @@ async def test_notice_claimed_repeatedly_without_a_result_becomes_dead(stage):
 async def test_notice_to_an_erased_person_is_suppressed(stage):
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.new_process()
-    await parts.plan()
+    process = stage.new_process()
+    await process.plan()
     await stage.vault.destroy([ada.box.key_id])
-    await parts.dispatch()
+    await process.dispatch()
     assert (await stage.only_notice(ada))[1] is NoticeStatus.SUPPRESSED
     assert stage.mails() == []
 
 
 async def test_notice_for_a_later_booking_date_is_suppressed_as_booked_together(stage):
+    """One mail covers a booking of several dates.
+
+    `quiet` and `listed` mark a date that this mail already lists.
+    """
     ada = await stage.register(await stage.event(), quiet=True, listed=True)
     await stage.publish()
-    parts = stage.new_process()
-    await parts.plan()
-    await parts.dispatch()
+    process = stage.new_process()
+    await process.plan()
+    await process.dispatch()
     _, status, _, detail = await stage.only_notice(ada)
     assert (status, detail, stage.mails()) == (NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, [])
 
@@ -205,10 +213,10 @@ async def test_undecryptable_payload_fails_only_its_own_notice(stage):
     bad = await stage.register(event, "Bad")
     bob = await stage.register(event, "Bob")
     await stage.publish()
-    parts = stage.new_process()
-    await parts.plan()
+    process = stage.new_process()
+    await process.plan()
     bad.box.sealed = b"\x01" + b"garbage" * 9
-    await parts.dispatch()
+    await process.dispatch()
     assert (await stage.only_notice(ada))[1] is (await stage.only_notice(bob))[1] is NoticeStatus.ACCEPTED
     _, status, _, detail = await stage.only_notice(bad)
     assert status is NoticeStatus.DEAD
@@ -220,8 +228,8 @@ async def test_rendering_error_fails_only_its_own_notice_and_is_logged(stage, mo
     ada = await stage.register(event, "Ada")
     bob = await stage.register(event, "Bob")
     await stage.publish()
-    parts = stage.new_process()
-    renderer = parts.dispatcher.channels.senders["email"].renderer
+    process = stage.new_process()
+    renderer = process.dispatcher.channels.senders["email"].renderer
 
     class FailingRenderer:
         def __getattr__(self, name):
@@ -234,9 +242,9 @@ async def test_rendering_error_fails_only_its_own_notice_and_is_logged(stage, mo
             mail: Mail = renderer.mail(notice_data, files, sender)
             return mail
 
-    parts.dispatcher.channels.senders["email"].renderer = FailingRenderer()
+    process.dispatcher.channels.senders["email"].renderer = FailingRenderer()
     with captured() as lines:
-        await parts.run()
+        await process.run()
     assert (await stage.only_notice(ada))[1:] == (
         NoticeStatus.DEAD,
         0,
@@ -257,12 +265,12 @@ async def test_process_without_cached_facts_renders_the_same_mails_from_the_ledg
     await planner.plan()
     await stage.new_process().dispatch()
     from_ledger = {mail.notice: mail.content for mail in stage.mails()}
-    assert len(from_ledger) == 94
-    second_stage = await NotificationHarness(
+    assert len(from_ledger) == 94  # 70 confirmations and 24 changes of ticket type
+    second_harness = await NotificationHarness(
         ledger=stage.ledger, vault=stage.vault, clock=stage.clock
     ).begin()
-    await second_stage.new_process().run()
-    assert {mail.notice: mail.content for mail in second_stage.mails()} == from_ledger
+    await second_harness.new_process().run()
+    assert {mail.notice: mail.content for mail in second_harness.mails()} == from_ledger
 
 
 async def test_mail_shows_the_events_current_venue(stage):
@@ -278,12 +286,12 @@ async def test_every_registrant_gets_the_event_cancellation_mail(stage):
     event = await stage.event()
     await stage.register(event, "Ada", "std", "stu")
     await stage.register(event, "Bob")
-    parts = stage.new_process()
+    process = stage.new_process()
     await stage.publish()
-    await parts.run()
+    await process.run()
     await stage.submit(CancelEvent(), event)
     await stage.publish()
-    await parts.plan()
+    await process.plan()
     await stage.new_process().dispatch()
     mails = {mail.recipient: parse_mail(mail.content) for mail in stage.mails()[2:]}
     assert set(mails) == {"ada@example.org", "bob@example.org"}
@@ -345,12 +353,12 @@ async def test_forget_waits_for_an_in_flight_mail_and_then_deletes_it(stage):
     stage.mailbox = BlockingMailbox()
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.new_process()
-    await parts.plan()
-    await parts.dispatcher.step()
+    process = stage.new_process()
+    await process.plan()
+    await process.dispatcher.step()
     await stage.mailbox.begun.wait()
     notice, *_ = await stage.only_notice(ada)
-    forgetting = asyncio.create_task(parts.dispatcher.forget([notice.id]))
+    forgetting = asyncio.create_task(process.dispatcher.forget([notice.id]))
     await asyncio.sleep(0)
     assert not forgetting.done()
     stage.mailbox.word.set()
@@ -359,10 +367,14 @@ async def test_forget_waits_for_an_in_flight_mail_and_then_deletes_it(stage):
 
 
 async def test_mail_is_rendered_again_if_a_guest_is_erased_during_preparation(stage, monkeypatch):
+    """The erasure arrives during the first read of the encryption key.
+
+    The second read shows the new rendering.
+    """
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.new_process()
-    await parts.plan()
+    process = stage.new_process()
+    await process.plan()
     notice, *_ = await stage.only_notice(ada)
     original_keys, reads = stage.vault.keys, list[int]()
 
@@ -370,11 +382,11 @@ async def test_mail_is_rendered_again_if_a_guest_is_erased_during_preparation(st
         loaded_keys = await original_keys(key_ids)
         reads.append(len(loaded_keys))
         if len(reads) == 1:
-            await parts.dispatcher.forget([], [notice.id])
+            await process.dispatcher.forget([], [notice.id])
         return loaded_keys
 
     monkeypatch.setattr(stage.vault, "keys", keys)
-    await parts.dispatch()
+    await process.dispatch()
     assert reads == [1, 1]
     assert [mail.notice for mail in stage.mails()] == [notice.id]
 
@@ -383,11 +395,11 @@ async def test_stop_waits_for_the_in_flight_mail(stage):
     stage.mailbox = BlockingMailbox()
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.new_process()
-    await parts.plan()
-    task = asyncio.create_task(parts.dispatcher.run())
+    process = stage.new_process()
+    await process.plan()
+    task = asyncio.create_task(process.dispatcher.run())
     await stage.mailbox.begun.wait()
-    parts.dispatcher.stop()
+    process.dispatcher.stop()
     await asyncio.sleep(0)
     stage.mailbox.word.set()
     await asyncio.wait_for(task, 5)
@@ -399,11 +411,11 @@ async def test_stop_times_out_and_marks_the_in_flight_mail_unknown(stage, monkey
     stage.mailbox = BlockingMailbox()
     ada = await stage.register(await stage.event())
     await stage.publish()
-    parts = stage.new_process()
-    await parts.plan()
-    task = asyncio.create_task(parts.dispatcher.run())
+    process = stage.new_process()
+    await process.plan()
+    task = asyncio.create_task(process.dispatcher.run())
     await stage.mailbox.begun.wait()
-    parts.dispatcher.stop()
+    process.dispatcher.stop()
     await asyncio.wait_for(task, 5)
     _, status, _, detail = await stage.only_notice(ada)
     assert (status, detail) == (NoticeStatus.UNKNOWN, "stopped while it was being sent")
@@ -442,13 +454,13 @@ async def test_result_survives_a_store_failure_without_resending():
     harness = await NotificationHarness(notices=FlakyNotices()).begin()
     ada = await harness.register(await harness.event())
     await harness.publish()
-    parts = harness.new_process()
-    await parts.plan()
-    await parts.dispatcher.step()
+    process = harness.new_process()
+    await process.plan()
+    await process.dispatcher.step()
     await asyncio.sleep(0)
     with pytest.raises(Unavailable):
-        await parts.dispatcher.flush()
-    await parts.dispatch()
+        await process.dispatcher.flush()
+    await process.dispatch()
     assert (await harness.only_notice(ada))[1] is NoticeStatus.ACCEPTED
     assert isinstance(harness.mailbox, MemoryMailbox)
     assert len(harness.mailbox.tries) == 1
@@ -492,14 +504,14 @@ async def test_in_flight_limit_also_limits_claims(stage):
     for number in range(50):
         await stage.register(event, f"P{number}")
     await stage.publish()
-    parts = stage.new_process()
-    parts.dispatcher.in_flight = 4
-    await parts.plan()
-    while await parts.dispatcher.step():
+    process = stage.new_process()
+    process.dispatcher.in_flight = 4
+    await process.plan()
+    while await process.dispatcher.step():
         pass
     assert (await stage.notices.counts())[NoticeStatus.ATTEMPTING] == 4
     stage.mailbox.word.set()
-    await parts.dispatch()
+    await process.dispatch()
     assert len(stage.mails()) == 50
 
 
@@ -508,7 +520,7 @@ async def test_notices_are_requeued_during_a_ledger_outage(stage, monkeypatch):
     ada = await stage.register(event)
     await stage.publish()
     await stage.new_process().plan()
-    parts = stage.new_process()
+    process = stage.new_process()
     is_down = True
     read_facts = stage.ledger.facts
 
@@ -519,13 +531,13 @@ async def test_notices_are_requeued_during_a_ledger_outage(stage, monkeypatch):
 
     monkeypatch.setattr(stage.ledger, "facts", flaky_facts)
     with pytest.raises(Unavailable):
-        await parts.dispatcher.step()
-    await parts.dispatcher.flush()
+        await process.dispatcher.step()
+    await process.dispatcher.flush()
     _, status, _, detail = await stage.only_notice(ada)
     assert (status, detail) == (NoticeStatus.PENDING, "it could not be prepared")
     is_down = False
     stage.clock.ms += 60_000
-    await parts.dispatch()
+    await process.dispatch()
     assert (await stage.only_notice(ada))[1] is NoticeStatus.ACCEPTED
 
 
@@ -552,7 +564,9 @@ async def test_process_cut_off_from_the_ledger_releases_its_notices_to_others(st
 
 
 async def test_cut_off_process_with_a_fast_clock_does_not_starve_others(stage, monkeypatch):
-    """That process would always claim first, so it must back off after each failure."""
+    """The process that cannot reach the ledger would always claim first, so it must back off after each
+    failure.
+    """
     event = await stage.event()
     ada = await stage.register(event)
     await stage.publish()
@@ -595,12 +609,12 @@ async def test_notice_counts_are_reported_once_per_gauge_interval(stage):
     event = await stage.event()
     await stage.register(event)
     await stage.publish()
-    parts = stage.new_process(metrics=meters)
-    await parts.run()
+    process = stage.new_process(metrics=meters)
+    await process.run()
     await stage.register(event, "Bob")
     await stage.publish()
     stage.clock.ms += round(limits.NOTICE_GAUGE_S * 1000)
-    await parts.run()
+    await process.run()
     assert len(meters.counts) == 2
     assert meters.counts[-1][0]["accepted"] == 1
 
@@ -621,11 +635,11 @@ async def dispatch_at_random(data: st.DataObject) -> None:
     await harness.new_process().plan()
     mailbox.script(*data.draw(st.lists(st.sampled_from(Sent), max_size=25)))
     for crashes in [*data.draw(st.lists(st.booleans(), max_size=12)), *[False] * limits.MAIL_ATTEMPTS_MAX]:
-        parts = harness.new_process()
-        await parts.dispatcher.step()
+        process = harness.new_process()
+        await process.dispatcher.step()
         await asyncio.sleep(0)
         if not crashes:  # a crashed process records no results
-            await parts.dispatch()
+            await process.dispatch()
         harness.clock.ms += 60_001 + 2 * round(max(limits.MAIL_RETRY_S) * 1000)
     for registration in people:
         notice, status, _, _ = await harness.only_notice(registration)
@@ -670,15 +684,15 @@ async def test_clock_jump_does_not_resend_an_in_flight_mail(stage):
     stage.mailbox = mailbox = GatedMailbox()
     await stage.register(await stage.event(), "Jo")
     await stage.publish()
-    parts = stage.new_process()
-    await parts.plan()
-    await parts.dispatcher.step()
+    process = stage.new_process()
+    await process.plan()
+    await process.dispatcher.step()
     await asyncio.sleep(0)
     stage.clock.ms += 120_000
-    await parts.dispatcher.step()
+    await process.dispatcher.step()
     await asyncio.sleep(0)
     mailbox.gate.set()
-    await parts.dispatch()
+    await process.dispatch()
     assert mailbox.send_calls == 1
     counts = await stage.notices.counts()
     assert {status: count for status, count in counts.items() if count} == {NoticeStatus.ACCEPTED: 1}
@@ -704,17 +718,17 @@ async def test_notice_planned_during_a_claim_is_sent_without_waiting_for_a_poll(
     store, mailbox = SlowClaimNotices(), MemoryMailbox()
     harness = await NotificationHarness(notices=store, mailbox=mailbox).begin()
     event = await harness.event()
-    parts = harness.new_process()
-    task = asyncio.create_task(parts.dispatcher.run())
+    process = harness.new_process()
+    task = asyncio.create_task(process.dispatcher.run())
     async with asyncio.timeout(10):
         for name in ("Jo", "Eve"):
             await harness.register(event, name)
             await harness.publish()
-            await parts.plan()
+            await process.plan()
             await store.meanwhile.wait()
         while len(mailbox.sent) < 2:  # noqa: ASYNC110 - a mailbox has no event
             await asyncio.sleep(0.01)
-        parts.dispatcher.stop()
+        process.dispatcher.stop()
         await task
 
 
@@ -722,8 +736,8 @@ async def test_notice_to_a_person_without_an_address_is_suppressed(stage):
     """People registered at the door may have no address."""
     guest = await stage.register(await stage.event(), "Guest", email="")
     await stage.publish()
-    parts = stage.new_process()
-    await parts.plan()
-    await parts.dispatch()
+    process = stage.new_process()
+    await process.plan()
+    await process.dispatch()
     assert (await stage.only_notice(guest))[1] is NoticeStatus.SUPPRESSED
     assert stage.mails() == []

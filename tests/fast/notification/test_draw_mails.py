@@ -1,5 +1,8 @@
 """Tests for the mails of a draw (ticket lottery): a request to verify the address, a receipt, then exactly
 one result.
+
+`NotificationHarness` runs real commands in memory. A draw's result derives from a secret whose hash, the
+commitment, is published in advance. With `beacon=True`, a public random value is mixed in.
 """
 
 from dataclasses import replace
@@ -101,13 +104,16 @@ async def test_an_unverified_address_gets_only_the_request_to_confirm():
 
 
 async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_one_is_notified():
+    """Ada's verified address is corrected to Bo's, and then to Cy's, who becomes the entry's third holder."""
     harness, event_id = await create_draw()
     entry = await enter(harness, event_id, "Ada")
     await new_mails(harness)
     for name in "Bo", "Cy":
-        box = await harness.encrypt_person(event_id, Person(name, address_of(name)))
+        encrypted_person = await harness.encrypt_person(event_id, Person(name, address_of(name)))
         await harness.submit(
-            Transfer(entry.id, person_of(name), box, corrects=True, follows=name == "Cy", mailbox=name),
+            Transfer(
+                entry.id, person_of(name), encrypted_person, corrects=True, follows=name == "Cy", mailbox=name
+            ),
             event_id,
         )
         await new_mails(harness)
@@ -233,7 +239,8 @@ async def test_venue_change_mail_to_an_unpaid_winner_has_both_venues_and_payment
 
 
 @pytest.mark.parametrize("reason", Reason)
-async def test_only_a_manual_block_is_ignored_for_confirmed_entrants(reason):
+async def test_verified_entrants_get_mail_despite_a_manual_suppression_but_no_other(reason):
+    """An organizer must not be able to hide a removal or a result. Cyd never verifies the address."""
     harness, event_id = await create_draw()
     removed, _ = await enter(harness, event_id, "Ada"), await enter(harness, event_id, "Bob")
     earlier, stores = len(await new_mails(harness)), stores_of(harness.notices)

@@ -1,5 +1,9 @@
-"""Tests for the final status of notices sent through a local SMTP server that rejects mails or drops
-connections.
+"""Tests for the final status of notices (queued mails) sent through a local SMTP server that rejects mails or
+drops connections.
+
+`mailing()` yields a harness that runs commands, a notification process, and the store of suppressed
+addresses. The process queues mails with `plan()`, sends them with `dispatch()`, and does both with `run()`.
+Notices are read as (notice, status, attempts, detail).
 """
 
 from __future__ import annotations
@@ -20,16 +24,16 @@ HASHES = AddressHashes.from_secret(SIGNER.secret)
 
 
 async def test_unknown_mailbox_suppresses_later_notices():
-    async with mailing(MailServer(answers={"RCPT": "550 5.1.1 unknown"})) as (stage, parts, _):
-        event = await stage.event()
-        ada = await stage.register(event)
-        await stage.publish()
-        await parts.run()
-        assert (await stage.only_notice(ada))[1] is NoticeStatus.REFUSED
-        await stage.submit(Cancel(ada.id), event)
-        await stage.publish()
-        await parts.run()
-        rows = await stage.notices.of_registration(ada.id)
+    async with mailing(MailServer(answers={"RCPT": "550 5.1.1 unknown"})) as (harness, process, _):
+        event = await harness.event()
+        ada = await harness.register(event)
+        await harness.publish()
+        await process.run()
+        assert (await harness.only_notice(ada))[1] is NoticeStatus.REFUSED
+        await harness.submit(Cancel(ada.id), event)
+        await harness.publish()
+        await process.run()
+        rows = await harness.notices.of_registration(ada.id)
         assert [(status, attempts) for _, status, attempts, _ in rows] == [
             (NoticeStatus.REFUSED, 1),
             (NoticeStatus.SUPPRESSED, 0),
@@ -40,52 +44,52 @@ async def test_unknown_mailbox_suppresses_later_notices():
 @pytest.mark.parametrize("reply", ["552 5.2.2 full", "550 5.7.1 spam", "554 5.7.1 no"])
 async def test_full_mailbox_or_policy_rejection_does_not_suppress_later_notices(reply):
     server = MailServer(answers={"RCPT": reply})
-    async with mailing(server) as (stage, parts, _):
-        event = await stage.event()
-        ada = await stage.register(event)
-        await stage.publish()
-        await parts.run()
-        await run_retries(stage, parts, days=8)  # without other mail, only time shows that the account works
+    async with mailing(server) as (harness, process, _):
+        event = await harness.event()
+        ada = await harness.register(event)
+        await harness.publish()
+        await process.run()
+        await run_retries(harness, process, days=8)  # a lone rejected mail is retried for days
         server.answers.clear()
-        await stage.submit(Move(ada.id, seat=1, category="stu"), event)
-        await stage.publish()
-        await parts.plan()
-        await run_retries(stage, parts)
-        rows = await stage.notices.of_registration(ada.id)
+        await harness.submit(Move(ada.id, seat=1, category="stu"), event)
+        await harness.publish()
+        await process.plan()
+        await run_retries(harness, process)
+        rows = await harness.notices.of_registration(ada.id)
         assert [status for _, status, _, _ in rows] == [NoticeStatus.REFUSED, NoticeStatus.ACCEPTED]
 
 
 async def test_unknown_outcome_is_not_retried_in_hold_mode():
     """With `on_unknown = hold`, an operator decides about a mail that may have arrived."""
     server = MailServer(drop="DATA")
-    async with mailing(server) as (stage, _, notification_settings):
-        notices = stage.notices
+    async with mailing(server) as (harness, _, notification_settings):
+        notices = harness.notices
         assert isinstance(notices, MemoryNotices)
-        parts = stage.new_process(
+        process = harness.new_process(
             stores=NotificationStores(notification_settings, notices, notices, NoPoster(), b"k" * 32),
             hold=True,
         )
-        ada = await stage.register(await stage.event())
-        await stage.publish()
-        await parts.run()
+        ada = await harness.register(await harness.event())
+        await harness.publish()
+        await process.run()
         server.drop = ""
-        await run_retries(stage, parts)
-        _, status, attempts, _ = await stage.only_notice(ada)
+        await run_retries(harness, process)
+        _, status, attempts, _ = await harness.only_notice(ada)
         assert (status, attempts, len(server.accepted)) == (NoticeStatus.UNKNOWN, 1, 1)
 
 
 async def test_suppression_added_after_planning_still_applies():
     server = MailServer()
-    async with mailing(server) as (stage, parts, notification_settings):
-        event = await stage.event()
-        ada, bob = await stage.register(event), await stage.register(event, "Bob")
-        await stage.publish()
-        await parts.plan()
+    async with mailing(server) as (harness, process, notification_settings):
+        event = await harness.event()
+        ada, bob = await harness.register(event), await harness.register(event, "Bob")
+        await harness.publish()
+        await process.plan()
         address = HASHES.of("org_1", address_of("Ada"))
         await notification_settings.suppress(
-            [Suppression("org_1", address, "*", Reason.MANUAL, stage.clock.ms)]
+            [Suppression("org_1", address, "*", Reason.MANUAL, harness.clock.ms)]
         )
-        await parts.dispatch()
-        assert (await stage.only_notice(ada))[1] is NoticeStatus.SUPPRESSED
-        assert (await stage.only_notice(bob))[1] is NoticeStatus.ACCEPTED
+        await process.dispatch()
+        assert (await harness.only_notice(ada))[1] is NoticeStatus.SUPPRESSED
+        assert (await harness.only_notice(bob))[1] is NoticeStatus.ACCEPTED
         assert [mail[1] for mail in server.accepted] == [["bob@example.org"]]

@@ -1,4 +1,9 @@
-"""Tests that the mails about one order are sent chronologically, whichever process sends them."""
+"""Tests that the mails about one order are sent chronologically, whichever process sends them.
+
+Most mails start as a fact (domain event), which is published, planned as a notice (queued mail) and then
+dispatched. A direct mail is queued already rendered, so it could overtake them. Its `thread` names the order
+whose mails it must wait for.
+"""
 
 from __future__ import annotations
 
@@ -45,18 +50,22 @@ async def test_a_cancellation_waits_for_the_deferred_confirmation():
 
 
 async def test_a_held_mail_is_dropped_if_a_later_one_has_overtaken_it():
+    """A held mail waits for an operator's release.
+
+    The confirmation must not arrive after the cancellation.
+    """
     harness = await NotificationHarness().begin()
-    event, parts = await harness.event(), harness.new_process()
+    event, process = await harness.event(), harness.new_process()
     cancelled, kept = await harness.register(event), await harness.register(event, "Bo")
     await harness.publish()
-    await parts.plan()
+    await process.plan()
     assert await harness.notices.hold(0, await harness.notices.position(0)) == 2
     harness.clock.ms += 10_000
     await harness.submit(Cancel(cancelled.id), event)
     await harness.publish()
-    await parts.run()
+    await process.run()
     await harness.notices.release(send=True)
-    await parts.run()
+    await process.run()
     assert [
         (notice.kind, status.value)
         for registration in (cancelled, kept)
@@ -67,7 +76,7 @@ async def test_a_held_mail_is_dropped_if_a_later_one_has_overtaken_it():
 async def direct_mail_before_its_predecessor_is_planned():
     """Plan a direct mail while the order's earlier confirmation is neither published nor planned."""
     harness, actions = await NotificationHarness().begin(), MemoryNotificationSettings()
-    parts = harness.new_process(
+    process = harness.new_process(
         NotificationStores(actions, harness.notices, harness.notices, poster=None, secret_key=b"k" * 32)
     )
     registration = await harness.register(await harness.event())
@@ -76,8 +85,10 @@ async def direct_mail_before_its_predecessor_is_planned():
     await actions.add_action(
         AdminAction(AdminActionKind.DIRECT_MAIL, ORGANIZER, harness.clock.ms, thread, NoticeKind.LETTER)
     )
-    await AdminActionRunner(actions, harness.notices, parts.dispatcher.clock, lambda: None, ("email",)).step()
-    return harness, parts
+    await AdminActionRunner(
+        actions, harness.notices, process.dispatcher.clock, lambda: None, ("email",)
+    ).step()
+    return harness, process
 
 
 async def is_waiting(harness: NotificationHarness) -> bool:
@@ -86,13 +97,13 @@ async def is_waiting(harness: NotificationHarness) -> bool:
 
 
 async def test_a_direct_mail_waits_until_earlier_facts_are_planned_and_sent():
-    harness, parts = await direct_mail_before_its_predecessor_is_planned()
-    await parts.dispatch()
+    harness, process = await direct_mail_before_its_predecessor_is_planned()
+    await process.dispatch()
     assert await is_waiting(harness)
     await harness.publish()
-    await parts.plan()
+    await process.plan()
     harness.clock.ms += limits.MAIL_ORDER_POLL_MS
-    await parts.dispatch()
+    await process.dispatch()
     confirmation, direct = sorted(
         await harness.notices.search(Wanted(), None, 3), key=lambda delivery: delivery.notice.created_ms
     )
@@ -101,8 +112,8 @@ async def test_a_direct_mail_waits_until_earlier_facts_are_planned_and_sent():
 
 
 async def test_direct_mail_stops_waiting_if_the_earlier_fact_is_never_planned():
-    harness, parts = await direct_mail_before_its_predecessor_is_planned()
+    harness, process = await direct_mail_before_its_predecessor_is_planned()
     for _ in range(limits.MAIL_ORDER_CLAIMS_MAX + 1):
         harness.clock.ms += limits.MAIL_ORDER_POLL_MS
-        await parts.dispatch()
+        await process.dispatch()
     assert not await is_waiting(harness)

@@ -1,6 +1,11 @@
 """Tests for rendered mails: wording, languages, headers, MIME structure and calendar attachments.
 
-On a parsed mail, `text` is the plain part and `seen` is the visible text of the HTML part.
+`notice_data(kind, person, about=order, of=event)` builds a mail's input, and `render_notice` renders and
+parses the mail: `text` is the plain part, and `visible_text` the text of the HTML part. The sample order has
+tickets 17 (€49) and 18 (€19.50); `GUEST_SEAT` is ticket 18 after a transfer to its second holder.
+
+A series is a recurring event, a booking covers several of its dates, and a pass is a ticket for several
+visits.
 """
 
 from __future__ import annotations
@@ -65,7 +70,7 @@ def test_every_mail_kind_renders_completely_in_english_and_german(kind, person):
         assert ("Alte Brauerei" if german else "Old Brewery") in body
         assert not re.search(r"[{}\ue000\ue001]|None|undefined|reg_|UTC", body)
     assert "http" not in parsed.visible_text
-    if kind.spec.layout.link and kind is not NoticeKind.TICKET:  # it went to somebody without a link
+    if kind.spec.layout.link and kind is not NoticeKind.TICKET:  # a guest gets no link to the order
         assert LINK in parsed.text
         code = f"?code={SIGNER.mail_code(REGISTRATION, 1, 'a' * 32)}" if kind is NoticeKind.UNVERIFIED else ""
         assert parsed.links[0] == LINK + code
@@ -91,7 +96,7 @@ def test_only_optional_mails_have_unsubscribe_headers(kind):
     if not spec_of(kind).category:
         assert parsed.message["list-unsubscribe"] is None
         assert parsed.message["list-unsubscribe-post"] is None
-        # Whoever asked for their tickets may choose there whether they get reminders.
+        # The "my tickets" mail links to the mail preferences.
         assert ("/u/" in parsed.text + parsed.html) == (kind is NoticeKind.TICKETS)
         return
     url = unsubscribe_url(parsed)
@@ -232,9 +237,9 @@ CANCELLED_DATE = {
 def test_mail_about_a_cancelled_series_date_says_that_other_dates_remain(language):
     """Only the contact is offered rebooking, not a guest."""
     day, other_dates_text, rebooking_text = CANCELLED_DATE[language]
-    reader = Person("Ada", "ada@example.org", language)
+    recipient = Person("Ada", "ada@example.org", language)
     mail_event = event(series=OfSeries("srs_1"))
-    parsed = render_notice(notice_data(NoticeKind.EVENT_CANCELLED, reader, of=mail_event))
+    parsed = render_notice(notice_data(NoticeKind.EVENT_CANCELLED, recipient, of=mail_event))
     assert day in parsed.message["subject"]
     for body in (parsed.text, parsed.visible_text):
         lead = " ".join(body.replace("\u00a0", " ").split())
@@ -242,7 +247,7 @@ def test_mail_about_a_cancelled_series_date_says_that_other_dates_remain(languag
         assert other_dates_text in lead
         assert rebooking_text in lead
     guest = render_notice(
-        notice_data(NoticeKind.EVENT_CANCELLED, reader, of=mail_event, single=True, about=WITH_GUEST)
+        notice_data(NoticeKind.EVENT_CANCELLED, recipient, of=mail_event, single=True, about=WITH_GUEST)
     )
     assert other_dates_text in " ".join(guest.text.split())
     assert rebooking_text not in " ".join(guest.text.split())
@@ -250,11 +255,15 @@ def test_mail_about_a_cancelled_series_date_says_that_other_dates_remain(languag
 
 @pytest.mark.parametrize("language", CANCELLED_DATE)
 def test_mail_identifies_a_moved_series_date_by_its_previous_time(language):
-    reader = Person("Ada", "ada@example.org", language)
+    """The date moved from 24 September to 1 October.
+
+    If only the venue changes, the mail names the current day.
+    """
+    recipient = Person("Ada", "ada@example.org", language)
     mail_event = event(series=OfSeries("srs_1", moved_from="2027-09-24T10:00"))
     data = notice_data(
         NoticeKind.EVENT_CHANGED,
-        reader,
+        recipient,
         of=event(series=OfSeries("srs_1", told=None, moved_from="2027-09-30T10:00")),
     )
     for reason, day in (("starts_local,venue", "24"), ("venue", "1")):
@@ -277,9 +286,9 @@ def test_mail_identifies_a_moved_series_date_by_its_previous_time(language):
 )
 def test_cancelled_date_mail_says_that_the_visit_returns_to_the_pass(language, expected, unexpected):
     order = registration(visit=PassVisit("vis_1", "reg_card"))
-    reader, mail_event = Person("Ada", "ada@example.org", language), event(series=OfSeries("srs_1"))
+    recipient, mail_event = Person("Ada", "ada@example.org", language), event(series=OfSeries("srs_1"))
     body = " ".join(
-        render_notice(notice_data(NoticeKind.EVENT_CANCELLED, reader, order, of=mail_event)).text.split()
+        render_notice(notice_data(NoticeKind.EVENT_CANCELLED, recipient, order, of=mail_event)).text.split()
     )
     assert (expected in body, unexpected in body) == (True, False)
 
@@ -357,14 +366,14 @@ def test_cancellation_mail_in_a_booking_says_that_it_covers_only_one_date():
 
 
 def test_cancelled_pass_sale_has_no_date_in_the_subject():
-    card = TicketType(
+    pass_type = TicketType(
         "ten",
         text("Ten visits"),
         ("main",),
         price_minor=9000,
         card=PassTerms(visits=10, months=12, ticket="std"),
     )
-    mail_event = event(series=OfSeries("srs_1"), categories=(card,))
+    mail_event = event(series=OfSeries("srs_1"), categories=(pass_type,))
     order = registration(seats=(Ticket(number=1, category="ten", price_minor=9000, currency="EUR"),))
     parsed = render_notice(notice_data(NoticeKind.EVENT_CANCELLED, about=order, of=mail_event))
     assert parsed.message["subject"] == "Cancelled: Autumn Conference & Fair"
@@ -696,7 +705,7 @@ GOLDEN_MAILS = {
 @pytest.mark.parametrize("name", GOLDEN_MAILS)
 def test_mail_matches_its_golden_file(name, goldens):
     raw = render_notice(GOLDEN_MAILS[name]).raw.replace(b"\r\n", b"\n")
-    # Each zlib packs a picture in its own way; test_qr_codes.py looks at the pixels.
+    # PNG bytes depend on the zlib version. test_qr_codes.py checks the pixels.
     raw = re.sub(rb'(filename="ticket-\d+\.png"\n\n)[A-Za-z0-9+/=\n]+?(?=\n--)', rb"\1(a picture)", raw)
     goldens.check(f"mail/{name}.eml", raw)
 

@@ -1,4 +1,6 @@
-"""Tests for `RecentFacts`, which caches a notice's fact between planning and sending."""
+"""Tests for `RecentFacts`, a bounded cache that keeps the fact (domain event) behind each notice (queued
+mail) until the mail is sent.
+"""
 
 from __future__ import annotations
 
@@ -8,12 +10,13 @@ from veltrix.notification.notice_data import RecentFacts
 
 
 def test_full_cache_evicts_the_oldest_entry():
+    """`take` removes "one", so "four" still fits, and "five" evicts "two"."""
     recent = RecentFacts(most=3)
     fact: Any = object()
-    for notice in ("one", "two", "three"):
-        recent.put(notice, fact, None)
+    for notice_id in ("one", "two", "three"):
+        recent.put(notice_id, fact, None)
     assert recent.take("one") == (fact, None)
     recent.put("four", fact, None)
     recent.put("five", fact, None)
-    kept = [notice for notice in ("one", "two", "three", "four", "five") if recent.take(notice)]
+    kept = [notice_id for notice_id in ("one", "two", "three", "four", "five") if recent.take(notice_id)]
     assert kept == ["three", "four", "five"]

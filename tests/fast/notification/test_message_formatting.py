@@ -1,4 +1,9 @@
-"""Tests that organizers' messages support the same markup as event descriptions."""
+"""Tests that organizers' messages to attendees support the same markup as event descriptions: bold text,
+lists and links.
+
+A message is rendered once into quoted-printable templates, whose placeholders are then filled for each
+recipient.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +17,10 @@ from veltrix.ports.notification.previews import Draft
 
 
 def test_markup_and_placeholders_render_in_text_and_html():
+    """U+F0B7 is the bullet of a list pasted from Word.
+
+    Each placeholder is filled with its name in capitals.
+    """
     source = "**{{ name }}** <u>\r\n\uf0b7\tShoes\r\n\r\n\uf0b7\t[Tickets]({{ link }})\n\n{{ seats }}"
     mail = message_text(Draft(NoticeKind.MESSAGE, "en", "Hi", source)).rendered(
         next(samples(NoticeKind.MESSAGE))

@@ -1,5 +1,8 @@
-"""Tests for how the notification service turns an organizer's message, queued as admin actions, into
-mails.
+"""Tests how the notification service turns an organizer's message to attendees into mails.
+
+A message arrives as queued tasks (`AdminAction`): one with the encrypted texts, then one per batch of
+recipients. Planning creates a notice (queued mail) for each person. Stopping a message deletes its texts
+(`forget_payload`).
 """
 
 from __future__ import annotations
@@ -70,12 +73,12 @@ class MessageHarness:
         )
         return await self.settings.add_action(action)
 
-    async def plan(self, number: int, people: dict[str, str]) -> None:
+    async def plan(self, message_number: int, people: dict[str, str]) -> None:
         """Plan the message for `people`, which maps names to registration ids."""
         wanted = Wanted(event=self.event, ids=tuple(people.values()))
         hashes = tuple(map(person_of, people))
         action = AdminAction(
-            AdminActionKind.MESSAGE, ORGANIZER, self.stage.clock.ms, wanted, str(number), hashes
+            AdminActionKind.MESSAGE, ORGANIZER, self.stage.clock.ms, wanted, str(message_number), hashes
         )
         await self.settings.add_action(action)
         while await self.runner.step():
@@ -88,10 +91,10 @@ class MessageHarness:
         assert len(mails) == len(dict(mails)), "nobody gets a message twice"
         return dict(mails)
 
-    async def statuses(self, number: int) -> dict[NoticeStatus, int]:
+    async def statuses(self, message_number: int) -> dict[NoticeStatus, int]:
         """Return the number of the message's notices in each status."""
         notices: Any = self.stage.notices
-        return await notices.statuses(MESSAGE_PARTITION, number)
+        return await notices.statuses(MESSAGE_PARTITION, message_number)
 
 
 @pytest.fixture
@@ -105,10 +108,10 @@ async def test_each_person_gets_a_message_once_in_their_language(harness):
     ada_second = await harness.stage.register(harness.event, "Ada")
     bob = await harness.stage.register(harness.event, "Bob", locale="de-AT")
     await harness.stage.register(harness.event, "Eve")
-    number = await harness.create_message()
-    await harness.plan(number, {"Ada": ada.id, "Bob": bob.id})
-    await harness.plan(number, {"Ada": ada.id, "Bob": bob.id})
-    await harness.plan(number, {"Ada": ada_second.id})
+    message_number = await harness.create_message()
+    await harness.plan(message_number, {"Ada": ada.id, "Bob": bob.id})
+    await harness.plan(message_number, {"Ada": ada.id, "Bob": bob.id})
+    await harness.plan(message_number, {"Ada": ada_second.id})
     sent = await harness.sent()
     assert sent.keys() == {address_of("Ada"), address_of("Bob")}
     assert "Hello Ada,\r\n\r\nbring a <b>cup</b>." in sent[address_of("Ada")]
@@ -118,33 +121,33 @@ async def test_each_person_gets_a_message_once_in_their_language(harness):
     mail = parse_mail(harness.stage.mails()[-1].content)
     assert mail.message["list-unsubscribe-post"] == "List-Unsubscribe=One-Click"
     assert not mail.pictures
-    assert await harness.statuses(number) == {NoticeStatus.ACCEPTED: 2}
+    assert await harness.statuses(message_number) == {NoticeStatus.ACCEPTED: 2}
 
 
 async def test_stopped_or_expired_message_is_suppressed(harness):
     ada = await harness.stage.register(harness.event, "Ada")
-    stopped, late = (
+    stopped, expired = (
         await harness.create_message(),
         await harness.create_message(expires_ms=harness.stage.clock.ms),
     )
-    for number in (stopped, late):
-        await harness.plan(number, {"Ada": ada.id})
+    for message_number in (stopped, expired):
+        await harness.plan(message_number, {"Ada": ada.id})
     await harness.settings.forget_payload(stopped)
     assert await harness.sent() == {}
-    for number in (stopped, late):
-        assert await harness.statuses(number) == {NoticeStatus.SUPPRESSED: 1}
+    for message_number in (stopped, expired):
+        assert await harness.statuses(message_number) == {NoticeStatus.SUPPRESSED: 1}
 
 
 async def test_unsubscribing_after_planning_suppresses_the_message(harness):
     ada = await harness.stage.register(harness.event, "Ada")
-    number = await harness.create_message()
-    await harness.plan(number, {"Ada": ada.id})
+    message_number = await harness.create_message()
+    await harness.plan(message_number, {"Ada": ada.id})
     address = AddressHashes.from_secret(SIGNER.secret).of(ORGANIZER, address_of("Ada"))
     await harness.settings.suppress(
         [Suppression(ORGANIZER, address, "message", Reason.UNSUBSCRIBE, created_ms=1)]
     )
     assert await harness.sent() == {}
-    assert await harness.statuses(number) == {NoticeStatus.SUPPRESSED: 1}
+    assert await harness.statuses(message_number) == {NoticeStatus.SUPPRESSED: 1}
 
 
 async def test_message_starts_with_the_organizers_logo_or_name():

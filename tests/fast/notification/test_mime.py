@@ -47,6 +47,7 @@ def test_filled_template_round_trips_within_the_line_limit(before, value, after)
 
 @given(value=LINES)
 def test_values_in_html_are_escaped(value):
+    """`in_both` encodes a value twice: for the plain part and for the HTML part."""
     text = decoded(EncodedTemplate(f'<a href="{blank("value")}">').fill({"value": in_both(value)[1]}))
     inner = text.removeprefix('<a href="').removesuffix('">')
     assert not set(inner) & set("<>\"'")
@@ -116,6 +117,7 @@ def test_subject_round_trips_and_cannot_inject_headers(subject):
 
 @given(text=ANY_TEXT)
 def test_clean_returns_one_line_without_control_characters(text):
+    """The last assertion checks that every bidirectional isolate (U+2066 to U+2068) is closed by U+2069."""
     cleaned = mime.clean(text)
     assert cleaned == mime.clean(cleaned)
     assert cleaned == " ".join(cleaned.split())

@@ -1,5 +1,8 @@
 """Tests for the "Please pay" mail of an online payment, which is delayed by a few minutes and sent only if
 the order is still unpaid.
+
+`NotificationHarness` runs real commands in memory. An order is held (reserved) until it is paid, and a ticket
+costs €49. Each fact (domain event) is planned as a notice (queued mail), which is sent when it is due.
 """
 
 from dataclasses import replace
@@ -29,9 +32,9 @@ ACCOUNT = BankTransfer("Friends of Autumn", "DE02120300000000202051", days=14)
 
 
 async def place_order(harness, event, method=PaymentMethod.ONLINE):
-    box = await harness.encrypt_person(event, Person("Ada", address_of("Ada")))
-    body = Register(person_of("Ada"), box, ("std",), form_version=1, payment=method)
-    [held] = await harness.submit(body, event, actor=Actor.REGISTRANT)
+    encrypted_person = await harness.encrypt_person(event, Person("Ada", address_of("Ada")))
+    command = Register(person_of("Ada"), encrypted_person, ("std",), form_version=1, payment=method)
+    [held] = await harness.submit(command, event, actor=Actor.REGISTRANT)
     return held.fact.registration
 
 
@@ -45,14 +48,14 @@ async def held_order(method=PaymentMethod.ONLINE, minutes=30, rules=limits.NEWES
 
 async def pay(harness, held):
     """Record the provider's payment for the order."""
-    body = RecordPayment(
+    command = RecordPayment(
         held.id,
         person_of("Ada"),
         amount_minor=4900,
         reference="pay_" + held.id[4:],
         source=MoneySource.PROVIDER,
     )
-    await harness.submit(body, held.event)
+    await harness.submit(command, held.event)
 
 
 async def subjects_after(harness, wait_ms):
@@ -65,6 +68,7 @@ async def subjects_after(harness, wait_ms):
 
 @pytest.mark.parametrize(("minutes", "delay_ms"), [(30, DELAY_MS), (5, 100_000)])
 async def test_unpaid_order_gets_one_payment_request_after_the_delay(minutes, delay_ms):
+    """The delay is at most a third of the time to pay: 100 s of five minutes."""
     harness, held = await held_order(minutes=minutes)
     assert await subjects_after(harness, 0) == []
     assert await subjects_after(harness, delay_ms - 1) == []
@@ -113,12 +117,17 @@ async def test_one_request_covers_a_ticket_that_was_added():
     ("method", "rules"), [(PaymentMethod.TRANSFER, limits.NEWEST_RULES), (PaymentMethod.ONLINE, 10)]
 )
 async def test_request_is_immediate_for_bank_transfers_and_under_old_rules(method, rules):
-    """Bank details are needed to pay, and release 0.7.0 would send a delayed request after the payment."""
+    """Bank details are needed to pay.
+
+    Rules version 10 permits a rollback to release 0.7.0, which would send a delayed request even after the
+    payment.
+    """
     harness, _ = await held_order(method, rules=rules)
     assert await subjects_after(harness, 0) == ["Please pay"]
 
 
 async def test_the_confirmation_mentions_an_earlier_order():
+    """The second confirmation has an additional link because of the earlier order."""
     harness, first = await held_order()
     await pay(harness, first)
     await pay(harness, await place_order(harness, first.event))
@@ -127,6 +136,12 @@ async def test_the_confirmation_mentions_an_earlier_order():
 
 
 async def test_invariant_checks_count_the_delayed_request_as_its_facts_notice():
+    """The audit accepts the delayed request, and reports it if it is missing, duplicated or tied to the wrong
+    fact.
+
+    Delayed requests are stored under a special partition number, so `partition=0` makes an immediate
+    duplicate.
+    """
     harness, held = await held_order()
     await pay(harness, held)
     await subjects_after(harness, 0)

@@ -1,7 +1,10 @@
-"""Tests for the planner, which turns ledger facts into exactly one notice per recipient.
+"""Tests for the planner, which turns each fact (domain event) into exactly one notice (queued mail) per
+recipient.
 
-It receives facts as hints from an unreliable feed and reads the ledger to fill gaps. A fan-out notifies
-everybody registered for an event.
+The planner receives published facts as hints from an unreliable feed, and fills gaps from the ledger, the
+database of facts. Its position is the number of the last planned fact. A fan-out notifies everybody
+registered for an event. The harness runs real commands; "std" and "stu" are ticket types, and `seat` is a
+ticket's number.
 """
 
 from __future__ import annotations
@@ -68,8 +71,8 @@ async def test_each_registration_change_except_check_in_gets_one_notice(stage):
     event = await stage.event()
     ada = await stage.register(event, "Ada", "std", "std")
     await stage.submit(Move(ada.id, seat=1, category="stu"), event)
-    box = await stage.encrypt_person(event, Person("A", "ada@example.org"))
-    await stage.submit(ChangeAnswers(ada.id, ADA, box, form_version=1), event)
+    payload = await stage.encrypt_person(event, Person("A", "ada@example.org"))
+    await stage.submit(ChangeAnswers(ada.id, ADA, payload, form_version=1), event)
     await stage.submit(Cancel(ada.id, seat=2), event)
     await stage.submit(CheckIn(seat=1, holder=1, scan_id="scan-1"), event)
     await stage.submit(CheckIn(seat=1, holder=1, scan_id="scan-2", undo=True), event)
@@ -157,8 +160,8 @@ async def test_event_cancellation_notifies_only_active_registrations(stage):
     await stage.submit(Cancel(cancelled.id), event)
     await stage.submit(CancelEvent(), event)
     await stage.publish()
-    parts = stage.new_process()
-    await parts.plan()
+    process = stage.new_process()
+    await process.plan()
     assert (await stage.kinds_and_recipients(ada))[-2:] == [
         ("event_cancelled", ADA),
         ("event_cancelled", BOB),
@@ -207,18 +210,19 @@ async def test_interrupted_fan_out_resumes_without_duplicates(stage, monkeypatch
 
 
 async def test_erasure_suppresses_pending_notices_but_not_later_registrations(stage):
+    """The erasure also deletes Ada's first mail from the mailbox."""
     event = await stage.event()
-    parts = stage.new_process()
+    process = stage.new_process()
     ada = await stage.register(event, "Ada")
     bob = await stage.register(event, "Bob")
     await stage.publish()
-    await parts.run()
+    await process.run()
     assert len(stage.mails()) == 2
     await stage.submit(Move(ada.id, seat=1, category="stu"), event)
     await stage.submit(ErasePerson(ADA), event)
     second_registration = await stage.register(event, "Ada")
     await stage.publish()
-    await parts.run()
+    await process.run()
     assert await stage.notices_of(ada) == [
         ("confirmed", ADA, NoticeStatus.ACCEPTED),
         ("moved", ADA, NoticeStatus.SUPPRESSED),
@@ -229,26 +233,29 @@ async def test_erasure_suppresses_pending_notices_but_not_later_registrations(st
 
 
 async def test_erasing_a_guest_deletes_sent_mails_and_omits_them_from_pending_ones(stage):
+    """Erasing Gina re-encrypts the order without her name, assigns the old key to her, and destroys that
+    key.
+    """
     event = await stage.event()
     await stage.submit(AdoptRules(NEWEST_RULES))
     ada = await stage.register(event, "Ada", "std", "std", attendees=attendees(None, "Gina"))
     await stage.publish()
-    parts = stage.new_process()
-    await parts.run()
+    process = stage.new_process()
+    await process.run()
     [confirmed] = stage.mails()
     assert b"Gina" in confirmed.content
     await stage.submit(Move(ada.id, seat=1, category="stu"), event)
     await stage.publish()
-    await parts.plan()
+    await process.plan()
     remaining_payload = await stage.encrypt_person(event, Person("Ada", address_of("Ada")))
     await stage.submit(RemoveAttendee(ada.id, ada.person, remaining_payload), event, actor=Actor.SYSTEM)
     await stage.submit(AttributeKey(person_of("Gina"), ada.box.key_id, ada.id), event, actor=Actor.SYSTEM)
     await stage.submit(ErasePerson(person_of("Gina")), event)
     await stage.vault.destroy([ada.box.key_id])
     await stage.publish()
-    await parts.plan()
+    await process.plan()
     assert stage.mails() == []
-    await parts.dispatch()
+    await process.dispatch()
     [moved] = stage.mails()
     assert moved.recipient == address_of("Ada")
     assert b"Gina" not in moved.content
@@ -271,17 +278,17 @@ async def test_a_guests_pending_mail_outlives_the_deletion_of_answers(stage, is_
     facts = await stage.submit(
         Register(ADA, old["Ada"], ("std", "std"), form_version=1, guests=guests), event
     )
-    ada, parts = facts[0].fact.registration, stage.new_process()
+    ada, process = facts[0].fact.registration, stage.new_process()
     await stage.publish()
-    await parts.plan()
+    await process.plan()
     await stage.submit(RemoveAttendee(ada.id, ADA, new["Ada"]), event, actor=Actor.SYSTEM)
     await stage.submit(
         RemoveAttendee(ada.id, person_of("Gina"), new["Gina"], seat=2), event, actor=Actor.SYSTEM
     )
     if is_transferred:
         await stage.transfer(ada, "Bob", 2)
-    await stage.vault.destroy([box.key_id for box in old.values()])
-    await parts.dispatch()
+    await stage.vault.destroy([payload.key_id for payload in old.values()])
+    await process.dispatch()
     mails = {mail.recipient: mail.content for mail in stage.mails()}
     assert address_of("Bob") not in mails
     assert b"Ada" in mails[address_of("Gina")]
@@ -314,9 +321,9 @@ async def test_planner_does_not_advance_past_an_erasure_until_mails_are_deleted(
     stage.mailbox = FlakyMailbox(mailbox)
     facts = await stage.submit(ErasePerson(ADA), event)
     await stage.publish()
-    parts = stage.new_process()
+    process = stage.new_process()
     with pytest.raises(Unavailable):
-        await parts.plan()
+        await process.plan()
     assert await stage.notices.position(0) == facts[0].seq - 1
     assert mail.notice in mailbox.sent
     await stage.new_process().plan()
@@ -328,11 +335,11 @@ async def test_unpublished_facts_are_not_planned(stage):
     """Before a fact is published, an erased person's keys may still exist."""
     event = await stage.event()
     ada = await stage.register(event, "Ada")
-    parts = stage.new_process()
-    await parts.plan()
+    process = stage.new_process()
+    await process.plan()
     assert await stage.kinds_and_recipients(ada) == []
     await stage.publish()
-    await parts.plan()
+    await process.plan()
     assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA)]
 
 
@@ -340,13 +347,13 @@ async def test_notices_lost_in_a_failover_are_planned_again():
     harness = await NotificationHarness(notices=MemoryNotices()).begin()
     ada = await harness.register(await harness.event(), "Ada")
     await harness.publish()
-    parts = harness.new_process()
-    await parts.plan()
+    process = harness.new_process()
+    await process.plan()
     assert await harness.kinds_and_recipients(ada) == [("confirmed", ADA)]
-    vars(harness.notices).update(vars(MemoryNotices()))
+    vars(harness.notices).update(vars(MemoryNotices()))  # empty the store in place
     assert await harness.kinds_and_recipients(ada) == []
-    parts.planner.sweep()
-    await parts.plan()
+    process.planner.sweep()
+    await process.plan()
     assert await harness.kinds_and_recipients(ada) == [("confirmed", ADA)]
 
 
@@ -363,21 +370,21 @@ class CountingLedger(MemoryLedger):
 async def test_ledger_is_read_only_after_a_gap_in_the_feed():
     ledger = CountingLedger()
     harness = await NotificationHarness(ledger=ledger).begin()
-    parts = harness.new_process()
+    process = harness.new_process()
     event = await harness.event()
     first = await harness.register(event, "Ada")
     await harness.publish()
-    await parts.plan()
+    await process.plan()
     reads = ledger.reads
     second = await harness.register(event, "Bob")
-    parts.planner.receive(harness.hint(harness.facts[-1:]))
-    while await parts.planner.step():
+    process.planner.receive(harness.hint(harness.facts[-1:]))
+    while await process.planner.step():
         pass
     assert ledger.reads == reads
     third, fourth = await harness.register(event, "Eve"), await harness.register(event, "Fay")
     await harness.publish()
-    parts.planner.receive(harness.hint(harness.facts[-1:]))
-    while await parts.planner.step():
+    process.planner.receive(harness.hint(harness.facts[-1:]))
+    while await process.planner.step():
         pass
     assert ledger.reads > reads
     for registration in (first, second, third, fourth):
@@ -385,17 +392,17 @@ async def test_ledger_is_read_only_after_a_gap_in_the_feed():
 
 
 async def test_running_planner_is_woken_by_the_feed(stage):
-    parts = stage.new_process()
-    running = asyncio.create_task(parts.planner.run())
+    process = stage.new_process()
+    running = asyncio.create_task(process.planner.run())
     event = await stage.event()
     ada = await stage.register(event, "Ada")
     wait_for_wakeup = asyncio.Event()
-    parts.planner.wake_dispatcher = wait_for_wakeup.set
+    process.planner.wake_dispatcher = wait_for_wakeup.set
     await asyncio.sleep(0)
     await stage.publish()
     await asyncio.wait_for(wait_for_wakeup.wait(), 5)
     assert await stage.kinds_and_recipients(ada) == [("confirmed", ADA)]
-    parts.planner.stop()
+    process.planner.stop()
     await asyncio.wait_for(running, 5)
 
 
@@ -433,32 +440,32 @@ async def deliver_at_random(data: st.DataObject) -> None:
             )
         await harness.ledger.relayed(0, TERM, data.draw(st.integers(0, harness.facts[-1].seq)))
         for hint in random_batches(harness.facts, data):
-            parts = data.draw(st.sampled_from(planners))
-            parts.planner.receive(harness.hint(hint))
+            process = data.draw(st.sampled_from(planners))
+            process.planner.receive(harness.hint(hint))
             if data.draw(st.booleans()):
-                await step(parts)
+                await step(process)
         if data.draw(st.booleans()):
             planners[data.draw(st.integers(0, 1))] = harness.new_process()
     await harness.publish()
-    await asyncio.gather(*(finish(parts) for parts in planners))
+    await asyncio.gather(*(finish(process) for process in planners))
     await assert_notices_match_facts(harness)
 
 
-async def step(parts) -> None:
+async def step(process) -> None:
     """Run one planner step, ignoring `Fenced` if the other planner was faster."""
     try:
-        await parts.planner.step()
+        await process.planner.step()
     except Unavailable:
         raise
     except Exception as error:
         assert type(error).__name__ == "Fenced"
 
 
-async def finish(parts) -> None:
+async def finish(process) -> None:
     """Run a planner until it has processed all published facts."""
-    parts.planner.sweep()
+    process.planner.sweep()
     for _ in range(50):
-        await step(parts)
+        await step(process)
 
 
 async def assert_notices_match_facts(harness: NotificationHarness) -> None:

@@ -1,5 +1,9 @@
-"""Tests for competing notice planners: one plans a partition, and the others stand by until its position
-stops advancing.
+"""Tests for competing planners, which turn a log partition's facts (domain events) into notices (queued
+mails).
+
+The shared store keeps a position, the number of the last planned fact. A planner that writes from an outdated
+position is fenced off (rejected), and stands by until the position stops advancing although facts are
+waiting.
 """
 
 from __future__ import annotations
@@ -35,56 +39,59 @@ async def set_up_two_planners(harness):
     event = await harness.event()
     await harness.register(event, "Ada")
     await harness.publish()
-    first, second = harness.new_process(), harness.new_process()
-    await second.plan()
+    active, standby = harness.new_process(), harness.new_process()
+    await standby.plan()
     await harness.register(event, "Bob")
     await harness.publish()
-    await first.plan()
-    await second.plan()
-    return event, first, second
+    await active.plan()
+    await standby.plan()
+    return event, active, standby
 
 
 async def test_fenced_planner_does_not_write_while_the_other_advances(stage):
-    event, first, second = await set_up_two_planners(stage)
+    event, active, standby = await set_up_two_planners(stage)
     for name in ("Eve", "Dan", "Kim"):
         record_calls = stage.notices.record_calls
         registration = await stage.register(event, name)
         await stage.publish()
-        await first.plan()
-        await second.plan()
+        await active.plan()
+        await standby.plan()
         assert stage.notices.record_calls == record_calls + 1
         assert len(await stage.kinds_and_recipients(registration)) == 1
 
 
 async def test_standby_takes_over_when_the_position_stops_advancing(stage):
-    event, _, second = await set_up_two_planners(stage)
-    await second.plan()
+    """The standby needs two rounds: one to see the waiting fact, and one to see that nobody has planned
+    it.
+    """
+    event, _, standby = await set_up_two_planners(stage)
+    await standby.plan()
     dan = await stage.register(event, "Dan")
     await stage.publish()
-    await second.plan()
-    await second.plan()
+    await standby.plan()
+    await standby.plan()
     assert len(await stage.kinds_and_recipients(dan)) == 1
     kim = await stage.register(event, "Kim")
     await stage.publish()
-    await second.plan()
-    assert len(await stage.kinds_and_recipients(kim)) == 1, "the second planner now owns the partition"
+    await standby.plan()
+    assert len(await stage.kinds_and_recipients(kim)) == 1, "the standby now owns the partition"
 
 
 async def test_standby_does_not_take_over_from_a_lagging_but_advancing_planner(stage):
-    event, first, second = await set_up_two_planners(stage)
+    event, active, standby = await set_up_two_planners(stage)
     for name in ("Dan", "Kim", "Lea"):
         await stage.register(event, name)
         await stage.publish()
         record_calls = stage.notices.record_calls
-        await second.plan()
+        await standby.plan()
         assert stage.notices.record_calls == record_calls
-        await first.plan()
+        await active.plan()
 
 
 async def test_standby_ignores_facts_from_the_feed(stage):
-    event, _, second = await set_up_two_planners(stage)
+    event, _, standby = await set_up_two_planners(stage)
     await stage.register(event, "Dan")
-    second.planner.receive(stage.hint(stage.facts[-1:]))
+    standby.planner.receive(stage.hint(stage.facts[-1:]))
     position_reads = stage.notices.position_reads
-    assert not await second.planner.step()
+    assert not await standby.planner.step()
     assert stage.notices.position_reads == position_reads

@@ -1,6 +1,8 @@
-"""Tests that a payer is notified of changes to their money even after transferring the tickets.
+"""End-to-end tests that a payer is notified of payments and refunds even after transferring the tickets.
 
-Ada buys and transfers to Bo either one ticket (`way="seat"`) or the whole registration (`way="all"`).
+Ada buys a €40 ticket and transfers to Bo either that ticket (`way="seat"`) or the whole registration
+(`way="all"`). A link is a person's secret token for their order page. `harness.mails()` returns the new mails
+by recipient. Rebooking moves a registration to another date of a series, here from 18 to 25 March.
 """
 
 import pytest
@@ -22,129 +24,135 @@ MAILED_TO_PAYER = "What someone else paid is refunded to them."
 TO_PAYER = "What someone else paid is refunded to them."
 
 
-async def buy_and_transfer(scene, way, paid_minor=4000, *, invoice=False):
+async def buy_and_transfer(harness, way, paid_minor=4000, *, invoice=False):
     """Let Ada buy a ticket and transfer it, and return Bo's registration id, Ada's link and Bo's link."""
-    registration, link = await scene.register("std", invoice=invoice)
+    registration, link = await harness.register("std", invoice=invoice)
     if paid_minor:
-        await scene.pay(registration, paid_minor)
-    return await scene.pass_on(way, link)
+        await harness.pay(registration, paid_minor)
+    return await harness.pass_on(way, link)
 
 
-async def mail_to_ada(scene, ada_link):
+async def mail_to_ada(harness, ada_link):
     """Return Ada's mail, asserting that it has her link and does not name Bo."""
-    mail = (await scene.mails())["ada"]
+    mail = (await harness.mails())["ada"]
     assert (link_in(mail), BO["name"] in mail) == (ada_link, False)
     return mail
 
 
 @BOTH_WAYS
 async def test_payer_is_notified_of_cancellation_refund_and_rebooking(way):
-    async with transfer_harness() as scene:
-        _, (scene.event, other_date, *_) = await create_rebookable_series(scene.platform, **EVENT)
-        _, ada_link, bo_link = await buy_and_transfer(scene, way)
-        assert (await scene.platform.organizer.post(f"/v1/events/{scene.event}/cancel")).is_success
-        assert "A date you paid for is cancelled" in await mail_to_ada(scene, ada_link)
+    async with transfer_harness() as harness:
+        _, (harness.event, other_date, *_) = await create_rebookable_series(harness.platform, **EVENT)
+        _, ada_link, bo_link = await buy_and_transfer(harness, way)
+        assert (await harness.platform.organizer.post(f"/v1/events/{harness.event}/cancel")).is_success
+        assert "A date you paid for is cancelled" in await mail_to_ada(harness, ada_link)
         body = {"action": "return_money", "at_once": True}
-        path, headers = f"/v1/events/{scene.event}/actions", {"idempotency-key": new_idempotency_key()}
-        assert (await scene.platform.organizer.post(path, json=body, headers=headers)).is_success
+        path, headers = f"/v1/events/{harness.event}/actions", {"idempotency-key": new_idempotency_key()}
+        assert (await harness.platform.organizer.post(path, json=body, headers=headers)).is_success
 
         async def is_owed():
-            return "You get €40 back" in await scene.page("ada", ada_link)
+            return "You get €40 back" in await harness.page("ada", ada_link)
 
         await eventually(is_owed)
-        assert "To be refunded: €40" in await mail_to_ada(scene, ada_link)
-        await submit_date_change(scene.platform, bo_link, other_date)
-        sent = await scene.mails()
+        assert "To be refunded: €40" in await mail_to_ada(harness, ada_link)
+        await submit_date_change(harness.platform, bo_link, other_date)
+        sent = await harness.mails()
         assert "This date replaces the one on" in sent["bo"]
         assert ("now covers other tickets" in sent["ada"], link_in(sent["ada"])) == (True, ada_link)
 
 
 @BOTH_WAYS
 async def test_the_payer_is_notified_when_all_later_occurrences_are_cancelled(way):
-    async with transfer_harness() as scene:
-        series, (scene.event, *_) = await create_rebookable_series(scene.platform, **EVENT)
-        _, ada_link, _ = await buy_and_transfer(scene, way)
-        body = {"event": scene.event, "what": "cancel"}
-        assert (await scene.platform.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
-        await wait_for_series(scene.platform, series)
-        (text,) = [text for to, _, text in series_mails(scene.platform) if to == ADA["email"]]
+    async with transfer_harness() as harness:
+        series, (harness.event, *_) = await create_rebookable_series(harness.platform, **EVENT)
+        _, ada_link, _ = await buy_and_transfer(harness, way)
+        body = {"event": harness.event, "what": "cancel"}
+        assert (await harness.platform.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
+        await wait_for_series(harness.platform, series)
+        (text,) = [text for to, _, text in series_mails(harness.platform) if to == ADA["email"]]
         assert (link_in(text), "another date" in text) == (ada_link, False)
 
 
 async def test_a_buyer_who_kept_a_ticket_gets_only_the_holders_mail_about_a_cancelled_event():
     """A previous holder who never paid gets no mail."""
-    async with transfer_harness() as scene:
-        await buy_and_transfer(scene, "all")
-        await scene.register("std", invoice=False)
-        await scene.platform.organizer.post(f"/v1/events/{scene.event}/cancel")
-        assert "Your tickets are no longer valid" in (await scene.mails())["ada"]
-    async with transfer_harness() as scene:
-        await buy_and_transfer(scene, "all", 0)
-        await scene.platform.organizer.post(f"/v1/events/{scene.event}/cancel")
-        assert (await scene.mails()).keys() == {"bo"}
+    async with transfer_harness() as harness:
+        await buy_and_transfer(harness, "all")
+        await harness.register("std", invoice=False)
+        await harness.platform.organizer.post(f"/v1/events/{harness.event}/cancel")
+        assert "Your tickets are no longer valid" in (await harness.mails())["ada"]
+    async with transfer_harness() as harness:
+        await buy_and_transfer(harness, "all", 0)
+        await harness.platform.organizer.post(f"/v1/events/{harness.event}/cancel")
+        assert (await harness.mails()).keys() == {"bo"}
 
 
 @BOTH_WAYS
-async def test_the_payer_is_notified_of_undecided_money_and_the_holder_of_who_gets_it(way):
+async def test_payer_is_told_of_an_undecided_refund_and_holder_that_it_goes_to_the_payer(way):
     """Without refund terms, the organizer decides on the refund."""
-    async with transfer_harness(refund_steps=[]) as scene:
-        _, ada_link, bo_link = await buy_and_transfer(scene, way)
-        await scene.post(bo_link, "cancel")
-        sent = await scene.mails()
+    async with transfer_harness(refund_steps=[]) as harness:
+        _, ada_link, bo_link = await buy_and_transfer(harness, way)
+        await harness.post(bo_link, "cancel")
+        sent = await harness.mails()
         assert ("Refund not decided yet: €40" in sent["ada"], link_in(sent["ada"])) == (True, ada_link)
         assert (MAILED_TO_PAYER in sent["bo"], MAILED_TO_PAYER in sent["ada"]) == (True, False)
-        assert TO_PAYER in await scene.page("bo", bo_link)
+        assert TO_PAYER in await harness.page("bo", bo_link)
 
 
 @BOTH_WAYS
 async def test_the_payer_is_notified_of_their_later_payment(way):
-    async with transfer_harness() as scene:
-        registration, link = await scene.register("std")
-        _, ada_link, _ = await scene.pass_on(way, link)
-        await scene.post(registration, "payments", {"amount_minor": 4000})
-        assert "We’ve received a payment" in await mail_to_ada(scene, ada_link)
+    async with transfer_harness() as harness:
+        registration, link = await harness.register("std")
+        _, ada_link, _ = await harness.pass_on(way, link)
+        await harness.post(registration, "payments", {"amount_minor": 4000})
+        assert "We’ve received a payment" in await mail_to_ada(harness, ada_link)
 
 
 @BOTH_WAYS
 async def test_payers_order_page_shows_the_rebooked_date(way):
-    async with transfer_harness() as scene:
-        _, (scene.event, other_date, *_) = await create_rebookable_series(scene.platform, **EVENT)
-        _, ada_link, bo_link = await buy_and_transfer(scene, way)
-        await submit_date_change(scene.platform, bo_link, other_date)
-        page = await scene.page("ada", ada_link)
+    async with transfer_harness() as harness:
+        _, (harness.event, other_date, *_) = await create_rebookable_series(harness.platform, **EVENT)
+        _, ada_link, bo_link = await buy_and_transfer(harness, way)
+        await submit_date_change(harness.platform, bo_link, other_date)
+        page = await harness.page("ada", ada_link)
         assert "25 March 2031" in page
         assert way == "seat" or "18 March 2031" not in page
 
 
 async def test_credit_note_mail_links_to_the_rebooked_registration():
-    async with transfer_harness() as scene:
-        _, (scene.event, other_date, *_) = await create_rebookable_series(scene.platform, **EVENT)
-        registration, link = await scene.register("std")
-        await scene.pay(registration, 4000)
-        current = link_in((await submit_date_change(scene.platform, link, other_date)).headers["location"])
-        await scene.wait_for_document_mail(link, 3)
-        await scene.post(current, "cancel")
-        await scene.wait_for_document_mail(link, 4)
-        mail = next(mail for mail in scene.seen["ada"] if "/invoices/4/" in mail)
+    """Documents 1 to 3 are the invoice, its credit note and the invoice for the new date.
+
+    Document 4 follows the cancellation.
+    """
+    async with transfer_harness() as harness:
+        _, (harness.event, other_date, *_) = await create_rebookable_series(harness.platform, **EVENT)
+        registration, link = await harness.register("std")
+        await harness.pay(registration, 4000)
+        current = link_in((await submit_date_change(harness.platform, link, other_date)).headers["location"])
+        await harness.wait_for_document_mail(link, 3)
+        await harness.post(current, "cancel")
+        await harness.wait_for_document_mail(link, 4)
+        mail = next(mail for mail in harness.seen["ada"] if "/invoices/4/" in mail)
         assert (link_in(mail), "18 March" in mail) == (current, False)
-        assert "/invoices/4/" in (await scene.platform.public.get(f"/r/{current}/invoice")).text
+        assert "/invoices/4/" in (await harness.platform.public.get(f"/r/{current}/invoice")).text
 
 
 async def test_transferred_pass_is_called_a_pass_and_is_refunded_to_the_payer():
     """A pass has neither a code for the door nor a date."""
-    async with transfer_harness() as scene:
-        _, scene.event = await create_pass_sale(scene.platform)
-        link = await buy_pass(scene.platform, scene.event)
-        await eventually(scene.has_sent_all)
-        scene.mailbox.sent.clear()
-        _, ada_link, bo_link = await scene.pass_on("all", scene.platform.signer.read_link(link).registration)
-        assert "has given you a pass" in scene.seen["bo"][-1]
-        assert "QR code" not in scene.seen["bo"][-1] + scene.seen["ada"][-1]
-        page = await scene.page("ada", ada_link)
+    async with transfer_harness() as harness:
+        _, harness.event = await create_pass_sale(harness.platform)
+        link = await buy_pass(harness.platform, harness.event)
+        await eventually(harness.has_sent_all)
+        harness.mailbox.sent.clear()
+        _, ada_link, bo_link = await harness.pass_on(
+            "all", harness.platform.signer.read_link(link).registration
+        )
+        assert "has given you a pass" in harness.seen["bo"][-1]
+        assert "QR code" not in harness.seen["bo"][-1] + harness.seen["ada"][-1]
+        page = await harness.page("ada", ada_link)
         assert ("2031" in page, "ickets" in page) == (False, False), page
-        assert TO_PAYER in (await scene.platform.public.get(f"/r/{bo_link}/withdraw?lang=en")).text
-        await scene.platform.public.post(f"/r/{bo_link}/withdraw", data=BO | {"key": new_idempotency_key()})
-        assert MAILED_TO_PAYER in (await scene.mails())["bo"]
+        assert TO_PAYER in (await harness.platform.public.get(f"/r/{bo_link}/withdraw?lang=en")).text
+        await harness.platform.public.post(f"/r/{bo_link}/withdraw", data=BO | {"key": new_idempotency_key()})
+        assert MAILED_TO_PAYER in (await harness.mails())["bo"]
 
 
 async def request_my_tickets_mail(platform, person):
@@ -156,47 +164,48 @@ async def request_my_tickets_mail(platform, person):
 @BOTH_WAYS
 @pytest.mark.parametrize(("paid_minor", "invoice"), [(4000, False), (0, True), (0, False)])
 async def test_my_tickets_mail_lists_a_transferred_order_only_if_paid_or_invoiced(way, paid_minor, invoice):
-    async with transfer_harness() as scene:
-        _, ada_link, _ = await buy_and_transfer(scene, way, paid_minor, invoice=invoice)
-        links = [link_in(text) for text in await request_my_tickets_mail(scene.platform, ADA)]
+    async with transfer_harness() as harness:
+        _, ada_link, _ = await buy_and_transfer(harness, way, paid_minor, invoice=invoice)
+        links = [link_in(text) for text in await request_my_tickets_mail(harness.platform, ADA)]
         assert links == ([ada_link] if paid_minor or invoice else [])
 
 
 @BOTH_WAYS
 async def test_my_tickets_mail_lists_the_order_of_an_intermediate_holder_who_paid(way):
-    async with transfer_harness() as scene:
-        received, _, bo_link = await buy_and_transfer(scene, way, 0)
-        await scene.pay(received, 4000)
-        await scene.post(bo_link, "transfer", {"contact": {"name": "Cy", "email": "cy@example.org"}})
-        order_link = link_in((await scene.mails())["bo"])
-        assert [link_in(text) for text in await request_my_tickets_mail(scene.platform, BO)] == [order_link]
+    async with transfer_harness() as harness:
+        received, _, bo_link = await buy_and_transfer(harness, way, 0)
+        await harness.pay(received, 4000)
+        await harness.post(bo_link, "transfer", {"contact": {"name": "Cy", "email": "cy@example.org"}})
+        order_link = link_in((await harness.mails())["bo"])
+        assert [link_in(text) for text in await request_my_tickets_mail(harness.platform, BO)] == [order_link]
 
 
 async def test_invoice_distinguishes_a_downgrade_fee_from_a_cancellation_fee():
-    async with transfer_harness() as scene:
-        registration, link = await scene.register("box")
-        await scene.pay(registration, 7400)
+    """Changing from a €74 box ticket to a €40 ticket costs half of the difference, €17."""
+    async with transfer_harness() as harness:
+        registration, link = await harness.register("box")
+        await harness.pay(registration, 7400)
 
         async def titles():
-            invoice = (await scene.platform.ledger.registration(registration)).invoices[-1]
+            invoice = (await harness.platform.ledger.registration(registration)).invoices[-1]
             return [title_of(line, None, "en") for line in invoice.lines]
 
-        await scene.post(link, "move", {"seat": 1, "category": "std"})
-        assert "Including a fee of: €17" in (await scene.mails())["ada"]
+        await harness.post(link, "move", {"seat": 1, "category": "std"})
+        assert "Including a fee of: €17" in (await harness.mails())["ada"]
         assert await titles() == ["Standard", "Standard (fee for changing to a cheaper ticket)"]
-        await scene.post(link, "cancel")
+        await harness.post(link, "cancel")
         assert await titles() == ["Standard (cancelled, amount kept)"]
 
 
 async def test_a_corrected_address_gets_no_request_to_pay_for_a_cancelled_occurrence():
     """After the rebooking, the original registration is still held."""
-    async with transfer_harness() as scene:
-        _, (scene.event, other_date, *_) = await create_rebookable_series(scene.platform, **EVENT)
-        _, link = await scene.register("std", invoice=False)
-        await scene.platform.organizer.post(f"/v1/events/{scene.event}/cancel")
-        await scene.mails()
-        current = (await scene.post(link, "other-dates", {"event": other_date}))["registration"]
-        await scene.mails()
-        await scene.pay(current, 4000)
-        await scene.platform.organizer.patch(f"/v1/registrations/{current}", json={"contact": BO})
-        assert "25 March 2031" in (await scene.mails())["bo"]
+    async with transfer_harness() as harness:
+        _, (harness.event, other_date, *_) = await create_rebookable_series(harness.platform, **EVENT)
+        _, link = await harness.register("std", invoice=False)
+        await harness.platform.organizer.post(f"/v1/events/{harness.event}/cancel")
+        await harness.mails()
+        current = (await harness.post(link, "other-dates", {"event": other_date}))["registration"]
+        await harness.mails()
+        await harness.pay(current, 4000)
+        await harness.platform.organizer.patch(f"/v1/registrations/{current}", json={"contact": BO})
+        assert "25 March 2031" in (await harness.mails())["bo"]

@@ -1,6 +1,8 @@
-"""Tests for the rules that map each ledger fact to notice kinds and recipients.
+"""Tests for the pure functions that decide who gets which kind of notice (mail) for each fact (domain event).
 
-The contact is the person who registered; a guest holds a single ticket of the registration.
+The contact is the person who registered, and a guest holds a single ticket of the registration; `seat` is a
+ticket's number. An addressee consists of the id of the key that encrypts their data (`box`) and their person
+id, which is None if the fact does not contain it. A fan-out notifies everybody registered for an event.
 """
 
 from __future__ import annotations
@@ -27,6 +29,7 @@ from veltrix.domain.orders.registration import (
 
 EVENT = "evt_" + "0" * 32
 CONTACT = ("key_contact", "contact")
+"""The contact's key id and person id."""
 
 
 def box(key_id: str) -> EncryptedPayload:
@@ -316,8 +319,8 @@ def test_only_person_erased_facts_count_as_erasures():
 
 
 @pytest.mark.parametrize("method", [PaymentMethod.ONLINE, PaymentMethod.TRANSFER])
-def test_a_companion_gets_no_mail_while_the_contact_pays_online(method):
-    """A bank transfer takes days, so the companion is notified of that reservation."""
+def test_guest_gets_no_mail_while_the_contact_pays_online(method):
+    """A bank transfer takes days, so the guest is notified of that reservation."""
     order = registration(
         RegistrationStatus.HELD,
         Ticket(number=1, category="std", price_minor=900, currency="EUR"),

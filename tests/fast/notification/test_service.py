@@ -1,4 +1,8 @@
-"""Tests for starting, running and stopping the complete notification service."""
+"""Tests for starting, running and stopping the complete notification service.
+
+The harness runs commands and publishes their facts (domain events). The service plans a notice (queued mail)
+for each recipient and sends it. It is settled when nothing is left to plan or send.
+"""
 
 from __future__ import annotations
 
@@ -59,8 +63,8 @@ def make_service(
     )
 
 
-def _ready(running: NotificationService) -> bool:
-    return running.ready
+def _ready(service: NotificationService) -> bool:
+    return service.ready
 
 
 async def test_service_mails_published_facts_and_resumes_after_a_restart(tmp_path):
@@ -111,6 +115,11 @@ async def test_two_services_on_one_store_send_each_mail_once(tmp_path):
 
 @pytest.mark.parametrize("cache_full", [False, True], ids=["few", "too many to keep"])
 async def test_planning_yields_to_requests_unless_the_fact_cache_is_full(monkeypatch, cache_full):
+    """While `requests_first()` reports that HTTP requests need the CPU, the planner's position must not
+    advance.
+
+    With a full cache, the mail is sent although the server stays busy.
+    """
     if cache_full:
         monkeypatch.setattr(limits, "NOTICE_RECENT_MAX", 1)
     mailbox = SignallingMailbox(1)
@@ -123,8 +132,8 @@ async def test_planning_yields_to_requests_unless_the_fact_cache_is_full(monkeyp
         polled.set()
         return is_busy
 
-    running = make_service(harness, requests_first)
-    await running.start()
+    service = make_service(harness, requests_first)
+    await service.start()
     await asyncio.wait_for(polled.wait(), 10)
     before = await harness.notices.position(0)
     await harness.register(event)
@@ -135,7 +144,7 @@ async def test_planning_yields_to_requests_unless_the_fact_cache_is_full(monkeyp
         assert await harness.notices.position(0) == before
     is_busy = cache_full
     await asyncio.wait_for(mailbox.full.wait(), 10)
-    await running.stop()
+    await service.stop()
 
 
 async def test_service_is_not_settled_while_facts_are_unprocessed():
@@ -146,13 +155,13 @@ async def test_service_is_not_settled_while_facts_are_unprocessed():
     await harness.register(event)
     await harness.publish()
     mailbox = harness.mailbox = SignallingMailbox(1)
-    running = make_service(harness)
-    await running.start()
+    service = make_service(harness)
+    await service.start()
     await asyncio.wait_for(mailbox.full.wait(), 10)
-    await running.stop()
-    assert await running.settled()
+    await service.stop()
+    assert await service.settled()
     await harness.submit(CancelEvent(), event)
-    assert not await running.settled()
+    assert not await service.settled()
 
 
 @pytest.mark.parametrize(

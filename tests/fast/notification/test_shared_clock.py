@@ -1,6 +1,5 @@
-"""Tests for `SharedClock`, which follows the notice store's time instead of the local clock.
-
-`agree()` synchronizes it with the store.
+"""Tests for `SharedClock`, which follows the time of the notification database (the store), so that all
+processes agree on when leases expire and retries are due.
 """
 
 from __future__ import annotations
@@ -117,7 +116,7 @@ async def test_clock_pauses_instead_of_following_a_small_step_back():
 async def test_clock_follows_a_large_step_back_and_flags_it():
     """The flag tells callers to revisit work that was scheduled by the wrong time."""
     store = FakeStore(24 * 60 * MINUTE_MS)
-    assert store.clock.set_back, "before the start a clock may have been wrong"
+    assert store.clock.set_back, "set initially, as the time may have been wrong before startup"
     await store.clock.synchronize()
     assert store.clock.now_ms() == store.local_clock.ms + store.ahead_ms
     store.clock.set_back = False

@@ -1,5 +1,12 @@
 """Tests for `SmtpChannel` against a local SMTP server: TLS, login, extensions, error replies and lost
 connections.
+
+`send` returns an `Attempt`: accepted, refused (final), not sent (safe to retry) or unknown (may have
+arrived). `own_fault` blames the mail rather than the server, `ambiguous` means that the account might be at
+fault instead, and `unreached` that the server never considered the mail.
+
+`MailServer` can reply with an error (`answers`), `hang` or `drop` the connection at an SMTP step, and omit
+extensions (`withheld`). Its `accepted` list has (sender, recipients, content, session details).
 """
 
 from __future__ import annotations
@@ -285,6 +292,7 @@ async def test_error_reply_is_classified_and_the_next_mail_is_sent(step, reply, 
     ],
 )
 async def test_per_connection_limit_reconnects_without_a_failed_attempt(step, reply, pipelining):
+    """The server accepts two mails per connection, so five mails need three connections."""
     mail_server = MailServer(answers={step: reply}, pipelining=pipelining, free_per_connection=2)
     async with serving(mail_server) as server, channel_to(server) as channel:
         assert [await channel.send(plain_mail()) for _ in range(5)] == [ACCEPTED] * 5
@@ -321,7 +329,7 @@ async def test_tls_connection_lost_after_the_whole_message_gives_unknown(tmp_pat
     ):
         sending = asyncio.create_task(channel.send(plain_mail()))
         await server.reached.wait()
-        await data_received.wait()  # MAIL's answer alone; the others come together
+        await data_received.wait()  # the reply to MAIL; the other replies arrive together
         server.release.set()
         attempt = await sending
         assert attempt.sent is Sent.UNKNOWN, attempt.detail

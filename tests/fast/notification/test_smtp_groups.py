@@ -1,5 +1,7 @@
-"""Tests for `SmtpChannel` pipelining against scripted raw servers, which can misbehave in ways that an
-SMTP server library cannot.
+"""Tests for `SmtpChannel` pipelining against scripted raw servers, which can misbehave in ways that an SMTP
+server library cannot.
+
+A mail ends as `ACCEPTED`, `REFUSED` (final), `NOT_SENT` (safe to retry) or `UNKNOWN` (it may have arrived).
 """
 
 from __future__ import annotations
@@ -17,6 +19,7 @@ from veltrix.ports.notification.channel import Sent
 
 Script = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 BIG = b"Subject: big\r\n\r\n" + b"x" * 76 + b"\r\n" + (b"y" * 76 + b"\r\n") * 400_000
+"""A message of about 31 MB, which does not fit into the socket buffers."""
 
 
 @asynccontextmanager
@@ -231,6 +234,7 @@ async def test_retries_deliver_every_mail_once_through_a_throttling_relay():
 
 
 async def test_cancelled_waiter_passes_the_connection_to_the_next(monkeypatch):
+    """One send is cancelled while it waits, and another just as `_pass_on` hands it the only connection."""
     begun, release = asyncio.Event(), asyncio.Event()
 
     async def script(reader, writer):

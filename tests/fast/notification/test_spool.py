@@ -1,4 +1,8 @@
-"""Tests for the spool, the mail channel that writes each mail to a file instead of sending it."""
+"""Tests for the spool, the mail channel that writes each mail to a file instead of sending it.
+
+A file is named after the id of the mail's notice (its delivery record). `forget` destroys files when a
+person's data is erased.
+"""
 
 from __future__ import annotations
 

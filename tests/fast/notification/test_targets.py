@@ -1,5 +1,9 @@
-"""Tests for dispatching to targets (webhook endpoints and the mail server): circuit breakers, throttling,
-concurrency limits, ordering and suppressions.
+"""Tests for dispatching notices (queued webhooks and mails) to targets (webhook endpoints and the mail
+relay): circuit breakers, throttling, concurrency limits, ordering and suppressions.
+
+`WebhookHarness.build` takes a function that answers each POST, and the endpoints, by default `ep_1`.
+`register(n)` registers n people, `dispatch(s)` advances the clock by s seconds and sends what is due, and
+`hooks()` returns the webhook deliveries. An admin action is a queued task such as a ping or replay.
 """
 
 from __future__ import annotations
@@ -60,7 +64,7 @@ async def test_breaker_opens_on_failures_and_closes_after_a_successful_probe():
     is_up = True
     await webhooks.dispatch(2 * limits.BREAKER_PAUSE_S)
     assert await webhooks.state() is TargetState.CLOSED
-    await webhooks.dispatch(300 * 1.2)
+    await webhooks.dispatch(300 * 1.2)  # a retry delay of five minutes, plus jitter
     assert {delivery.status for delivery in await webhooks.hooks()} == {NoticeStatus.ACCEPTED}
     assert max(delivery.attempts for delivery in await webhooks.hooks()) <= 4
 
@@ -231,7 +235,7 @@ async def test_faster_endpoint_gets_a_higher_concurrency_limit(latency_s: float,
     for _ in range(30):
         breakers.record(hook.notice, OK, latency_s)
     shares = breakers.concurrency_limits({"email": 3}, 10_000, {"ep_1": 1}, {})
-    assert shares.of("ep_1").most == expected_limit - 1
+    assert shares.of("ep_1").most == expected_limit - 1  # one webhook is already in flight
     assert shares.of("email").most == 3
     assert shares.of("ep_new").most == limits.WEBHOOKS_PER_ENDPOINT
 
@@ -325,6 +329,7 @@ async def test_manual_suppression_under_the_old_spelling_applies_but_reports_do_
 
 
 async def test_bounce_suppresses_the_next_notice_to_that_address():
+    """The three notices are Ada's confirmation, Bob's ticket, and the mail to Ada about the transfer."""
     webhooks = await WebhookHarness.build(lambda post: OK)
     bounced = Attempt(Sent.REFUSED, "RCPT: 550 5.1.1", code=550, bounced=True)
     assert isinstance(webhooks.stage.mailbox, MemoryMailbox)

@@ -1,5 +1,9 @@
-"""Tests for the mails about add-ons, payments, refunds, ticket transfers and guests, produced by running
-real commands.
+"""Tests for the mails about add-ons, payments, refunds, ticket transfers and guests, produced by running real
+commands in memory.
+
+The contact places the order, and a guest holds one of its tickets (`order.seats`). A booking is an order for
+several dates. Ticket codes start with "T1", and a negative payment records a refund. The business rules are
+versioned: tests start at version 4, and `AdoptRules` upgrades to a version with the feature under test.
 """
 
 from __future__ import annotations
@@ -96,6 +100,11 @@ SPEC = event_spec(
     codes_by_category=True,
     access_codes=(AccessCode("c" * 32, locks=False, discount=Discount(DiscountKind.PERCENT, value=2000)),),
 )
+"""A conference with ten €49 tickets, two add-ons and a code for 20% off.
+
+The add-ons (`addon_to=()` means for any ticket) are a €20 workshop with one place and a free dinner.
+`locks=False` means that the code is not required for buying.
+"""
 
 
 class MailHarness:
@@ -117,7 +126,7 @@ class MailHarness:
     ) -> Registration:
         """Register one ticket with these add-ons, and one for each guest."""
         harness = self.stage
-        box = await harness.encrypt_person(self.event, Person(name, address_of(name), locale))
+        encrypted_person = await harness.encrypt_person(self.event, Person(name, address_of(name), locale))
         guest_entries = [
             Guest(
                 person_of(guest), await harness.encrypt_person(self.event, Person(guest, address_of(guest)))
@@ -128,7 +137,7 @@ class MailHarness:
         ]
         body = Register(
             person_of(name),
-            box,
+            encrypted_person,
             ("std",) * (1 + len(guests)),
             form_version=1,
             access_code=code,
@@ -207,6 +216,7 @@ async def test_contact_gets_all_tickets_and_a_guest_only_their_own(desk):
 
 
 async def test_waitlisted_guest_is_promised_no_ticket(desk):
+    """Eve takes nine of the ten tickets, so Ada's order for two is waitlisted."""
     await desk.register("Eve", guests=[None] * 8)
     await desk.register("Ada", guests=["Grace"])
     guest = (await desk.mails())["Grace"]
@@ -220,8 +230,8 @@ async def test_guest_gets_a_new_code_when_the_contacts_address_is_corrected(desk
     await desk.stage.submit(AdoptRules(VERSION_8))
     order = await desk.register("Eda", guests=["Grace"])
     assert "new code" not in (await desk.mails())["Grace"].text
-    box = await desk.stage.encrypt_person(desk.event, Person("Ada", address_of("Ada")))
-    await desk.submit(Transfer(order.id, person_of("Ada"), box, corrects=True))
+    encrypted_person = await desk.stage.encrypt_person(desk.event, Person("Ada", address_of("Ada")))
+    await desk.submit(Transfer(order.id, person_of("Ada"), encrypted_person, corrects=True))
     mails = await desk.mails()
     assert mails.keys() == {"Ada", "Grace"}
     assert all(SIGNER.ticket(desk.event, order.seats[1].number, 2) in mail.text for mail in mails.values())
@@ -245,16 +255,21 @@ async def test_online_payment_request_has_no_bank_details():
 
 async def test_mail_about_one_booking_date_refers_to_the_total_for_all(desk):
     await desk.stage.submit(AdoptRules(VERSION_8))
-    box = await desk.stage.encrypt_person(desk.event, Person("Ada", address_of("Ada")))
+    encrypted_person = await desk.stage.encrypt_person(desk.event, Person("Ada", address_of("Ada")))
     body = Register(
-        person_of("Ada"), box, ("std",), form_version=1, payment=PaymentMethod.AT_DOOR, booking="bok_1"
+        person_of("Ada"),
+        encrypted_person,
+        ("std",),
+        form_version=1,
+        payment=PaymentMethod.AT_DOOR,
+        booking="bok_1",
     )
     [held] = await desk.stage.submit(body, desk.event)
     await desk.submit(ConfirmHold(held.fact.registration.id))
     assert all("to pay for all dates" in body for body in visible_texts((await desk.mails())["Ada"]))
 
 
-async def test_transfer_request_has_account_amount_deadline_and_reference(desk):
+async def test_bank_transfer_request_has_account_amount_deadline_and_reference(desk):
     order = await desk.register("Anna", "rust", payment=PaymentMethod.TRANSFER, locale="de")
     mail = (await desk.mails())["Anna"]
     assert mail.message["subject"] == "Bitte bezahlen: Herbsttagung & Messe"
@@ -266,7 +281,7 @@ async def test_transfer_request_has_account_amount_deadline_and_reference(desk):
         assert "bestätigen Sie" not in body
 
 
-async def test_transfer_request_has_a_payment_qr_code(desk):
+async def test_bank_transfer_request_has_a_payment_qr_code(desk):
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     mail = (await desk.mails())["Ada"]
     code = transfer_code(ACCOUNT, 4900, payment_reference(order))
@@ -359,9 +374,9 @@ async def test_refund_mail_shows_this_refund_and_the_running_total(desk):
 
 @pytest.mark.parametrize("source", [MoneySource.PROVIDER, MoneySource.TRANSFER, MoneySource.BY_HAND])
 async def test_old_rules_ask_the_new_holder_for_refund_bank_details(desk, source):
-    """Old rules cannot reach the payer.
+    """Under rules version 7, the original payer cannot be contacted after a ticket transfer.
 
-    Online payments are refunded to the payer and omitted from the holder's mail.
+    Online payments are still refunded to the payer, and are omitted from the holder's mail.
     """
     await desk.stage.submit(AdoptRules(VERSION_7))
     order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
@@ -370,8 +385,8 @@ async def test_old_rules_ask_the_new_holder_for_refund_bank_details(desk, source
         RecordPayment(order.id, person_of("Ada"), amount_minor=4900, reference="pay_1", source=source)
     )
     await desk.mails()
-    box = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
-    await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
+    encrypted_person = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
+    await desk.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.seats[0].number))
     await desk.mails()
     await desk.submit(Cancel(received_id(order.id, order.seats[0].number)))
     text = " ".join((await desk.mails())["Bob"].text.split())
@@ -388,8 +403,8 @@ async def test_a_previous_holder_is_notified_when_the_hold_expires():
     await mailer.mails()
     await mailer.submit(RecordPayment(order.id, person_of("Ada"), amount_minor=1000))
     await mailer.mails()
-    box = await harness.encrypt_person(mailer.event, Person("Bob", address_of("Bob")))
-    await mailer.submit(Transfer(order.id, person_of("Bob"), box, seat=None))
+    encrypted_person = await harness.encrypt_person(mailer.event, Person("Bob", address_of("Bob")))
+    await mailer.submit(Transfer(order.id, person_of("Bob"), encrypted_person, seat=None))
     await mailer.mails()
     harness.clock.ms += 15 * DAY_MS
     await mailer.submit(ExpireHold(order.id, hold_number=1), actor=Actor.SYSTEM)
@@ -412,8 +427,10 @@ async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
         )
     )
     await mailer.mails()
-    box = await harness.encrypt_person(mailer.event, Person("Bob", address_of("Bob")))
-    await mailer.submit(Transfer(order.id, person_of("Bob"), box, None if whole else order.seats[0].number))
+    encrypted_person = await harness.encrypt_person(mailer.event, Person("Bob", address_of("Bob")))
+    await mailer.submit(
+        Transfer(order.id, person_of("Bob"), encrypted_person, None if whole else order.seats[0].number)
+    )
     await mailer.mails()
     bob_registration = order.id if whole else received_id(order.id, order.seats[0].number)
     await mailer.submit(Cancel(bob_registration))
@@ -494,8 +511,10 @@ async def test_refund_mail_after_cancellation_links_to_the_order_instead_of_tick
 
 async def test_date_listed_in_a_booking_mail_gets_no_confirmation_but_later_mails(desk):
     harness, name = desk.stage, "Ada"
-    box = await harness.encrypt_person(desk.event, Person(name, address_of(name), listed=True))
-    body = Register(person_of(name), box, ("std",), form_version=1, payment=PaymentMethod.AT_DOOR)
+    encrypted_person = await harness.encrypt_person(desk.event, Person(name, address_of(name), listed=True))
+    body = Register(
+        person_of(name), encrypted_person, ("std",), form_version=1, payment=PaymentMethod.AT_DOOR
+    )
     [fact] = await harness.submit(body, desk.event, actor=Actor.REGISTRANT)
     assert await desk.mails() == {}
     await desk.submit(Cancel(fact.fact.registration.id))
@@ -559,8 +578,8 @@ async def test_confirmation_is_short_with_one_button_before_the_codes(desk):
 async def test_transfer_mails_name_the_sender_and_share_no_links_or_codes(desk):
     order = await desk.register("Ada", "dinner", guests=[None])
     await desk.mails()
-    box = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
-    await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
+    encrypted_person = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
+    await desk.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.seats[0].number))
     mails = await desk.mails()
     assert mails.keys() == {"Ada", "Bob"}
     assert "Ada has passed a ticket on to you" in mails["Bob"].text
@@ -576,8 +595,8 @@ async def test_transfer_mails_name_the_sender_and_share_no_links_or_codes(desk):
 async def test_transfer_by_a_guest_notifies_guest_contact_and_new_holder(desk):
     order = await desk.register("Ada", guests=["Grace"])
     await desk.mails()
-    box = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
-    await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
+    encrypted_person = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
+    await desk.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.seats[1].number))
     mails = await desk.mails()
     assert {name: mail.message["subject"].partition(":")[0] for name, mail in mails.items()} == {
         "Bob": "A ticket for you",
@@ -590,21 +609,24 @@ async def test_transfer_by_a_guest_notifies_guest_contact_and_new_holder(desk):
 async def test_transfer_of_a_guests_ticket_by_the_contact_names_the_contact(desk):
     order = await desk.register("Ada", guests=["Grace"])
     await desk.mails()
-    box = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob"), of_contact=True))
-    await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
+    encrypted_person = await desk.stage.encrypt_person(
+        desk.event, Person("Bob", address_of("Bob"), of_contact=True)
+    )
+    await desk.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.seats[1].number))
     assert "Ada has passed a ticket on to you" in (await desk.mails())["Bob"].text
 
 
 async def test_transfer_mail_does_not_name_an_erased_sender(desk):
     order = await desk.register("Ada", guests=[None])
     await desk.mails()
-    box = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
-    await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
+    encrypted_person = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
+    await desk.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.seats[0].number))
     await desk.stage.vault.destroy([order.box.key_id])
     assert "Someone has passed a ticket on to you" in (await desk.mails())["Bob"].text
 
 
 async def test_unpaid_order_gets_one_reminder_with_the_remaining_amount(desk):
+    """The reminder is due on day 11, three days before the 14-day deadline. €19 of €69 are paid."""
     order = await desk.register("Ada", "rust", "dinner", payment=PaymentMethod.TRANSFER)
     await desk.register("Bob", payment=PaymentMethod.AT_DOOR)
     await desk.mails()
@@ -622,6 +644,7 @@ async def test_unpaid_order_gets_one_reminder_with_the_remaining_amount(desk):
 
 
 async def test_reminder_is_dropped_by_payment_or_cancellation_and_delayed_by_extension(desk):
+    """Eve's deadline moves to day 20, so her reminder moves from day 11 to day 17."""
     paid = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     cancelled = await desk.register("Bob", payment=PaymentMethod.TRANSFER)
     extended = await desk.register("Eve", payment=PaymentMethod.TRANSFER)
@@ -708,8 +731,8 @@ async def test_mails_that_name_an_erased_person_are_deleted(desk, name, remainin
 async def test_erasing_the_sender_deletes_the_transfer_mails_that_name_them(desk):
     order = await desk.register("Ada", guests=[None])
     await desk.mails()
-    box = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
-    await desk.submit(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
+    encrypted_person = await desk.stage.encrypt_person(desk.event, Person("Bob", address_of("Bob")))
+    await desk.submit(Transfer(order.id, person_of("Bob"), encrypted_person, order.seats[1].number))
     assert "Ada" in (await desk.mails())["Bob"].text
     await desk.register("Bob")
     assert (await desk.mails()).keys() == {"Bob"}
@@ -774,13 +797,22 @@ async def test_calendar_sequence_keeps_rising_after_a_restore():
 
 
 async def test_an_unpaid_booking_gets_one_reminder(desk):
+    """The booking has three dates.
+
+    `listed` omits each date's own confirmation, and `quiet` marks the later dates.
+    """
     await desk.stage.submit(AdoptRules(NEWEST_RULES))
     for is_later in False, True, True:
-        box = await desk.stage.encrypt_person(
+        encrypted_person = await desk.stage.encrypt_person(
             desk.event, Person("Ada", address_of("Ada"), quiet=is_later, listed=True)
         )
         body = Register(
-            person_of("Ada"), box, ("std",), form_version=1, payment=PaymentMethod.TRANSFER, booking="bok_1"
+            person_of("Ada"),
+            encrypted_person,
+            ("std",),
+            form_version=1,
+            payment=PaymentMethod.TRANSFER,
+            booking="bok_1",
         )
         await desk.stage.submit(body, desk.event, actor=Actor.REGISTRANT)
     assert await desk.mails() == {}

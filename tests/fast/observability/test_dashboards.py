@@ -97,6 +97,7 @@ def test_variables_are_defined_and_used(path):
 
 @pytest.mark.parametrize("path", DASHBOARD_FILES, ids=lambda path: path.stem)
 def test_each_panel_has_a_healthy_value_unit_query_and_runbook_link(path):
+    """Each title states the healthy value, as in "Latency — good: below 1 s"."""
     ids = set()
     for panel in panels(load_dashboard(path)):
         assert re.fullmatch(r".+ — good: .+", panel.title or ""), panel.title
@@ -145,6 +146,10 @@ def test_inhibition_rules_name_existing_alerts():
 
 
 def test_grid_wraps_below_the_tallest_panel_of_a_full_line():
+    """The grid is 24 columns wide.
+
+    `panel` takes a width and a height, and positions are (x, y, width, height).
+    """
     grid = Grid()
     assert grid.heading() == (0, 0, 24, 1)
     assert [grid.panel(12, 8), grid.panel(8, 4), grid.panel(8, 4)] == [

@@ -1,4 +1,7 @@
-"""Tests for turning failed health checks and errors into diagnoses, each with a problem and a remedy."""
+"""Tests for turning failed health checks and errors into the diagnoses that `/readyz` shows to operators.
+
+A `Diagnosis` consists of a check's name, a problem and a remedy.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +25,10 @@ from veltrix.observability.diagnosis import Diagnosis, by_partition, diagnosed, 
     ],
 )
 def test_remedy_in_an_error_message_overrides_the_default(error, problem, remedy):
+    """The default remedy is "start it".
+
+    An error's own remedy is its second sentence, or follows its last semicolon.
+    """
     assert of_error("log", "No log", error, "start it") == Diagnosis("log", problem, remedy)
 
 
@@ -34,7 +41,7 @@ def test_partitions_with_the_same_problem_share_one_diagnosis():
 
 
 def test_every_failing_check_is_explained_once():
-    """Also checks that addresses are masked, the list is bounded, and optional checks do not affect
+    """Addresses are also masked, the list is bounded, and the optional `reply_slot_held` does not affect
     readiness.
     """
     checks = {"started": True, "ledger_answers": False, "reply_slot_held": False, "new_check": False}

@@ -1,8 +1,10 @@
 """Tests that `/readyz`, `veltrix doctor` and `veltrix top` explain each failure with the phrases in
 failures.toml.
 
-Each case fakes the tools' inputs (backend errors, inspection results and metrics) and runs the real code that
-explains them.
+Each case is named after what fails. It fakes the tools' inputs (backend errors, inspection results and
+metrics) and runs the real code that explains them. The backends ("engines") are Kafka for the command log,
+PostgreSQL for the ledger of decisions and the vault of keys, and etcd, which assigns the log's partitions and
+the ticker (timers) and checker roles to processes.
 """
 
 from __future__ import annotations
@@ -82,14 +84,19 @@ class Failure:
     halted: Mapping[int, str] = field(default_factory=dict)
     stopped: Mapping[int, str] = field(default_factory=dict)
     interrupted: Mapping[int, str] = field(default_factory=dict)
+    """Temporary processing errors by partition."""
     findings: Sequence[Finding] = ()
     results: Sequence[CheckResult] = ()
     metrics: Callable[[Metrics], None] = lambda _: None
     process_unreachable: bool = False
     no_keys: bool = False
+    """Whether the reserve of encryption keys is empty."""
     no_slot: bool = False
+    """Whether the process lacks a Kafka partition on which to receive replies."""
     stuck: bool = False
+    """Whether partition 0 has stopped making progress."""
     shortage: str = ""
+    """The log's message about having too few brokers."""
     disk: DiskCheck | None = None
     connections: Connections | None = None
     clock: ClusterClock | None = None

@@ -1,4 +1,6 @@
-"""The registry of log keys (`FIELDS`) matches the keys that the source code logs."""
+"""Tests that `FIELDS`, the registry of structured log keys, matches the keys in the source code's logging
+calls.
+"""
 
 import ast
 import re
@@ -46,5 +48,9 @@ def test_every_registered_key_is_logged(logged_keys):
 
 
 def test_no_registered_key_is_masked():
+    """A key that looks like personal data would be masked.
+
+    `ALWAYS` documents the keys that start every line.
+    """
     assert [key for key in FIELDS if is_masked_key(key)] == []
     assert tuple(ALWAYS) == FIRST_KEYS

@@ -1,4 +1,6 @@
-"""`HotEvents` ranks events by their number of recent commands, in bounded memory."""
+"""Tests for `HotEvents`, which shows operators the busiest events by their number of recent commands
+(write requests), in bounded memory.
+"""
 
 from veltrix.observability.hot_events import WINDOW_S, HotEvents
 
@@ -23,34 +25,34 @@ def count_accepted(hot: HotEvents, **counts: int) -> HotEvents:
 
 def test_ranking_reports_outcomes_and_rate_per_event():
     clock = FakeClock()
-    hot = HotEvents(clock)
-    count_accepted(hot, a=3, b=5)
-    hot.count("a", "refused")
-    hot.count("a", "duplicate")
+    ranking = HotEvents(clock)
+    count_accepted(ranking, a=3, b=5)
+    ranking.count("a", "refused")
+    ranking.count("a", "duplicate")
     clock.s = 10.0
-    assert hot.top(5) == [
+    assert ranking.top(5) == [
         {"event": "a", "commands": 5, "accepted": 3, "refused": 1, "per_second": 0.5},
         {"event": "b", "commands": 5, "accepted": 5, "refused": 0, "per_second": 0.5},
     ]
-    assert hot.document(1)["window_s"] == 10.0
-    assert [row["event"] for row in hot.document(1)["events"]] == ["a"]
+    assert ranking.document(1)["window_s"] == 10.0
+    assert [row["event"] for row in ranking.document(1)["events"]] == ["a"]
 
 
 def test_idle_event_is_dropped_after_two_windows():
     clock = FakeClock()
-    hot = HotEvents(clock)
-    count_accepted(hot, a=2)
+    ranking = HotEvents(clock)
+    count_accepted(ranking, a=2)
     clock.s = WINDOW_S
-    assert [row["event"] for row in hot.top(5)] == ["a"]
-    count_accepted(hot, b=1)
+    assert [row["event"] for row in ranking.top(5)] == ["a"]
+    count_accepted(ranking, b=1)
     clock.s = 2 * WINDOW_S
-    assert [row["event"] for row in hot.top(5)] == ["b"]
+    assert [row["event"] for row in ranking.top(5)] == ["b"]
 
 
 def test_many_rare_events_do_not_evict_the_busiest():
-    hot = count_accepted(HotEvents(FakeClock(), most=100), hot=500)
+    ranking = count_accepted(HotEvents(FakeClock(), most=100), busiest=500)
     for number in range(10_000):
-        hot.count(f"once-{number}", "accepted")
-    assert len(hot._current) <= 100
-    assert hot.top(1)[0]["event"] == "hot"
-    assert hot.top(1)[0]["commands"] == 500
+        ranking.count(f"once-{number}", "accepted")
+    assert len(ranking._current) <= 100
+    assert ranking.top(1)[0]["event"] == "busiest"
+    assert ranking.top(1)[0]["commands"] == 500

@@ -1,5 +1,7 @@
-"""`Lag` estimates the age of the oldest undecided command from samples of the time, the decided offset and
-the log's end offset.
+"""Tests for `Lag`, which estimates how long the oldest undecided (unprocessed) command has waited in the log.
+
+`lag.seen(now_s, decided_offset, end_offset)` records a sample and returns the lag in seconds. The commands
+between the two offsets are waiting.
 """
 
 from hypothesis import given
@@ -21,7 +23,7 @@ def test_lag_is_the_age_of_the_oldest_undecided_command():
     assert lag.seen(1.0, 0, 3) == 0.0
     assert lag.seen(2.0, 0, 6) == 1.0
     assert lag.seen(5.0, 0, 9) == 4.0
-    assert lag.seen(6.0, 3, 9) == 4.0, "the fourth was first seen at 2 s"
+    assert lag.seen(6.0, 3, 9) == 4.0, "the fourth command was first seen at 2 s"
     assert lag.seen(7.0, 8, 9) == 2.0
     assert lag.seen(8.0, 9, 9) == 0.0
 

@@ -1,4 +1,9 @@
-"""Structured logging: the line format, masking of personal data, and tolerance of bad values and streams."""
+"""Tests for structured logging: the line format, masking of personal data, and tolerance of bad values and
+streams.
+
+`finished(level, fields)` prepares a line for a renderer, with the standard level numbers (20 info, 30
+warning).
+"""
 
 import asyncio
 import io
@@ -56,14 +61,15 @@ def test_levels_below_the_configured_one_are_not_written(stream):
 
 
 def test_repeated_failure_warns_once_and_backs_off_until_recovery(stream):
-    trouble = logs.get_logger("notification").trouble("planning_interrupted", 0.05, 2.0)
-    trouble.record_success()
-    waits_s = [trouble.record_failure(OSError("no ledger"), partition=3) for _ in range(40)]
+    """`trouble()` tracks a recurring failure, and returns retry delays that double from 0.05 s up to 2 s."""
+    failure_tracker = logs.get_logger("notification").trouble("planning_interrupted", 0.05, 2.0)
+    failure_tracker.record_success()
+    waits_s = [failure_tracker.record_failure(OSError("no ledger"), partition=3) for _ in range(40)]
     assert waits_s[:7] == [0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 2.0]
     assert waits_s[-1] == 2.0
-    trouble.record_success()
-    trouble.record_success()
-    assert trouble.record_failure(OSError("again")) == 0.05
+    failure_tracker.record_success()
+    failure_tracker.record_success()
+    assert failure_tracker.record_failure(OSError("again")) == 0.05
     logged = lines(stream)
     assert [line["level"] for line in logged] == ["warning", *["debug"] * 39, "info", "warning"]
     assert {**logged[0], "time": ""} == {
@@ -115,7 +121,10 @@ async def test_bound_fields_apply_only_to_the_task_and_its_children(stream):
 
 
 def test_personal_data_is_masked_by_key_and_by_pattern(stream):
-    ticket = "T1" + "A" * 30
+    """Secrets are recognized by their prefixes: "T1" for ticket codes, "r1" for order links and "vk_" for
+    API keys.
+    """
+    ticket_code = "T1" + "A" * 30
     logs.get_logger("registration").error(
         "request_failed",
         email="ada@example.org",
@@ -123,14 +132,14 @@ def test_personal_data_is_masked_by_key_and_by_pattern(stream):
         nested=[{"attendee_name": "Ada", "seat": 1, "deep": {"answers": ["Ada likes tea"]}}],
         error="550 no such user <ada@example.org>",
         path=f"/v1/registrations/r1{'a' * 40}/confirm",
-        code=ticket,
+        code=ticket_code,
         authorization="Bearer vk_abc_0123456789abcdef",
         detail="key vk_abc_0123456789abcdef is unknown",
         client="198.51.100.7",
         exc=ValueError("bad address ada@example.org"),
     )
     text = stream.getvalue()
-    for secret in ("Ada", "ada@", "0123456789abcdef", "a" * 40, ticket, "198.51"):
+    for secret in ("Ada", "ada@", "0123456789abcdef", "a" * 40, ticket_code, "198.51"):
         assert secret not in text
     (line,) = lines(stream)
     assert line["nested"][0]["seat"] == 1

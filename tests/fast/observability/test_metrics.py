@@ -1,4 +1,10 @@
-"""The `/metrics` page exposes exactly the metrics of the catalogue, with correct values."""
+"""Tests that the Prometheus page `/metrics` exposes exactly the metrics declared in `CATALOGUE`, with correct
+values.
+
+`Metrics` has one recording method per occurrence: for example `answered` for an HTTP response, `appended` and
+`decided` for a command written to the log and processed, and `fenced` for a lost log partition. `value()`
+reads a sample back from the page. Hot events are the events with the most recent commands.
+"""
 
 import ast
 import asyncio
@@ -72,7 +78,10 @@ def test_metrics_reference_is_up_to_date():
 
 
 def test_latency_histograms_have_fine_buckets():
-    """The latency targets, 1 s and 60 s, must be bucket bounds."""
+    """`FINE_S` and `MINUTES_S` are bucket bounds in seconds.
+
+    They must include the latency targets, 1 s and 60 s.
+    """
     assert FINE_S[0] == 0.0001
     assert FINE_S[-1] == 10.0
     for decade in range(-4, 1):

@@ -1,4 +1,10 @@
-"""Metrics, `veltrix top` and `veltrix doctor` report problems with payments, refunds and jobs."""
+"""Tests that metrics, `veltrix top` and `veltrix doctor` report problems with payments, refunds and
+background jobs.
+
+The platform runs in memory against a fake Stripe server, whose webhooks the API calls payment notices. A
+webhook is "refused" if it seems genuine but has the wrong signature, and "junk" if anybody could have sent
+it. Work is stalled when it is long overdue.
+"""
 
 import json
 from contextlib import asynccontextmanager, closing
@@ -39,6 +45,8 @@ WEBHOOK = "/payment-notices/stripe/acme"
 
 @dataclass
 class Shop:
+    """A running platform with an event that accepts Stripe payments."""
+
     platform: Platform
     stripe: FaultyStripe
     metrics: Metrics
@@ -75,6 +83,7 @@ class Shop:
         wall_clock.advance(seconds * 1000)
 
     async def value(self, name, **labels):
+        """Refresh the gauges, and return the sum of the metric's samples with these labels."""
         await self.platform.service.monitor.measure()
         return total(self.metrics, f"veltrix_{name}", **labels)
 
@@ -85,6 +94,7 @@ class Shop:
         await eventually(has_value)
 
     async def top(self):
+        """Return the problems that `veltrix top` shows."""
         await self.platform.service.monitor.measure()
         page = Page(
             "http://house", at_s=0.0, samples=parse_metrics(self.metrics.page()[0].decode()), problems=[]
@@ -92,6 +102,7 @@ class Shop:
         return [row["problem"] for row in View().frame([page], "now").problems]
 
     async def doctor(self):
+        """Return {check name: (state, message)} for the checks of `veltrix doctor` that are not OK."""
         results = await examine_documents(self.platform.documents, self.platform.signer, self.platform.clock)
         return {
             result.name: (result.state, result.said) for result in results if result.state is not State.OK
@@ -217,10 +228,10 @@ async def test_payments_of_a_replaced_account_stall_only_for_a_day():
         refunded = await shop.buy_and_refund("Ada")
         _, abandoned = await shop.checkout("Bob")
 
-        def unknown(_request):
+        def raise_not_found(_request):
             raise Refused(404, {"error": {"code": "resource_missing"}})
 
-        shop.stripe.do = unknown
+        shop.stripe.do = raise_not_found
         shop.skip(600)
 
         async def is_stalled():
@@ -270,11 +281,11 @@ async def test_a_refused_job_counts_as_failed_and_a_retried_one_as_stalled():
         _, retried = [await runner.start(key, kind, NoProgress()) for kind in kinds]
         await shop.until_value(1, "jobs_failed_total")
 
-        async def is_named():
+        async def doctor_names_the_job():
             shop.skip(10)
             return f"{retried.id} (unavailable)" in str(await shop.doctor())
 
-        await eventually(is_named)
+        await eventually(doctor_names_the_job)
         assert await shop.value("oldest_due_seconds", kind="job") >= limits.STALLED_AFTER_S
         assert await shop.value("jobs_failed_total") == 1
 
@@ -310,8 +321,8 @@ def test_store_gauges_are_not_summed_across_processes_but_counters_are():
         metrics.gauge("webhooks_refusing", 1)
         metrics.journal_checked(balanced=False)
     values = {name: values_of(metrics.read()) for name, metrics in processes.items()}
-    serve = [MergedPage(Metrics(), tuple).render("", values)[0]]
-    for bodies in (serve, [metrics.page()[0] for metrics in processes.values()]):
+    merged_bodies = [MergedPage(Metrics(), tuple).render("", values)[0]]
+    for bodies in (merged_bodies, [metrics.page()[0] for metrics in processes.values()]):
         pages = [
             Page(f"http://{index}", 0.0, parse_metrics(body.decode())) for index, body in enumerate(bodies)
         ]

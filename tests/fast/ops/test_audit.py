@@ -1,5 +1,7 @@
-"""The audit, which replays the log and compares it with the ledger, releases its snapshot and reports
-progress.
+"""Tests that the audit releases its database snapshot and reports its progress.
+
+The audit replays the command log and compares the result with the ledger, the database of decisions and
+current state. Each test first processes one event's commands in memory.
 """
 
 from __future__ import annotations
@@ -40,23 +42,26 @@ class SnapshotTrackingLedger:
         return await self.ledger.quarantined(partition)
 
 
-@pytest.mark.parametrize(("added", "lost"), [(0, 0), (1, 0), (0, 1)])
-async def test_snapshot_is_closed_whether_the_audit_passes_or_fails(added: int, lost: int) -> None:
-    """An open snapshot holds up the server and causes a traceback when the event loop closes."""
+@pytest.mark.parametrize(("extra_columns", "lost_records"), [(0, 0), (1, 0), (0, 1)])
+async def test_snapshot_is_closed_whether_the_audit_passes_or_fails(
+    extra_columns: int, lost_records: int
+) -> None:
+    """An open snapshot blocks the server, and causes a traceback when the event loop closes."""
     harness = ProcessingHarness()
     harness.partition.create(event_spec())
     await harness.run_until_decided(await harness.processor(), await harness.append_partition_commands())
-    del harness.log._records[0][len(harness.log._records[0]) - lost :]
-    ledger = SnapshotTrackingLedger(harness.ledger, added)
+    del harness.log._records[0][len(harness.log._records[0]) - lost_records :]
+    ledger = SnapshotTrackingLedger(harness.ledger, extra_columns)
     with suppress(Mismatch):
         report = await audit(harness.log, ledger, lambda part, done, total: None)
-        assert report.passed is not (added or lost)
+        assert report.passed is not (extra_columns or lost_records)
     assert (ledger.read, ledger.open) == (True, False)
 
 
 async def test_audit_reports_progress_and_restores_garbage_collection(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """The audit disables and freezes the garbage collector for speed, and must undo both."""
     monkeypatch.setattr(audits, "_REPORTED_EVERY", 1)
     monkeypatch.setattr(audits, "_COLLECTED_EVERY", 1)
     harness = ProcessingHarness()

@@ -1,6 +1,9 @@
-"""Auditing a ledger after its log was lost and replaced.
+"""Tests for auditing the ledger (the database of decisions and state) after its command log was lost and
+replaced.
 
-The state at the replacement (the checkpoint) is rebuilt from the ledger's facts.
+The audit normally replays the whole log. Here it rebuilds the state at the replacement, the checkpoint, from
+the facts (domain events) in the ledger, and replays only the new log. The input is recordings: saved command
+logs for each released version of the business rules.
 """
 
 from dataclasses import replace
@@ -20,7 +23,7 @@ TERM = Term(epoch=1, revision=1)
 
 
 async def replay_across_logs(recorded, lengths):
-    """Decide a recording, replacing the log after each length. Returns the last log and the ledger."""
+    """Process a recording in consecutive logs of these lengths, and return the last log and the ledger."""
     ledger, partition, steps = MemoryLedger(), recorded.partition, iter(recorded.steps)
     state = PartitionState(partition)
     for generation, length in enumerate(lengths):
@@ -47,11 +50,12 @@ async def test_recorded_logs_pass_after_their_loss(rules_version, request):
 
 @pytest.fixture(scope="module")
 def recorded():
+    """Return a recorded log of rules version 3 with at least 60 commands."""
     return next(log for log in read_recording(path_of(3)).logs if len(log.steps) >= 60)
 
 
 async def test_the_replay_continues_from_the_checkpoint(recorded):
-    """Several logs were lost, one of them unused."""
+    """Three logs with 20, 0 and 20 commands were lost, and the current one has 20."""
     report = await audit(*await replay_across_logs(recorded, [20, 0, 20, 20]), lambda *_: None)
     assert (report.passed, report.before_checkpoint, report.commands) == (True, 40, 20), report
 

@@ -1,5 +1,9 @@
-"""The audit detects errors in the journal of money movements, and the doctor reports a pinned rules
-version.
+"""Tests that the audit detects errors in the accounting journal, and that `veltrix doctor` reports an
+outdated version of the business rules.
+
+The journal's rows derive from the money entries of facts (domain events), which `sale.ledger.all` lists. A
+rebooking moves a registration to another date in two commands, leaving and joining. Between them, its money
+is in transit.
 """
 
 from dataclasses import replace
@@ -37,6 +41,7 @@ def half_rebooked():
 
 
 async def problems_with(sale, documents):
+    """Run the audit at time 1,000 ms with the jobs in `documents`, and return its problems."""
     audit = JournalAudit(
         sale.ledger, partitions=1, store=MemoryJournal(), documents=documents, rebookings=no_rebookings()
     )
@@ -61,15 +66,15 @@ async def test_a_fact_without_its_entry_is_found():
     ],
 )
 async def test_missing_added_or_changed_row_is_detected(damage):
-    (sale, registration), sound, damaged = paid_sale(), MemoryJournal(), MemoryJournal()
-    rows = await all_rows(create_journal(sale.ledger, sound))
-    await damaged.append(0, Cursor(), (await sound.cursors())[0], JournalBatch(damage(rows)))
+    (sale, registration), intact, damaged = paid_sale(), MemoryJournal(), MemoryJournal()
+    rows = await all_rows(create_journal(sale.ledger, intact))
+    await damaged.append(0, Cursor(), (await intact.cursors())[0], JournalBatch(damage(rows)))
     (problem,) = await audit_problems(sale.ledger, damaged)
     assert problem.startswith(f"the stored rows of {registration} are not those of its facts")
 
 
 async def test_store_that_lags_or_awaits_a_rebuild_passes():
-    """The next start repairs both conditions."""
+    """The journal first lacks a payment, and then has rows for deleted facts. The next start repairs both."""
     (sale, registration), store = paid_sale(), MemoryJournal()
     await all_rows(create_journal(sale.ledger, store))
     sale.pay(registration, 500)
@@ -78,8 +83,8 @@ async def test_store_that_lags_or_awaits_a_rebuild_passes():
     assert await audit_problems(sale.ledger, store) == []
 
 
-async def test_money_in_transit_is_stuck_unless_a_job_is_at_work():
-    """A job that is finished, far in the future or for another event does not count."""
+async def test_money_in_transit_is_reported_unless_a_job_is_due_soon():
+    """A job that is finished (`due_ms=0`), far in the future or for another event does not count."""
     (sale, _), documents = half_rebooked(), MemoryDocuments()
     job = Document(ORGANIZER, "job", "job_1", b"", created_ms=0, event=sale.event, due_ms=21_000)
     await documents.add(
@@ -99,15 +104,19 @@ async def test_a_rebooking_that_ends_during_the_audit_is_not_stuck():
     """The rebooking job has already finished when the audit looks for it."""
     sale, join = half_rebooked()
 
-    class Finishing(MemoryDocuments):
+    class RebookingFinishesOnLookup(MemoryDocuments):
         async def due(self, *arguments):
             sale.ask(join, actor=Actor.SYSTEM)
             return []
 
-    assert await problems_with(sale, Finishing()) == []
+    assert await problems_with(sale, RebookingFinishesOnLookup()) == []
 
 
 def test_doctor_reports_pinned_or_unadopted_rules_version():
+    """`judge_rules` takes the configured and the active version.
+
+    Its message lists the features that are held back.
+    """
     pinned = judge_rules(10, 10, clustered=True)
     assert pinned.state is State.WARNING
     assert pinned.said.startswith(

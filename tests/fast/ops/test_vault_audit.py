@@ -1,6 +1,8 @@
-"""The audit of the vault, which stores the keys of personal data, distinguishes lost keys from erased ones.
+"""Tests that the audit of the vault, the store of encryption keys, distinguishes lost keys from erased ones.
 
-Only keys of invoices within their retention period may be recovered from a backup.
+A registration and an invoice each have an encrypted payload (`box`) with its own key, and erasure destroys
+that key. Records, such as notes and bank accounts, use the person's key and the master key. Only keys of
+invoices within their retention period may be recovered from a backup.
 """
 
 from copy import deepcopy
@@ -27,14 +29,18 @@ async def register_with_invoice(platform, event, name):
 
 
 async def test_erased_and_expired_keys_are_neither_lost_nor_recoverable():
+    """Erasing Ada destroys the registration's key.
+
+    The invoice's key is destroyed later, as if it had expired.
+    """
     async with invoicing_platform() as (platform, event):
         ada, audit = await register_with_invoice(platform, event, "Ada"), vault_audit(platform)
         backup = deepcopy(platform.vault)
         assert await audit.run() == VaultReport(decrypted=2)
         await erase(platform, event, "ada@example.org")
         assert await audit.run() == VaultReport(decrypted=1, erased=1)
-        entry = await platform.service.base.event_cache.latest(event)
-        await platform.service.features.invoices.keys.destroy(entry, ada.invoices[0].box.key_id)
+        cached_event = await platform.service.base.event_cache.latest(event)
+        await platform.service.features.invoices.keys.destroy(cached_event, ada.invoices[0].box.key_id)
         await wait_for_relay(platform, event)
         assert await audit.run() == VaultReport(erased=2)
         assert await audit.recoverable_keys(backup, str(local_today()), RETENTION_YEARS) == {}
@@ -69,6 +75,10 @@ async def test_wrong_key_is_reported_as_lost():
 
 
 async def register_with_records_under_an_old_key(platform):
+    """Give Ada a bank account and a note, and rename her, which gives her a new key.
+
+    Return the earlier registration.
+    """
     refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, answers_kept_days=1))
     ada = await platform.ledger.registration((await refund_client.paid("Ada", IBAN))["id"])
     for path, body in (("/note", {"text": "Front row"}), ("", {"contact": {"name": "Ada L."}})):

@@ -1,4 +1,8 @@
-"""Organizers' logos, colours and links on public pages."""
+"""Tests for organizers' branding (logo, colour and links) in the API and on public pages.
+
+`/e/` pages show events, `/r/` an order and `/o/` an offer to transfer a ticket. `shades_of` adapts a brand
+colour to light and dark mode.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +25,10 @@ BRANDING = {
 
 
 async def test_logo_limit_evicts_the_oldest_unused_images():
+    """Two images too many are uploaded.
+
+    The first is in use as the logo, so the second and third are evicted.
+    """
     async with running_platform() as platform:
         names = []
         for width in range(1, limits.LOGOS_PER_ORGANIZER_MAX + 3):
@@ -83,11 +91,16 @@ async def test_invalid_branding_is_refused_with_the_field_name(field, value):
 
 
 def test_every_colour_has_enough_contrast_in_light_and_dark_mode():
-    """WCAG AA requires a contrast ratio of 4.5."""
-    parts = ("00", "44", "88", "cc", "ff")
-    for colour in (f"#{red}{green}{blue}" for red in parts for green in parts for blue in parts):
-        light, light_ink, dark, dark_ink = shades_of(colour)
-        pairs = ((light, "#f6f6fa"), (light, light_ink), (dark, "#1e2030"), (dark, dark_ink))
+    """WCAG AA requires a ratio of 4.5, both against the page background and for text on the colour."""
+    channel_values = ("00", "44", "88", "cc", "ff")
+    for colour in (
+        f"#{red}{green}{blue}"
+        for red in channel_values
+        for green in channel_values
+        for blue in channel_values
+    ):
+        light, light_text, dark, dark_text = shades_of(colour)
+        pairs = ((light, "#f6f6fa"), (light, light_text), (dark, "#1e2030"), (dark, dark_text))
         assert min(contrast(*pair) for pair in pairs) >= 4.5, colour
     assert shades_of("#3b3fb6").light == "#3b3fb6", "a colour that is readable stays"
 

@@ -1,4 +1,6 @@
-"""Uploaded images keep their colours and orientation when they are re-encoded."""
+"""Tests that uploaded images keep their colours and orientation, but lose their metadata, when they are
+re-encoded.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +14,10 @@ from PIL import Image, ImageCms, ImageOps
 from veltrix.organizers.image_encoding import encode_logo, encode_picture
 
 HEIC = Path(__file__).parents[2] / "support" / "organizers" / "photo.heic"
-"""64 by 32 pixels, red on the left and white on the right, in Display P3, to be turned clockwise."""
-P3_RED, SRGB_RED = (219, 54, 46), (239, 23, 30)
+"""A 64 by 32 pixel photo in Display P3, red on the left and white on the right, marked for clockwise
+rotation.
+"""
+P3_RED, SRGB_RED = (219, 54, 46), (239, 23, 30)  # the same colour in both colour spaces
 
 
 def image_bytes(image, image_format, **options):
@@ -23,6 +27,7 @@ def image_bytes(image, image_format, **options):
 
 
 def reencode(content, encode=encode_picture):
+    """Return the re-encoded image, which follows a status line in the encoder's output."""
     output = BytesIO()
     encode(BytesIO(content), output, "")
     head, _, image = output.getvalue().partition(b"\n")
@@ -31,6 +36,7 @@ def reencode(content, encode=encode_picture):
 
 
 def display_p3():
+    """Return a Display P3 ICC profile, made by replacing the primaries of an sRGB profile."""
     profile = bytearray(ImageCms.ImageCmsProfile(ImageCms.createProfile("sRGB")).tobytes())
     primaries = (0.5151, 0.2412, -0.0011), (0.2920, 0.6922, 0.0419), (0.1571, 0.0666, 0.7841)
     for tag, primary in zip((b"rXYZ", b"gXYZ", b"bXYZ"), primaries, strict=True):
@@ -52,7 +58,7 @@ def press_profile():
 @pytest.mark.parametrize("image_format", ["JPEG", "PNG", "WEBP", "AVIF", "TIFF"])
 def test_colours_are_converted_and_the_location_is_removed(image_format):
     exif = Image.Exif()
-    exif[0x8825] = {1: "N", 2: (52.0, 31.0, 0.0)}
+    exif[0x8825] = {1: "N", 2: (52.0, 31.0, 0.0)}  # GPS position
     photo = Image.new("RGB", (64, 32), P3_RED)
     picture = reencode(
         image_bytes(photo, image_format, icc_profile=display_p3(), exif=exif.tobytes(), quality=95)
@@ -86,7 +92,7 @@ def test_cmyk_is_converted_with_its_profile(image_format):
 def test_every_orientation_is_applied_once(image_format, orientation):
     photo, exif = Image.new("L", (64, 32), 255), Image.Exif()
     photo.paste(0, (0, 0, 16, 16))
-    exif[0x0112] = photo.getexif()[0x0112] = orientation
+    exif[0x0112] = photo.getexif()[0x0112] = orientation  # the Orientation tag
     picture, expected = reencode(image_bytes(photo, image_format, exif=exif)), ImageOps.exif_transpose(photo)
     assert picture.size == expected.size
     for corner in ((4, 4), (-4, 4), (4, -4), (-4, -4)):
@@ -117,5 +123,5 @@ def test_every_pixel_mode_keeps_its_colour(mode, colour, image_format, options, 
         image_bytes(Image.new(mode, (2_601, 901), colour), image_format, **options) + b"\0\0\0\x18ftypmp42"
     )
     logo = reencode(content, encode_logo).convert("RGBA")
-    assert logo.size == (577, 200)
+    assert logo.size == (577, 200)  # scaled down to the maximum logo height
     assert logo.getpixel((0, 0)) == logo.getpixel((576, 199)) == pytest.approx(expected, abs=4)

@@ -1,5 +1,8 @@
-"""Organizers' legal texts (imprint, terms, privacy), and the contact details shared by branding and
-invoices.
+"""Tests for organizers' legal texts (imprint, terms, privacy), and for the contact details shared by branding
+and invoices.
+
+A legal text is either a link to another site, or typed in and hosted under `/legal/`. The test platform's URL
+is `http://house`, and `harness.files()` returns its mails.
 """
 
 from __future__ import annotations
@@ -79,7 +82,9 @@ async def test_manager_changes_the_public_contact_but_not_the_invoice_contact():
 
 
 async def test_typed_texts_are_refused_while_a_rollback_is_possible(monkeypatch):
-    """The previous release cannot serve a typed text, so a rollback would remove the imprint."""
+    """Rules version 10 permits a rollback to a release that cannot serve typed texts, which would remove
+    the imprint.
+    """
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
     async with running_platform(rules_version=10) as platform:
         typed = await platform.organizer.patch(PATH, json={"imprint": {"text": "Us"}})

@@ -1,4 +1,8 @@
-"""Sharing an event through short addresses (`/s/<word>`), QR codes and posters."""
+"""Tests for sharing an event through short addresses, QR codes and posters, in the API and the organizers'
+console.
+
+A short address is a URL `/s/<word>`, with a word chosen by the organizer, that redirects to the event's page.
+"""
 
 from __future__ import annotations
 
@@ -72,6 +76,7 @@ async def test_invalid_word_is_refused(word):
 
 
 async def test_short_addresses_per_event_are_limited():
+    """At the limit, an earlier word can be chosen again, but a new one cannot."""
     async with running_platform() as platform:
         event = await platform.open_event()
         for number in range(limits.SHORT_ADDRESSES_PER_EVENT_MAX):
@@ -83,17 +88,17 @@ async def test_short_addresses_per_event_are_limited():
 async def test_share_page_offers_addresses_qr_code_and_poster():
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event(slug="summer")
-        member = await sign_in()
-        page = await member.open(f"/console/events/{event}/share")
+        browser = await sign_in()
+        page = await browser.open(f"/console/events/{event}/share")
         assert "/e/acme/summer" in page and "/embed.js" in page
-        assert "is not a short address" in await member.send({"word": "no way"})
-        assert 'value="no way"' in member.page.text
-        assert "/s/summer" in await member.send({"word": "summer"})
+        assert "is not a short address" in await browser.send({"word": "no way"})
+        assert 'value="no way"' in browser.page.text
+        assert "/s/summer" in await browser.send({"word": "summer"})
         for kind, signature in (("svg", b"<svg"), ("png", b"\x89PNG"), ("pdf", b"%PDF")):
-            await member.open(f"/console/events/{event}/qr-code?format={kind}")
-            assert member.page.content.startswith(signature)
-        await member.open(f"/console/events/{event}/qr-code?format=gif")
-        assert member.page.status_code == 400
+            await browser.open(f"/console/events/{event}/qr-code?format={kind}")
+            assert browser.page.content.startswith(signature)
+        await browser.open(f"/console/events/{event}/qr-code?format=gif")
+        assert browser.page.status_code == 400
 
 
 async def test_a_poster_has_the_events_own_picture():

@@ -1,4 +1,6 @@
-"""The public list of events, its calendar, and pages that other websites show in a frame."""
+"""Tests for an organizer's public event list (`/e/acme`), its calendar feed, and the `/embed/` pages that
+the organizer's own websites may show in an iframe.
+"""
 
 from __future__ import annotations
 
@@ -67,7 +69,7 @@ async def test_only_embed_pages_can_be_framed_and_only_by_listed_sites():
 
 
 @pytest.mark.parametrize(
-    ("given", "origin"),
+    ("website", "origin"),
     [
         ("https://www.Example.org/a?b", "https://www.example.org"),
         ("müller.example:443", "https://xn--mller-kva.example"),
@@ -81,12 +83,12 @@ async def test_only_embed_pages_can_be_framed_and_only_by_listed_sites():
         ("", ""),
     ],
 )
-def test_website_is_reduced_to_its_origin_or_rejected(given, origin):
+def test_website_is_reduced_to_its_origin_or_rejected(website, origin):
     """The origin goes into the Content-Security-Policy header, so nothing else may pass."""
-    assert origin_of(given) == origin
+    assert origin_of(website) == origin
 
 
-async def test_a_form_without_script_leads_to_the_page_in_a_new_tab():
+async def test_embedded_form_without_javascript_opens_the_order_in_a_new_tab():
     """The framed response contains a link, because the private order page cannot be framed."""
     async with running_platform(fast_settings()) as platform:
         event = await platform.open_event()
@@ -98,4 +100,4 @@ async def test_a_form_without_script_leads_to_the_page_in_a_new_tab():
         response = await platform.public.post(f"/embed/{event}?lang=en", data=fields)
         assert response.status_code == 200
         assert 'target="_blank" rel="noopener">Open your order</a>' in response.text
-        assert "/r/r1" in response.text
+        assert "/r/r1" in response.text  # the start of a private order link

@@ -1,4 +1,8 @@
-"""The filter for webhook destination addresses, cross-checked against the `ipaddress` module."""
+"""Tests for `AddressPolicy`, which keeps webhooks away from private and special-use IP addresses (SSRF
+protection), cross-checked against the `ipaddress` module.
+
+`refusal(host)` returns the reason for refusing an address, or None if it is allowed.
+"""
 
 from __future__ import annotations
 
@@ -35,10 +39,10 @@ def near_borders(draw):
 @given(near_borders())
 @example(ipaddress.ip_address("::ffff:10.0.0.1"))
 def test_addresses_that_ipaddress_considers_special_are_refused(address):
-    plain = getattr(address, "ipv4_mapped", None) or address
+    unmapped = getattr(address, "ipv4_mapped", None) or address
     special = (
-        plain.is_private, plain.is_loopback, plain.is_link_local, plain.is_multicast,
-        plain.is_reserved, plain.is_unspecified,
+        unmapped.is_private, unmapped.is_loopback, unmapped.is_link_local, unmapped.is_multicast,
+        unmapped.is_reserved, unmapped.is_unspecified,
     )  # fmt: skip
     if any(special):
         assert PUBLIC.refusal(str(address)) is not None
@@ -48,13 +52,13 @@ def test_addresses_that_ipaddress_considers_special_are_refused(address):
 @example(ipaddress.ip_address("2606:4700::1111"))
 @example(ipaddress.ip_address("::ffff:8.8.8.8"))
 def test_global_address_is_refused_only_for_a_known_special_use(address):
-    plain = getattr(address, "ipv4_mapped", None) or address
+    unmapped = getattr(address, "ipv4_mapped", None) or address
     refusal = PUBLIC.refusal(str(address))
-    if plain.is_global and refusal is not None:
+    if unmapped.is_global and refusal is not None:
         known = ("6to4", "multicast", "NAT64", "AS112", "tunnel", "reserved", "protocols", "IPv4-compatible",
                  "documentation", "segment", "discarded", "site-local")  # fmt: skip
         assert any(word in refusal for word in known), refusal
-    if plain.is_global and not plain.is_multicast and plain.version == 4:
+    if unmapped.is_global and not unmapped.is_multicast and unmapped.version == 4:
         assert refusal is None or "set aside" in refusal or "6to4" in refusal
 
 
@@ -85,20 +89,21 @@ def test_public_addresses_pass(host):
 
 
 def test_allow_list_admits_only_the_listed_networks():
-    allowed = AddressPolicy(["10.1.0.0/16", "fd00:1::/32"])
-    assert allowed.refusal("10.1.255.255") is None
-    assert allowed.refusal("::ffff:10.1.0.1") is None
-    assert allowed.refusal("fd00:1::5") is None
-    assert allowed.is_listed("10.1.0.1")
-    assert not allowed.is_listed("8.8.8.8")
+    policy = AddressPolicy(["10.1.0.0/16", "fd00:1::/32"])
+    assert policy.refusal("10.1.255.255") is None
+    assert policy.refusal("::ffff:10.1.0.1") is None
+    assert policy.refusal("fd00:1::5") is None
+    assert policy.is_listed("10.1.0.1")
+    assert not policy.is_listed("8.8.8.8")
     for host in ("10.2.0.0", "10.0.255.255", "fd00:2::", "::1", "127.0.0.1"):
-        assert allowed.refusal(host) is not None
+        assert policy.refusal(host) is not None
 
 
 def test_allowing_nat64_does_not_admit_private_addresses_behind_it():
-    allowed = AddressPolicy(["64:ff9b::/96"])
-    assert allowed.refusal("64:ff9b::808:808") is None
-    assert "private" in (allowed.refusal("64:ff9b::a00:1") or "")
+    """A NAT64 address ends in an IPv4 address: `808:808` is 8.8.8.8, and `a00:1` is 10.0.0.1."""
+    policy = AddressPolicy(["64:ff9b::/96"])
+    assert policy.refusal("64:ff9b::808:808") is None
+    assert "private" in (policy.refusal("64:ff9b::a00:1") or "")
     assert AddressPolicy(["64:ff9b::/96", "10.0.0.0/8"]).refusal("64:ff9b::a00:1") is None
 
 

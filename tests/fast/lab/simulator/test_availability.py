@@ -1,5 +1,8 @@
 """Tests that the availability model, which simulates months of failures, agrees with results calculated by
 hand.
+
+A profile lists a deployment's recurring failures. A failure stops either the intake (accepting commands) or
+the deciding (processing them). A command is late if its decision takes more than one second.
 """
 
 from __future__ import annotations
@@ -21,6 +24,7 @@ from veltrix.lab.simulator.availability.profile import (
 )
 
 BEHAVIOUR = Behaviour(held_s=10, patience_s=60, dedupe=True, decided_late=0.0, decided_per_s=100)
+"""During an outage, the server holds a request for 10 s before refusing it. Clients give up after 60 s."""
 
 
 def profile(*failures: Failure, behaviour: Behaviour = BEHAVIOUR) -> Profile:
@@ -66,10 +70,10 @@ def test_outcome_is_determined_by_the_seed():
 def test_intake_outage_refuses_requests_whose_hold_time_runs_out():
     """Requests are held for 10 s, so a 100 s outage refuses 90% of those that arrive during it."""
     outcome = simulate_runs(profile(failure(Stops.INTAKE, 1.0, 100.0)))
-    affected = outcome.failures * 20.0
+    affected = outcome.failures * 20.0  # 0.2 commands per second for 100 s
     assert outcome.refused == pytest.approx(0.9 * affected, rel=0.05)
     assert outcome.decided_late == pytest.approx(0.09 * affected, rel=0.1), (
-        "between one and ten seconds they wait"
+        "9% wait between one and ten seconds, and are decided late"
     )
 
 
@@ -95,6 +99,7 @@ def test_intake_stops_while_two_of_three_hosts_are_down():
 
 
 def test_asynchronous_replication_loses_acknowledged_commands():
+    """Each failure loses the last 5 s, which is one command at 0.2 commands per second."""
     outcome = simulate_runs(profile(failure(Stops.INTAKE, 1.0, 0.0, loses_s=5.0)))
     assert outcome.lost == pytest.approx(outcome.failures, rel=0.1)
     assert outcome.wrong_notices == outcome.lost
@@ -115,6 +120,7 @@ def test_retries_without_deduplication_execute_commands_twice():
 
 
 def test_ha_profile_meets_the_objective_and_as_found_profile_does_not():
+    """Profile "ha" is the shipped three-host cluster, and "as-found" a setup with manual failover."""
     ha, as_found = simulate_runs(load("ha"), 6.0), simulate_runs(load("as-found"), 6.0)
     assert ha.accepted >= 0.9999
     assert ha.in_time >= 0.999
@@ -166,8 +172,10 @@ def test_a_malformed_profile_is_refused_with_the_field(tmp_path: Path, text: str
     ("length_s", "pages_wait", "failed"), [(21.0, True, 0), (21.0, False, 11), (600.0, True, 144)]
 )
 def test_checkouts_fail_if_pages_do_not_wait_or_the_buyer_gives_up(length_s, pages_wait, failed):
-    """A database failover can break a buyer's journey through the pages although the API accepts every
-    command.
+    """A database failover can break a checkout (a "journey") although the API accepts every command.
+
+    A checkout has 5 steps in 180 s, and 0.2 begin per second. If steps fail for `w` seconds, 0.2 * min(5 * w,
+    w + 180) checkouts fail. `w` is the outage minus the tolerated wait: 21 - 10, or 600 - 60.
     """
     behaviour = msgspec.structs.replace(BEHAVIOUR, pages_wait=pages_wait)
     outcome = simulate_runs(profile(failure(Stops.DECIDING, 10.0, length_s), behaviour=behaviour))

@@ -1,4 +1,10 @@
-"""Tests for the simulator's checks on recorded HTTP exchanges (request and response pairs)."""
+"""Tests for the checks that the fault simulator runs on its recorded HTTP exchanges (request and response
+pairs).
+
+Each test builds a short history and looks at the reported violations. A write request appends a command to a
+partitioned log, where it is decided later. A 503 promises that nothing was appended, and a 202 returns a
+receipt, the URL of the future decision.
+"""
 
 from __future__ import annotations
 
@@ -121,6 +127,7 @@ def test_404_for_an_acknowledged_registration_is_reported():
 
 
 def test_version_regression_is_reported_except_for_weak_reads_after_failover():
+    """The second argument, `[2.0]`, lists the times of database failovers in seconds."""
     strong = "?consistency=strong"
     assert (
         list(
@@ -157,6 +164,9 @@ def test_version_regression_is_reported_except_for_weak_reads_after_failover():
 
 
 def test_regressing_or_inconsistent_seat_counts_are_reported():
+    """Offsets may go back only across a failover (`lost_s`), and two free seats exceed the capacity of
+    one.
+    """
 
     def report(*reads: Exchange, lost_s: tuple[float, ...] = ()) -> str:
         return "\n".join(wrong_seat_counts(reads, lost_s))
@@ -194,6 +204,9 @@ def test_unknown_receipt_or_receipt_with_the_wrong_decision_is_reported():
 
 
 def test_arrivals_come_from_undecided_submissions_but_not_from_reads():
+    """An arrival is a command's log offset, with the times when the command was first sent and the offset
+    became known.
+    """
     answer = {"decision": {"partition": 1, "offset": 7}}
     submissions = [
         make_exchange(at_s, "/v1/events/evt_1/registrations", 202, answer, "POST", "key-1") for at_s in (1, 2)

@@ -1,5 +1,8 @@
-"""Simulator runs with the "courses" feature: multi-day events, approval, invitations, guests, join links
-and a limit on unpaid tickets.
+"""Runs the deterministic fault simulator with the "courses" workload: multi-day events, approval,
+invitations, guests, join links and a limit on unpaid tickets.
+
+A run's `complaints` are its invariant violations, and its `digest` is a hash of its whole history. pytest's
+`--full` option runs more seeds.
 """
 
 from __future__ import annotations
@@ -13,7 +16,7 @@ SECONDS = 10.0
 
 
 def test_course_invariants_hold_under_faults(full: bool):
-    """The mutation tests show that these runs exercise the features."""
+    """`make mutants` verifies that such runs detect deliberate bugs in these features."""
     for seed in islice(seeds_with(["courses"]), 20 if full else 2):
         assert run(seed, SECONDS).complaints == [], f"veltrix simulate replay {seed} --seconds {SECONDS:g}"
 

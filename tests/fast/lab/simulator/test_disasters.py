@@ -1,5 +1,8 @@
-"""Simulator runs with disasters: hours-long outages and restores from backup while bookings and jobs are
-running.
+"""Runs the deterministic fault simulator with disasters: hours-long outages and restores from backup while
+bookings and jobs are running.
+
+The seed selects the disaster. A run's `complaints` are its invariant violations, `reached` counts the faults
+that occurred, and `digest` is a hash of its whole history. pytest's `--full` option runs more seeds.
 """
 
 from __future__ import annotations

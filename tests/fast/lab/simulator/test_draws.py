@@ -1,4 +1,8 @@
-"""Simulator runs with draws (ticket lotteries)."""
+"""Runs the deterministic fault simulator on seeds whose workload includes draws (ticket lotteries).
+
+A run's `complaints` are its invariant violations, and its `digest` is a hash of its whole history. pytest's
+`--full` option runs more seeds.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ SECONDS = 10.0
 
 
 def test_draw_invariants_hold_under_faults(full: bool):
-    """The mutation tests show that these runs exercise the draws."""
+    """`make mutants` verifies that such runs detect deliberate bugs in draws."""
     for seed in islice(seeds_with(["draws"]), 20 if full else 3):
         assert run(seed, SECONDS).complaints == [], f"veltrix simulate replay {seed} --seconds {SECONDS:g}"
 

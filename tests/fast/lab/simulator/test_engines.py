@@ -1,5 +1,8 @@
-"""Tests for the simulated log, ledger and coordinator under faults: which data they may lose and which
-errors they raise.
+"""Tests which data the simulator's fake servers may lose under faults, and which errors they raise.
+
+The servers are the command log, the ledger (the database of decisions) and the coordinator, which leases each
+log partition to one owner. A `Term` numbers an ownership, so that the ledger can fence off earlier owners.
+Tests run in virtual time and inject faults through `behaviour` objects, where 1.0 is a probability.
 """
 
 from __future__ import annotations
@@ -34,6 +37,7 @@ def empty_batch(term: Term, old: int = 0, new: int = 0) -> Changes:
 
 
 def test_lost_request_and_lost_response_both_raise_outcome_unknown():
+    """The log stays empty after the lost request, but has the record after the lost response."""
     cluster = empty_cluster()
 
     async def main() -> list[int]:
@@ -73,7 +77,7 @@ def test_power_loss_drops_only_unacknowledged_appends():
             assert records[first.offset].value == b"acknowledged"
             assert [record.offset for record in records] == list(range(len(records)))
             assert records[-1].value == b"last"
-            return len(records) - 2
+            return len(records) - 2  # how many of the five unacknowledged appends survived
 
         surviving_counts.add(run_on_cluster(cluster, main))
     assert {0, 5} <= surviving_counts <= set(range(6))
@@ -84,7 +88,7 @@ def test_acknowledging_before_sync_loses_acknowledged_records():
 
     async def main() -> tuple[int, int]:
         log, engine = SimLog(cluster.engines), cluster.engines.log
-        engine.behaviour.weak = True
+        engine.behaviour.weak = True  # acknowledge before syncing
         acknowledged = [(await log.append(0, Record(b"%d" % n))).offset for n in range(20)]
         engine.change_leader()
         await asyncio.sleep(2)
@@ -202,6 +206,7 @@ async def revision_at(ledger: SimLedger) -> int:
 
 
 def test_lagging_replica_honours_own_writes_barriers_and_monotonic_reads():
+    """Only the reader's first read is stale. The writer, and the reader after a barrier, see revision 2."""
     cluster = empty_cluster()
 
     async def main() -> list[int]:
@@ -282,6 +287,7 @@ def test_waiter_gets_the_grant_even_if_the_watch_event_was_compacted():
 
 
 def test_clogged_requests_are_delivered_late_and_reordered():
+    """A clogged network link buffers its messages until it is unclogged."""
     orders: set[tuple[bytes, ...]] = set()
     for seed in range(5):
         cluster = empty_cluster(seed)

@@ -97,6 +97,7 @@ def test_seed_enables_a_reproducible_subset_of_sites():
 
 
 def test_no_fault_is_injected_outside_hosts_or_in_the_calm_phase():
+    """The calm phase is the end of a run, in which faults stop so that the cluster can recover."""
     loop, sites = SimulatedLoop(Random(1)), Buggify(Random(2))
     loop.environment.append(sites.installed)
     sites.calm = False

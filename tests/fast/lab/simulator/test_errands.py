@@ -1,4 +1,9 @@
-"""Simulator runs with errands, which are short scripted sequences of API calls."""
+"""Tests for the fault simulator's errands: short scripted sequences of API calls that cover the operations
+which its other simulated clients do not use.
+
+A `Plan` lists a run's faults (`strikes`) and ordinary clients (`visits`). A run's `complaints` are its
+invariant violations. pytest's `--full` option runs more seeds.
+"""
 
 import asyncio
 from itertools import islice
@@ -20,6 +25,7 @@ from veltrix.lab.simulator.plans import Plan, PlannedWorkload
 from veltrix.web.meters import NoMeters
 
 PLAIN_SEED = next(seed for seed in seeds_with(["errands"], FIRST_ERRANDS_SEED) if len(features_of(seed)) == 3)
+"""A seed that enables errands and only two other workload features."""
 
 
 def play_without_faults(monkeypatch, names):
@@ -66,6 +72,10 @@ def test_invariants_hold_for_errands_under_faults(full: bool):
 @pytest.mark.slow
 @pytest.mark.parametrize("feature", PLAYED_BY_CLIENTS)
 def test_operations_without_an_errand_are_covered_by_other_clients(feature, monkeypatch):
+    """`PLAYED_BY_CLIENTS` lists those API operations by feature.
+
+    Each must succeed at least once in 30 seeds.
+    """
     missing, router, meters = set(PLAYED_BY_CLIENTS[feature].split()), api_router(), NoMeters()
 
     def record_response(route, method, status, _seconds):

@@ -1,4 +1,9 @@
-"""Tests for converting the simulator's recorded import requests into one registration attempt per row."""
+"""Tests how the fault simulator splits a recorded bulk import into one registration attempt per row, so that
+its invariant checks treat the rows like single registrations.
+
+An `Exchange` is a recorded HTTP request with its response (`answer`). A row's `decision` is the position of
+its command in the log.
+"""
 
 from __future__ import annotations
 

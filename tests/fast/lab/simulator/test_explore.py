@@ -1,4 +1,9 @@
-"""Tests for complete simulator runs, in which a seed determines the features, workload and faults."""
+"""Tests for complete runs of the deterministic fault simulator, in which a seed determines the product
+features, workload and faults.
+
+A run's `complaints` are its invariant violations, and `reached` counts the faults and rare code paths that
+occurred.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +27,7 @@ def test_invariants_hold_under_seeded_faults(seed):
 
 
 def test_seeds_can_be_selected_by_feature():
+    """The search starts at seed 20. Online payments and invoices imply the "conference" feature."""
     seed = next(seeds_with(("online", "invoices"), 20))
     assert seed >= 20
     assert features_of(seed) >= {"conference", "online", "invoices"}

@@ -1,6 +1,9 @@
-"""Tests for the simulator's fault injector, the nemesis.
+"""Tests for `Nemesis`, which injects faults into a simulated cluster in virtual time.
 
-A strike is one injected fault, and `calm()` ends the faults and heals at least one host of each kind.
+A strike is one injected fault. `calm()` ends the faults and heals at least one host of each kind. In
+production code, a site is a `buggify()` call that can inject a fault, and a mark is a `sometimes()` call on a
+rare path. `reached` counts the faults, sites and marks that occurred, and `complaints` lists invariant
+violations.
 """
 
 from __future__ import annotations
@@ -153,6 +156,7 @@ def test_calm_heals_one_host_of_each_kind_and_may_leave_others_broken():
 
 
 def test_make_due_by_shortens_only_long_notice_backoffs():
+    """Two notices (queued mails) are to be retried at 1 h and at 5 s. Only the first moves, to 10 min."""
     cluster = empty_cluster()
     notices: Any = cluster.engines.notices
 
@@ -173,6 +177,7 @@ SWEEPS = (
     (1.0, 0.4, 0.1, (37, 6, 15, 38, 26, 34, 40, 100)),
     (0.3, 2.0, 0.3, (2,)),
 )
+"""The settings of two sweeps. A sweep runs many seeds with the same settings."""
 SEEDS = 40
 
 
@@ -189,17 +194,19 @@ def test_fixed_sweep_reaches_every_fault_site_and_mark_without_violations(
 
     Known seeds run first. If they no longer suffice, the end of the output names a seed to add to `SWEEPS`.
     """
-    first = [(*sweep, seed) for *sweep, known in SWEEPS for seed in known]
-    others = [(*sweep, seed) for *sweep, known in SWEEPS for seed in range(SEEDS) if seed not in known]
+    known_runs = [(*sweep, seed) for *sweep, known_seeds in SWEEPS for seed in known_seeds]
+    other_runs = [
+        (*sweep, seed) for *sweep, known_seeds in SWEEPS for seed in range(SEEDS) if seed not in known_seeds
+    ]
     missed = set(REACHABLE)
     monkeypatch.setattr(plans, "RATE_PER_S", 30.0)
-    for number, (enabled, pause_s, organizers, seed) in enumerate((*first, *others)):
-        monkeypatch.setattr(nemesis, "ENABLED_SHARE", enabled)
+    for number, (enabled_share, pause_s, organizer_share, seed) in enumerate((*known_runs, *other_runs)):
+        monkeypatch.setattr(nemesis, "ENABLED_SHARE", enabled_share)
         monkeypatch.setattr(plans, "MEAN_PAUSE_S", pause_s)
-        monkeypatch.setattr(workload, "ORGANIZER_SHARE", organizers)
+        monkeypatch.setattr(workload, "ORGANIZER_SHARE", organizer_share)
         result = run(seed, 10.0)
         assert result.complaints == []
-        if number >= len(first) and missed & set(result.reached) and not full:
+        if number >= len(known_runs) and missed & set(result.reached) and not full:
             record_property("add to SWEEPS", f"seed {seed} of the sweep with {pause_s} s between faults")
         missed -= set(result.reached)
         sites = [site for site in SITES if f"site {site}" in missed]

@@ -1,4 +1,9 @@
-"""Tests for the simulated event loop: virtual time, scheduling order, crashes and pauses."""
+"""Tests for the simulator's deterministic asyncio event loop: virtual time, scheduling order, crashes and
+pauses.
+
+One loop runs many simulated processes. `loop.begin(host)` starts a process, `loop.spawn()` runs a task in it,
+and `loop.later()` schedules a callback in it.
+"""
 
 from __future__ import annotations
 
@@ -202,7 +207,7 @@ def test_slow_process_consumes_virtual_time_without_delaying_others(loop: Simula
 
     async def main() -> tuple[float, float]:
         slow, quick = loop.begin("slow"), loop.begin("quick")
-        slow.step_s = 0.1
+        slow.step_s = 0.1  # virtual time that each callback takes
         return await asyncio.gather(loop.spawn(slow, spin()), loop.spawn(quick, spin()))
 
     slow_s, quick_s = loop.run(main())
@@ -211,6 +216,7 @@ def test_slow_process_consumes_virtual_time_without_delaying_others(loop: Simula
 
 
 def test_deadlock_timeout_and_busy_loop_raise_stalled(loop: SimulatedLoop):
+    """By default, `run` times out after one simulated day."""
 
     async def busy_loop() -> None:
         while True:  # noqa: ASYNC110 - a deliberate busy loop

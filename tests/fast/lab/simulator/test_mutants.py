@@ -1,5 +1,8 @@
-"""Tests for the simulator's mutants: deliberate bugs, applied as source patches, that a specific invariant
-must detect.
+"""Tests the definitions of the fault simulator's mutants: deliberate bugs, applied as source patches, that a
+specific invariant must detect.
+
+No simulation runs here. `check` only verifies that a mutant's patches still fit the source. An `equivalent`
+mutant has no detectable effect, and a `rare` one needs many runs.
 """
 
 from __future__ import annotations
@@ -28,6 +31,7 @@ def test_mutant_patch_applies_once_and_compiles(mutant):
 
 @pytest.mark.parametrize("mutant", DETECTABLE_MUTANTS, ids=lambda mutant: mutant.name)
 def test_a_crash_does_not_count_as_finding_a_bug(mutant):
+    """`own_complaints` keeps only the violations of the invariant that the mutant is meant to break."""
     crashes = ["request_failed: KeyError: 'seat'", "stalled: not done at 1810 simulated seconds"]
     assert mutant.own_complaints(crashes) == []
 

@@ -1,5 +1,9 @@
-"""Tests for scenario files (saved simulator runs): replaying the regression scenarios and rejecting
-invalid files.
+"""Tests for scenario files, which save a run of the fault simulator as JSON: replaying the regression
+scenarios and rejecting invalid files.
+
+A scenario has a plan of faults (`strikes`), clients (`visits`) and fault injection points (`sites`), and
+`found` describes the bug that it revealed. A run's `complaints` are its invariant violations, and its
+`digest` is a hash of its history.
 """
 
 from __future__ import annotations

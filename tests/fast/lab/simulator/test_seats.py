@@ -1,4 +1,9 @@
-"""Simulator runs with reserved seats (the "spots" feature)."""
+"""Runs the deterministic fault simulator on seeds whose workload includes reserved seats (the "spots"
+feature).
+
+Each run simulates ten seconds of traffic and must end without invariant violations (`complaints`). pytest's
+`--full` option runs more seeds.
+"""
 
 from itertools import islice
 
@@ -6,6 +11,6 @@ from veltrix.lab.simulator.explore import FIRST_RESERVED_SEATS_SEED, run, seeds_
 
 
 def test_reserved_seat_invariants_hold_under_faults(full: bool):
-    """The mutation tests show that these runs exercise the reserved seats."""
+    """`make mutants` verifies that such runs detect deliberate bugs in seat reservation."""
     for seed in islice(seeds_with(["spots"], FIRST_RESERVED_SEATS_SEED), 20 if full else 3):
         assert run(seed, 10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"

@@ -1,4 +1,9 @@
-"""Tests for `Shop.is_settled`, which tells the simulator that no payment or invoice work is pending."""
+"""Tests for `Shop.is_settled`, which tells the fault simulator that no payment or invoice work is pending, so
+that a run can end.
+
+An invoice check is a stored background task that looks whether an order needs an invoice. The order is
+created in an in-memory partition, which applies the business rules without any services.
+"""
 
 from types import SimpleNamespace
 
@@ -25,7 +30,11 @@ from veltrix.ports.documents import Document
 async def test_invoice_check_awaiting_payment_does_not_count_as_pending_work(
     invoice_requested, is_paid, due_s, is_settled
 ):
-    """That check repeats for as long as the order is held. Every other check must still run."""
+    """The check of an unpaid order with an invoice request repeats for as long as the order is reserved.
+
+    The simulator therefore ignores it if it is far off (700 s), but not if it is due soon (20 s). Every other
+    check must still run.
+    """
     partition = under_rules()
     invoice_request = (
         {"invoice": InvoiceWish("A-", "en", dummy_payload("cmd_wish"), together=True)}
@@ -35,7 +44,9 @@ async def test_invoice_check_awaiting_payment_does_not_count_as_pending_work(
     order = partition.registration(partition.registered(paid_conference(partition), **invoice_request))
     if is_paid:
         order = record_online_payment(partition, order, order.total_minor())
-    documents, check = MemoryDocuments(), f"{order.id}/{order_of(order)}"
-    await documents.add([Document("acme", "invoice_check", check, b"", NOW_MS, due_ms=NOW_MS + due_s * 1000)])
+    documents, check_id = MemoryDocuments(), f"{order.id}/{order_of(order)}"
+    await documents.add(
+        [Document("acme", "invoice_check", check_id, b"", NOW_MS, due_ms=NOW_MS + due_s * 1000)]
+    )
     shop = SimpleNamespace(stored_documents=documents, payments=list)
     assert await Shop.is_settled(shop, NOW_MS, [order]) is is_settled

@@ -35,13 +35,13 @@ def test_shrinking_keeps_exactly_what_the_failure_needs():
     assert {strike.number for strike in shrunk.strikes} == needed[0]
     assert {visit.number for visit in shrunk.visits} == needed[1]
     assert {site for site, _ in shrunk.sites} == needed[2]
-    assert 8.0 < shrunk.seconds < 9.0
+    assert 8.0 < shrunk.seconds < 9.0  # the last needed fault, number 17, occurs at 8.5 s
     assert shrinker.tried < 200
 
 
 def test_plan_that_always_fails_shrinks_to_nothing():
     shrunk = Shrinker(lambda candidate: True).shrink(large_plan())
-    assert shrunk.size() == (0, 0)
+    assert shrunk.size() == (0, 0)  # no faults and no clients
     assert shrunk.seconds <= 1.01
 
 

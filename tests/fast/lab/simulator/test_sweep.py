@@ -1,8 +1,8 @@
-"""Runs the simulator on a few fixed seeds, or with `--full` on new seeds until the time budget is spent.
+"""Runs the fault simulator on a few fixed seeds, or with `--full` on new seeds until the time budget is
+spent.
 
 A failure on a new seed is a real bug, even if it is unrelated to your change. `make simulate` runs many more.
-
-The base seed is chosen so that it runs twice, which checks determinism.
+`explore` runs some seeds twice to check determinism, and `BASE_SEED` is one of them.
 """
 
 from __future__ import annotations

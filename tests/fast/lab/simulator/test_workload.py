@@ -1,4 +1,8 @@
-"""Tests for when the simulator's clients arrive and how they retry."""
+"""Tests when the fault simulator's clients arrive and how they retry, against a fake cluster in virtual time.
+
+A visit is the arrival of one client. At the end of a run, `Workload.ask_again` retries every request that has
+no final response (decision) yet.
+"""
 
 from __future__ import annotations
 
@@ -55,6 +59,7 @@ def test_undecided_requests_are_retried_concurrently():
 
 
 def test_client_waits_for_retry_after_with_jitter(monkeypatch: pytest.MonkeyPatch):
+    """`POLITE_SHARE` is the share of clients that respect Retry-After. The 3 s vary by up to 50%."""
     monkeypatch.setattr(workload, "POLITE_SHARE", 1.0)
     cluster = FakeCluster(
         SimResponse(status=503, value={}, retry_after_s=3.0),

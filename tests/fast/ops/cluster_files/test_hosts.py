@@ -1,4 +1,8 @@
-"""Tests of the per-host configuration archives that `veltrix cluster generate` writes."""
+"""Tests for the per-host configuration archives that `veltrix cluster generate` writes.
+
+The input is a directory with the operator's settings, and three host names (`NAMES`). The first run adds the
+cluster's secrets to that directory, and later runs reuse them.
+"""
 
 import shutil
 import tarfile
@@ -24,7 +28,7 @@ def directory(tmp_path):
 
 
 def generate(directory, hosts=NAMES):
-    """Generate the archives and return the first host's files as {path: (reader, content)}."""
+    """Generate the archives, and return the first host's files as {path: (user who may read it, content)}."""
     with tarfile.open(write_archives(directory, read_inputs(directory, hosts))[0]) as archive:
         return {
             f"/{entry.name}": (
@@ -36,7 +40,7 @@ def generate(directory, hosts=NAMES):
 
 
 def test_each_secret_is_readable_only_where_it_is_needed(directory):
-    """A service has no other role's password, and no host has the authority's key or the seed."""
+    """No service gets another database role's password, and no host gets the CA key or the secret seed."""
     directory.chmod(0o755)
     files = generate(directory)
 
@@ -61,7 +65,7 @@ def test_each_secret_is_readable_only_where_it_is_needed(directory):
 
 @pytest.mark.parametrize("hosts", [[], NAMES[::-1]])
 def test_second_run_changes_only_certificates(directory, hosts):
-    """Passwords, keys and the engines' numbers stay, also if the hosts come in another order."""
+    """Passwords, keys and node ids stay the same, even if the hosts are omitted or reordered."""
     first, second = generate(directory), generate(directory, hosts)
     assert {path.rpartition("/")[2] for path in first if first[path] != second[path]} == {
         "tls.pem",

@@ -1,4 +1,8 @@
-"""The complete preflight check when the engines (Kafka, PostgreSQL and etcd) are unreachable."""
+"""Tests for `examine`, the preflight check of a deployment's fitness for production, when the engines (Kafka,
+PostgreSQL and etcd) are unreachable.
+
+The verdict lists findings, each with a code and a severity level. `UNKNOWN` marks what could not be checked.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ from veltrix.ops.preflight import Level, examine
 
 
 def config_for_endpoint(endpoint):
-    """A configuration whose engines are all at one address."""
+    """Return a configuration whose engines are all at one address."""
     addresses = {"kafka_bootstrap_servers": endpoint, "postgres_hosts": endpoint, "etcd_endpoints": endpoint}
     return load_valid_config(**(LOOPBACK | addresses))
 

@@ -1,4 +1,9 @@
-"""Preflight findings that follow from the configuration, without contacting any server."""
+"""Tests for the preflight checks (of fitness for production) that need only the configuration and no server.
+
+`load_valid_config()` returns a flawless cluster configuration. Its keywords override settings, and None
+unsets one. Each `judge_*` function yields findings, which have a code, a level, the offending value, a reason
+and a remedy.
+"""
 
 import resource
 from dataclasses import replace
@@ -19,7 +24,7 @@ def test_baseline_configuration_has_no_findings():
 
 
 @pytest.mark.parametrize(
-    ("variables", "code", "shown"),
+    ("overrides", "code", "expected_value"),
     [
         ({"http_host": REMOTE_ADDRESS, "http_public_url": None}, "http_in_clear", REMOTE_ADDRESS),
         ({"http_public_url": "http://tickets.example.org"}, "public_url", "http://tickets.example.org"),
@@ -65,11 +70,12 @@ def test_baseline_configuration_has_no_findings():
         ({"etcd_lease_ttl": "20 s"}, "lease_ttl", "20 s"),
     ],
 )
-def test_each_flaw_is_reported_with_value_reason_and_remedy(variables, code, shown):
-    findings = list(judge_configuration(load_valid_config(**variables).config))
+def test_each_flaw_is_reported_with_value_reason_and_remedy(overrides, code, expected_value):
+    """The last assertion checks that no finding reveals the configured password, "pw"."""
+    findings = list(judge_configuration(load_valid_config(**overrides).config))
     assert code in codes(findings)
-    assert any(shown in description for description in describe_findings(findings, code)), describe_findings(
-        findings, code
+    assert any(expected_value in description for description in describe_findings(findings, code)), (
+        describe_findings(findings, code)
     )
     assert all(finding.why and finding.remedy for finding in findings)
     assert "pw" not in str(findings).replace("pwd", "")
@@ -113,7 +119,10 @@ def test_loopback_connections_need_no_tls_or_login():
 
 
 def test_low_open_file_limit_is_reported():
-    """The limit must cover a process's held requests and streams, plus a margin. -1 means unlimited."""
+    """The limit must cover a process's open requests and streams, plus a margin. -1 means unlimited.
+
+    20,000 files are enough only when four processes share the connections.
+    """
     config = load_valid_config().config
     assert codes(judge_open_files(config, 1_024)) == {"open_files"}
     assert codes(judge_open_files(config, 65_536)) == set()

@@ -1,5 +1,8 @@
-"""How `veltrix doctor` evaluates certificates, partition owners, readiness and the canary (a trial
-registration).
+"""Tests how `veltrix doctor` evaluates certificates, partition owners, readiness and the canary.
+
+The canary is a trial registration whose notice (confirmation) must be delivered. Each partition of the
+command log, and the "ticker" and "checker" background roles, must be owned by a process. A result's `said` is
+its message.
 """
 
 from __future__ import annotations
@@ -87,6 +90,7 @@ def test_every_certificate_setting_is_checked_for_expiry():
 
 
 def test_unowned_partitions_and_roles_fail():
+    """The three results are for the partitions, the ticker and the checker."""
     all_roles = {f"partition/{number}" for number in range(6)} | {"ticker", "checker"}
     assert {result.state for result in judge_owners(6, all_roles)} == {State.OK}
     results = judge_owners(6, {"partition/1", "partition/4", "ticker"})

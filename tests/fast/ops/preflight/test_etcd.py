@@ -1,4 +1,9 @@
-"""Preflight findings about etcd and Patroni, from constructed inspection results."""
+"""Tests for the preflight checks (of fitness for production) of etcd and of Patroni, PostgreSQL's failover
+manager.
+
+No server runs. Each test adds one flaw to a healthy inspection result, and expects a finding with a certain
+code.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ def cluster_of(*members, **overrides):
 
 
 @pytest.mark.parametrize(
-    ("cluster", "code", "shown"),
+    ("cluster", "code", "expected_value"),
     [
         (cluster_of(member(1), member(2)), "etcd_members", "2"),
         (cluster_of(*map(member, range(4))), "etcd_members", "4"),
@@ -36,12 +41,13 @@ def cluster_of(*members, **overrides):
         (cluster_of(*map(member, range(3)), clock_ahead_s=-7.0), "clock_skew", "7.0 s behind"),
     ],
 )
-def test_each_etcd_flaw_is_reported(cluster, code, shown):
+def test_each_etcd_flaw_is_reported(cluster, code, expected_value):
+    """A healthy cluster has an odd number of voting members, at least three. Learners do not vote."""
     config = load_valid_config().config
     assert list(judge_etcd(config, cluster_of(*map(member, range(3))))) == []
     findings = list(judge_etcd(config, cluster))
     assert codes(findings) == {code}
-    assert shown in describe_findings(findings, code)[0]
+    assert expected_value in describe_findings(findings, code)[0]
 
 
 @pytest.mark.parametrize(

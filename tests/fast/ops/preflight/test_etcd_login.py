@@ -1,4 +1,6 @@
-"""Inspecting etcd members whose status requires a login, as it does since etcd 3.6."""
+"""Tests the preflight inspection of etcd members whose status requires a login, as it does since etcd 3.6,
+against a fake gRPC server.
+"""
 
 from __future__ import annotations
 
@@ -65,7 +67,11 @@ async def test_the_status_is_read_with_the_configured_login():
 
 
 async def test_a_member_that_hides_its_status_is_not_called_unusable():
-    """A user without the role root may use the member, so the hidden status is only worth advice."""
+    """A non-root user can still use the member, so the hidden status causes only advice (`etcd_status`).
+
+    The inspection is rebuilt without its cluster-wide results, and `etcd_members` reports the empty member
+    list.
+    """
     with guarded_member() as address:
         inspection = await inspect_etcd(EtcdSettings((address,), username="veltrix", password="secret"))
     [server] = inspection.servers

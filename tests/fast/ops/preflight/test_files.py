@@ -1,4 +1,8 @@
-"""The preflight check reports secret files that other users can access."""
+"""Tests that the preflight check (of fitness for production) reports secret files that other users can
+access.
+
+`FLAWLESS` has the environment variables of a valid cluster, which `load_valid_config()` loads with overrides.
+"""
 
 import pytest
 
@@ -57,7 +61,9 @@ def test_key_and_password_files_must_be_private(tmp_path, variable, key):
 
 
 def test_single_machine_data_directory_must_be_private(tmp_path):
-    """On a single machine, the data directory contains keys."""
+    """Without Kafka, PostgreSQL and etcd, Veltrix runs on one machine and keeps its keys in the data
+    directory.
+    """
     engines = {"kafka_bootstrap_servers": None, "postgres_hosts": None, "etcd_endpoints": None}
     tmp_path.chmod(0o755)
     findings = judge_files(load_valid_config(data_directory=str(tmp_path), **engines))

@@ -1,4 +1,8 @@
-"""Preflight findings about Kafka, from constructed inspection results."""
+"""Tests for the preflight checks (of fitness for production) of Kafka.
+
+No broker runs. `cluster_of()` builds the inspection result of a healthy three-broker cluster, and each test
+adds one flaw and expects a finding with a certain code.
+"""
 
 from __future__ import annotations
 

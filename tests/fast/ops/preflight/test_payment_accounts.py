@@ -1,4 +1,10 @@
-"""`veltrix doctor` reports problems with organizers' payment accounts without revealing secrets."""
+"""Tests that `veltrix doctor` reports problems with organizers' payment accounts without revealing secrets,
+against fake Stripe and Mollie servers.
+
+A provider's webhook calls are named notices: `notice_secret` is their signing secret, and the check "notices
+for acme" says whether organizer acme accepts them. "webhook of acme" checks the endpoint configured at
+Stripe. `books_secret` is Mollie's token for reading balances and payouts.
+"""
 
 from __future__ import annotations
 
@@ -26,16 +32,16 @@ def double():
     server.close()
 
 
-async def examine_account(double, monkeypatch, afterwards=None, **account):
+async def examine_account(stripe_server, monkeypatch, afterwards=None, **account):
     """Save an account, run `afterwards`, and return the doctor's {check name: (state, message)}."""
-    provider = {"stripe": Stripe(double.url)}
+    provider = {"stripe": Stripe(stripe_server.url)}
     async with (
         running_platform(payment_providers=provider) as platform,
         served_app(platform.service.app) as url,
     ):
-        body = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": double.signing_secret}
+        body = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": stripe_server.signing_secret}
         assert (await platform.organizer.put("/v1/payment-account", json=body | account)).is_success
-        double.endpoint = double.endpoint or f"{url}/payment-notices/stripe/acme"
+        stripe_server.endpoint = stripe_server.endpoint or f"{url}/payment-notices/stripe/acme"
         if afterwards:
             await afterwards(platform)
 
@@ -46,21 +52,21 @@ async def examine_account(double, monkeypatch, afterwards=None, **account):
         monkeypatch.setattr(payment_accounts, "documents", documents)
         monkeypatch.setattr(payment_accounts, "links_signer", lambda _: platform.signer)
         monkeypatch.setattr(
-            payment_accounts, "payment_providers_of", lambda _: {"stripe": Stripe(double.url)}
+            payment_accounts, "payment_providers_of", lambda _: {"stripe": Stripe(stripe_server.url)}
         )
         config = SimpleNamespace(http=SimpleNamespace(url=lambda: url))
         results = await payment_accounts.examine_payment_accounts(config)
         await provider["stripe"].close_connections()
-    assert not any(secret in str(results) for secret in (stripe.KEY, double.signing_secret))
+    assert not any(secret in str(results) for secret in (stripe.KEY, stripe_server.signing_secret))
     return {result.name: (result.state, result.said) for result in results}
 
 
-async def sell(platform, double):
+async def sell(platform, stripe_server):
     """Sell a ticket, and deliver its webhook."""
     await platform.wait_for_rules_adoption()
     _, link = await create_held_order(platform, await platform.open_event(**TERMS))
-    assert double.pay((await start_online_payment(platform, link))["url"].rpartition("/")[2])
-    _, headers, body = double.notices.pop()
+    assert stripe_server.pay((await start_online_payment(platform, link))["url"].rpartition("/")[2])
+    _, headers, body = stripe_server.notices.pop()
     await platform.public.post("/payment-notices/stripe/acme", content=body, headers=headers)
 
 
@@ -69,18 +75,18 @@ async def test_signing_secret_is_verified_only_by_genuine_webhooks(double, monke
     assert results["notices for acme"][0] is State.SKIPPED
 
     async def sell_and_save(platform):
-        async def saved(**changes):
+        async def save_and_get_secret_status(**changes):
             response = await platform.organizer.put(
                 "/v1/payment-account", json={"provider": "stripe"} | changes
             )
             return response.json()["notice_secret_check"]
 
         await sell(platform, double)
-        assert await saved() == "refused"
-        assert await saved(notice_secret=double.signing_secret) == "not_checked"
+        assert await save_and_get_secret_status() == "refused"
+        assert await save_and_get_secret_status(notice_secret=double.signing_secret) == "not_checked"
         await sell(platform, double)
         await platform.public.post("/payment-notices/stripe/acme", content=b"junk")
-        assert await saved() == "accepted"
+        assert await save_and_get_secret_status() == "accepted"
         double.signing_secret = "whsec_rolled"
         await sell(platform, double)
 
@@ -90,17 +96,18 @@ async def test_signing_secret_is_verified_only_by_genuine_webhooks(double, monke
 
 async def test_key_without_refund_permission_is_refused_and_reported(double, monkeypatch):
 
-    async def take_permission(platform):
+    async def revoke_permission(platform):
         double.read_only_resources = ("refunds",)
         response = await platform.organizer.put("/v1/payment-account", json=double.account)
         assert response.is_client_error and "rak_refunds_write" in response.text
 
-    state, message = (await examine_account(double, monkeypatch, take_permission))["Stripe account of acme"]
+    state, message = (await examine_account(double, monkeypatch, revoke_permission))["Stripe account of acme"]
     assert state is State.FAILED and "rak_refunds_write" in message
     assert "lacks a permission" in message
 
 
 async def test_lost_probe_response_does_not_block_saving(double):
+    """Saving an account probes the key's permissions. The server drops up to 20 responses."""
     double.faults.extend([Fault.LOST] * 20)
     adapter = Stripe(double.url)
     async with running_platform(payment_providers={"stripe": adapter}) as platform:
@@ -111,17 +118,17 @@ async def test_lost_probe_response_does_not_block_saving(double):
 
 
 async def test_invalid_mollie_payouts_token_is_refused_and_reported(monkeypatch):
-    with closing(mollie.MollieDouble()) as double:
-        providers = {"mollie": Mollie(double.url)}
+    with closing(mollie.MollieDouble()) as mollie_server:
+        providers = {"mollie": Mollie(mollie_server.url)}
         async with running_platform(payment_providers=providers) as platform:
             monkeypatch.setattr(payment_accounts, "documents", lambda _: nullcontext(platform.documents))
             monkeypatch.setattr(payment_accounts, "links_signer", lambda _: platform.signer)
             monkeypatch.setattr(
-                payment_accounts, "payment_providers_of", lambda _: {"mollie": Mollie(double.url)}
+                payment_accounts, "payment_providers_of", lambda _: {"mollie": Mollie(mollie_server.url)}
             )
 
             async def save(token):
-                body = double.account | {"books_secret": token}
+                body = mollie_server.account | {"books_secret": token}
                 return await platform.organizer.put("/v1/payment-account", json=body)
 
             async def states():
@@ -131,7 +138,7 @@ async def test_invalid_mollie_payouts_token_is_refused_and_reported(monkeypatch)
             assert response.is_client_error and "/books_secret" in response.text
             assert (await save(mollie.BOOKS_KEY)).is_success
             assert (await states())[1:] == [State.OK]
-            double.token_permissions = frozenset()
+            mollie_server.token_permissions = frozenset()
             assert (await states())[1:] == [State.WARNING, State.WARNING]  # the balance and payouts
             assert (await save("")).is_success
             await providers["mollie"].close_connections()

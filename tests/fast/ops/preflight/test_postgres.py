@@ -1,4 +1,8 @@
-"""Preflight findings about PostgreSQL, from constructed inspection results."""
+"""Tests for the preflight checks (of fitness for production) of PostgreSQL.
+
+No server runs. `FLAWLESS` is the inspection result of a healthy primary, and `STANDBY` that of a standby.
+"ledger" names the main database, and `clock_slack_s` is the uncertainty of the clock measurement.
+"""
 
 from __future__ import annotations
 
@@ -34,5 +38,6 @@ def test_each_server_flaw_is_reported():
 
 
 def test_skew_beyond_the_log_time_tolerance_is_a_danger():
+    """Command timestamps tolerate clocks that differ by up to 5 s."""
     (finding,) = postgres_findings(replace(FLAWLESS, clock_ahead_s=9.0))
     assert (finding.level.value, finding.value) == ("danger", "9.0 s ahead of this machine's")

@@ -1,4 +1,9 @@
-"""`veltrix doctor` reports stalled partitions, which have pending log records but make no progress."""
+"""Tests that `veltrix doctor` reports stalled partitions of the command log, which have pending records but
+make no progress.
+
+The doctor polls each partition's head, the processed offset stored in the ledger database, `POLL_COUNT` (10)
+times. `look_s` sets how long it waits.
+"""
 
 from __future__ import annotations
 
@@ -18,15 +23,15 @@ async def test_only_the_stalled_partition_is_reported():
         await harness.append(*[b"garbage"] * (POLL_COUNT + 5), partition=partition)
     original_head = harness.ledger.head
 
-    async def head(partition: int) -> Any:
+    async def advancing_head(partition: int) -> Any:
         harness.ledger.head = original_head
-        if partition == 2:  # another process decides it, one record after the other
+        if partition == 2:  # advances by one record per poll
             await decide_one(harness, partition)
         current_head = await original_head(partition)
-        harness.ledger.head = head
+        harness.ledger.head = advancing_head
         return current_head
 
-    harness.ledger.head = head
+    harness.ledger.head = advancing_head
     stalled = await find_stalled_partitions(harness.log, harness.ledger, look_s=0)
     assert stalled == [StalledPartition(partition=1, offset=0, waiting=POLL_COUNT + 5)]
     [result] = judge_progress(stalled)
@@ -36,7 +41,7 @@ async def test_only_the_stalled_partition_is_reported():
 
 
 async def decide_one(harness: ProcessingHarness, partition: int) -> None:
-    """Decide the next record of a partition."""
+    """Advance the partition by one record."""
     head = await harness.ledger.take_over(partition, Term(epoch=1, revision=1), "owner", harness.log.identity)
     await skip_record(harness.log, harness.ledger, partition, head.next_offset, "")
 

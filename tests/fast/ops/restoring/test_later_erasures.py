@@ -1,4 +1,8 @@
-"""A restore finds the erasures logged after the restore point, even if older parts of the log are damaged."""
+"""Tests that a restore finds the erasures of personal data logged after the restore point, even if older
+parts of the SQLite command log are damaged.
+
+These erasures must be repeated, or the restore would bring the data back.
+"""
 
 import shutil
 import sqlite3
@@ -16,6 +20,7 @@ from veltrix.ports.errors import Mismatch
 ERASURE = encode_command(
     next(envelope for envelope in ENVELOPES.values() if isinstance(envelope.body, ErasePerson))
 )
+"""A sample `ErasePerson` command, encoded as a log record."""
 
 
 def append(path, first_id, values):
@@ -24,14 +29,18 @@ def append(path, first_id, values):
 
 
 def damage_page_with(path, value):
+    """Corrupt the SQLite page that contains `value` by zeroing its first byte, the page type."""
     content = bytearray(path.read_bytes())
-    size = int.from_bytes(content[16:18])
-    content[content.rindex(value) // size * size] = 0
+    page_size = int.from_bytes(content[16:18])
+    content[content.rindex(value) // page_size * page_size] = 0
     path.write_bytes(content)
 
 
 async def test_only_damage_among_the_later_records_stops_the_restore(tmp_path):
-    """An erasure is never skipped silently."""
+    """An erasure is never skipped silently.
+
+    The 99 filler records put the old record and the erasure on different pages.
+    """
     restored, latest = tmp_path / "log.db", tmp_path / "latest.db"
     await (await SqliteLog.open(restored, partitions=1)).close()
     append(restored, 0, [b"old record", *[bytes(1_000)] * 99])

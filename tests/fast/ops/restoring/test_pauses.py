@@ -1,4 +1,10 @@
-"""After a restore, sales and draws that may have lost data are paused until the organizer resumes them."""
+"""Tests that after a restore from backup, sales and draws (ticket lotteries) that may have lost data are
+paused until the organizer resumes them.
+
+An order placed after the backup is lost, so its seat could be sold twice. The restore detects such orders by
+their payments at the (fake) provider, which become "unaccounted" items. The shop runs in simulated time, and
+`settle()` lets its background work finish.
+"""
 
 import asyncio
 
@@ -85,6 +91,11 @@ async def test_sales_are_paused_if_the_provider_is_unreachable():
 
 @in_simulated_time
 async def test_draw_that_closed_since_the_backup_waits_for_the_organizer():
+    """The entry period ends during the 660 s after the backup, so entries or a result may have been lost.
+
+    `beacon=False` runs the draw without an external source of randomness. `event.draw` is None until the draw
+    starts.
+    """
     async with restorable_shop() as shop:
         draw = await open_draw(shop.platform, beacon=False, slug="draw")
         await draw.enter("Ada")

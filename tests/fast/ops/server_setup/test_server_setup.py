@@ -1,4 +1,8 @@
-"""The parts of `veltrix setup` that need no server. `tests/system/docs/test_server.py` runs the command."""
+"""Tests for the parts of `veltrix setup` that need no server: planning changes to the settings file, and
+installing Litestream, which replicates SQLite.
+
+`tests/system/docs/test_server.py` runs the whole command.
+"""
 
 import platform
 import tarfile
@@ -37,6 +41,9 @@ def test_planning_settings_is_idempotent_and_keeps_existing_lines(tmp_path):
 
 
 def test_settings_that_cannot_work_are_refused_before_anything_is_written(tmp_path):
+    """An S3 replica needs credentials, and `public_url` cannot be added to a table written with dotted
+    keys.
+    """
     file = tmp_path / "veltrix.toml"
     with pytest.raises(ConfigError, match="access_key_id"):
         plan_settings(file, *SERVER, {"replica.url": "s3://bucket/tickets"})

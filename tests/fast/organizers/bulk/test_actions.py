@@ -1,4 +1,10 @@
-"""Bulk actions change exactly the registrations in their preview and report a result for each."""
+"""API tests that bulk actions change exactly the registrations in their preview, and report a result for
+each.
+
+An action is a background job that selects registrations with the filter `people`, and waits in the preview
+state until it is begun. In the API, a job's `order` is its parameters, and the result "meant" marks a
+selected row. `PAID` is an event with €10 tickets; `_minor` amounts are cents.
+"""
 
 from __future__ import annotations
 
@@ -62,7 +68,7 @@ async def test_bulk_actions_record_payments_send_tickets_and_check_in():
         ids = await register_people(platform, event, "Ada", "Bob")
         await platform.organizer.post(f"/v1/registrations/{ids['Ada']}/payments", json={"amount_minor": 400})
         job = await preview_action(platform, event, "confirm", payment="due")
-        assert job["record_minor"] == 1600
+        assert job["record_minor"] == 1600  # Ada still owes €6, and Bob €10
         finished_job, _ = await run_bulk_job(platform, job)
         assert finished_job["counts"] == {"done": 2}
         view = (await platform.organizer.get(f"/v1/registrations/{ids['Ada']}")).json()["registration"]
@@ -146,6 +152,7 @@ WORKSHOPS = {
     "payment": {"at_door": True},
     "waitlist": {"size": 5},
 }  # fmt: skip
+"""An event with €10 tickets and two add-on workshops: "rust" (€30, two places) and "go" (€20)."""
 
 
 async def register_for_workshop(platform, event, *names):
@@ -177,7 +184,7 @@ async def test_cancelling_a_workshop_cancels_its_tickets_and_ends_its_sale():
         ids = await register_for_workshop(platform, event, "Ada", "Bob", "Cleo")
         await platform.register(event, person("Dan"))
         job = await preview_workshop_action(platform, event, action="cancel_tickets")
-        assert (job["total"], job["give_back_minor"]) == (3, 6000), "Cleo waits, and has paid for nothing yet"
+        assert (job["total"], job["give_back_minor"]) == (3, 6000), "2 x €30, as Cleo is only waitlisted"
         finished_job, _ = await run_bulk_job(platform, job)
         assert finished_job["counts"] == {"done": 3}
         for registration_id in ids.values():
@@ -196,7 +203,7 @@ async def test_moving_workshop_tickets_applies_the_new_price():
         event = await platform.open_event(**WORKSHOPS)
         ids = await register_for_workshop(platform, event, "Ada", "Bob")
         job = await preview_workshop_action(platform, event, action="move_tickets", to="go")
-        assert job["give_back_minor"] == 2000
+        assert job["give_back_minor"] == 2000  # two refunds of the €10 difference
         finished_job, _ = await run_bulk_job(platform, job)
         assert finished_job["counts"] == {"done": 2}
         for registration_id in ids.values():
@@ -231,7 +238,7 @@ async def test_a_stopped_job_keeps_no_search_terms():
 
 
 async def test_pinned_rules_refuse_jobs_that_the_previous_release_cannot_run(monkeypatch):
-    """After a rollback, release 0.7.0 carries out these jobs."""
+    """Rules version 10 permits a rollback to release 0.7.0, which would have to run these jobs."""
     async with running_platform(rules_version=10) as platform:
         event = await platform.open_event(**WORKSHOPS)
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)

@@ -1,4 +1,8 @@
-"""Background exports contain the results of a search, are stored encrypted, and are deleted by an erasure."""
+"""API tests that background exports of registrations contain the results of a search, are stored encrypted,
+and are deleted when a person's data is erased.
+
+An export is a job. Its `order` holds its parameters, including the search filter `people`.
+"""
 
 from __future__ import annotations
 
@@ -34,13 +38,16 @@ async def test_export_has_the_search_results_and_is_private_to_its_organizer(mon
         job = await run_export(platform, event, by="seat")
         workbook = (await platform.organizer.get(f"/v1/jobs/{job['id']}/file")).content
         sheet = CalamineWorkbook.from_filelike(io.BytesIO(workbook)).get_sheet_by_index(0)
-        assert len(sheet.to_python()) == 4
+        assert len(sheet.to_python()) == 4  # a header and three tickets
         other_organizer = platform.client(await platform.new_key("read", organizer="other"))
         assert (await other_organizer.get(path)).status_code == 404
 
 
 async def test_files_are_deleted_when_somebody_is_erased(monkeypatch):
-    """A file that is being written during the erasure is written again."""
+    """A file that is being written during an erasure is written again.
+
+    Each attempt reads the erasure count before and after writing, so four reads mean two attempts.
+    """
     async with running_platform() as platform:
         event = await platform.open_event(**PAID)
         await register_people(platform, event, "Ada", "Bob")

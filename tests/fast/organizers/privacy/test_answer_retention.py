@@ -1,4 +1,10 @@
-"""Answers to the registration form are deleted `answers_kept_days` after the event."""
+"""Tests that a background job deletes the answers to the registration form `answers_kept_days` after the
+event.
+
+The command log is immutable, so the job re-encrypts what is kept and destroys the old keys.
+`decryptable_data()` returns all that can still be read. A question with the scope "seat" is asked per ticket,
+and a "permission" is a consent.
+"""
 
 from tests.support.platform import person, running_platform
 from tests.support.registrations.erasure import decryptable_data, erase

@@ -1,4 +1,9 @@
-"""Exports of a person's data, requested by the organizer or through the person's private link."""
+"""Tests for the GDPR export of a person's data, requested by the organizer or through the person's private
+order link.
+
+For each event, the export lists registrations, `decisions` (the person's requests with their outcomes) and
+`notices` (mails to the person). `choices` are the person's mail preferences.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +35,10 @@ async def export(platform: Platform, **query: str) -> dict[str, Any]:
 
 
 async def create_history(platform: Platform) -> tuple[str, dict[str, Any]]:
-    """Give Ada a registration, a name change, a refused request, a notice and an unsubscription."""
+    """Give Ada a registration, a name change, a refused request, a mail and an unsubscription.
+
+    Bob's registration and two notices to other recipients must stay out of her export.
+    """
     event = await platform.open_event(
         one_per_email=True, form={"questions": [{"key": "diet", "label": "Diet"}]}
     )
@@ -156,7 +164,7 @@ async def test_ticket_link_exports_only_that_attendees_data(platform: Platform):
     body = person("Ada", answers={"firm": "Ada Ltd"}, metadata={"from": "Ada's campaign"})
     created = (await platform.register(event, body | {"seats": [{"category": "std"}, *guests]})).json()
     registration = created["registration"]["id"]
-    link = platform.signer.ticket_link(registration, 2, 1)
+    link = platform.signer.ticket_link(registration, 2, 1)  # Gus's: ticket 2, first holder
     changed = await platform.public.patch(
         f"/v1/registrations/{link}", json={"answers": {"diet": "gus: rice"}}
     )
@@ -221,7 +229,11 @@ async def test_export_after_erasure_has_no_personal_data(platform: Platform):
 
 
 async def test_a_link_exports_all_dates_of_its_order(platform: Platform) -> None:
-    """For a transferred date, neither holder gets the other's data. Other orders are excluded."""
+    """Ada books three dates together and a fourth separately, then transfers the third (`passing_on` allows
+    that).
+
+    Neither holder gets the other's data, and the separate order is excluded.
+    """
     await platform.wait_for_rules_adoption()
     *events, other = await open_dates(platform, [5] * 4, passing_on=True)
     links = [date["link"] for date in (await book(platform, booking(events))).json()["dates"]]
@@ -230,8 +242,10 @@ async def test_a_link_exports_all_dates_of_its_order(platform: Platform) -> None
     transferred = await platform.public.post(f"/v1/registrations/{links[2]}/transfer", json=body)
     assert transferred.is_success, transferred.text
     response = await platform.public.get(f"/v1/registrations/{links[0]}/export")
-    held = {event_data["event"]: len(event_data["registrations"]) for event_data in response.json()["events"]}
-    assert (held, "Gus" in response.text) == (dict(zip(events, [1, 1, 0], strict=True)), False)
+    registration_counts = {
+        event_data["event"]: len(event_data["registrations"]) for event_data in response.json()["events"]
+    }
+    assert (registration_counts, "Gus" in response.text) == (dict(zip(events, [1, 1, 0], strict=True)), False)
     registration = await platform.ledger.registration(platform.signer.read_link(links[2]).registration)
     response = await platform.public.get(
         f"/v1/registrations/{platform.signer.link(registration.id, registration.holder)}/export"

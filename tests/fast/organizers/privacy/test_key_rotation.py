@@ -1,4 +1,10 @@
-"""Bank details survive the rotation of their payer's encryption key, and are still erased with the payer."""
+"""Tests that bank details survive the rotation of their payer's encryption key, and are still erased with the
+payer.
+
+Deleting form answers or erasing an attendee re-encrypts the remaining data and destroys the old key.
+`vault_audit` counts the items that can still be decrypted, and `refund_client.owed()` lists the pending bank
+refunds. `IBAN` and `OTHER` are two account numbers.
+"""
 
 from unittest.mock import AsyncMock
 
@@ -20,6 +26,7 @@ BO = {"name": "Bo", "email": "bo@example.org"}
 
 
 async def paid_order(platform, **fields):
+    """Return a refund client and Ada's transferable €25 registration, paid from `IBAN`."""
     refund_client = RefundFileClient(
         platform, await platform.open_event(**TERMS, form=FORM, answers_kept_days=1, passing_on=True)
     )
@@ -63,20 +70,22 @@ async def test_a_pending_refund_keeps_its_account_until_the_payer_is_erased(meth
 
 
 async def test_every_kind_of_bank_record_survives_answer_deletion():
-    """The records are accounts of each origin, including the 0.7.0 format, and open and dismissed
-    payments.
+    """Ada gets five account records and two unmatched payments ("questions"), one of them dismissed.
+
+    The accounts come from her payment, from manual entry, from refund files, and in the format of release
+    0.7.0.
     """
     async with running_platform() as platform:
         refund_client, ada = await paid_order(platform)
-        treasurer, accounts = StatementImporter(platform), platform.service.base.stores.refund_accounts
-        await treasurer.results(
+        importer, accounts = StatementImporter(platform), platform.service.base.stores.refund_accounts
+        await importer.results(
             *(f"2031-01-03,{euros}.00,Ada,{IBAN},{ada['payment']['reference']}" for euros in (70, 80))
         )
-        assert (await treasurer.answer((await treasurer.questions())[0], "dismiss")).is_success
+        assert (await importer.answer((await importer.questions())[0], "dismiss")).is_success
         await refund_client.refund(ada)
-        returned = f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
-        await send(platform, "POST", f"{returned}/sent")
-        await send(platform, "POST", f"{returned}/returned", {"transfer": 1})
+        refund_file_path = f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
+        await send(platform, "POST", f"{refund_file_path}/sent")
+        await send(platform, "POST", f"{refund_file_path}/returned", {"transfer": 1})
         entered = {"account_holder": "Ada", "iban": OTHER}
         await send(platform, "PUT", f"/v1/registrations/{ada['id']}/refund-account", entered)
         file, stored = await refund_client.make(), await platform.ledger.registration(ada["id"])
@@ -108,7 +117,7 @@ async def test_erasing_an_attendee_in_the_payers_data_keeps_the_account(monkeypa
 
 @pytest.mark.parametrize("payer", ["ada@example.org", "lovelace@example.org"])
 async def test_account_of_a_rules_10_previous_holder_is_kept_until_erasure(payer):
-    """After a transfer under rules 10, the registration holds no data of the payer."""
+    """After a ticket transfer under the old rules version 10, the registration holds no data of the payer."""
     async with running_platform(rules_version=10) as platform:
         refund_client, ada = await paid_order(platform)
         await send(platform, "PATCH", f"/v1/registrations/{ada['id']}", {"contact": {"email": payer}})

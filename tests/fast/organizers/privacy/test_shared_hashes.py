@@ -1,6 +1,7 @@
-"""Release 0.1 gave some distinct e-mail addresses the same hash.
+"""Tests that search, export and erasure separate two people whose e-mail addresses have the same hash.
 
-Search, export and erasure must still treat their owners separately.
+People are looked up by a hash of their address. Release 0.1 normalized "ß" to "ss" first, so its data can
+have one hash for two mailboxes.
 """
 
 from __future__ import annotations
@@ -46,21 +47,21 @@ async def register_both(platform: Platform, event: str, monkeypatch: pytest.Monk
         patch.setattr(
             bodies, "accepted_email", lambda text, private=(): ASCII_EMAIL
         )  # as release 0.1 read it
-        old = await register_email(platform, event, UNICODE_EMAIL)
-    return old, await register_email(platform, event, ASCII_EMAIL)
+        unicode_id = await register_email(platform, event, UNICODE_EMAIL)
+    return unicode_id, await register_email(platform, event, ASCII_EMAIL)
 
 
 async def test_search_and_export_separate_people_who_share_a_hash(monkeypatch):
     async with running_platform() as platform:
         event = await platform.open_event()
-        old, other = await register_both(platform, event, monkeypatch)
+        unicode_id, ascii_id = await register_both(platform, event, monkeypatch)
         assert (
             await search_ids(platform, event, UNICODE_EMAIL),
             await search_ids(platform, event, ASCII_EMAIL),
-        ) == ([old], [other])
+        ) == ([unicode_id], [ascii_id])
         assert (await exported_ids(platform, UNICODE_EMAIL), await exported_ids(platform, ASCII_EMAIL)) == (
-            [old],
-            [other],
+            [unicode_id],
+            [ascii_id],
         )
 
 
@@ -93,11 +94,11 @@ async def test_erasure_spares_the_other_person_with_the_same_hash(monkeypatch):
 async def test_concurrent_change_does_not_restore_erased_data(monkeypatch):
     async with running_platform() as platform:
         event = await platform.open_event()
-        _, other = await register_both(platform, event, monkeypatch)
+        _, ascii_id = await register_both(platform, event, monkeypatch)
         erasing = asyncio.create_task(erase(platform, event, ASCII_EMAIL))
         body = {"metadata": {"table": "7"}}
         responses = await asyncio.gather(
-            *(platform.organizer.patch(f"/v1/registrations/{other}", json=body) for _ in range(4))
+            *(platform.organizer.patch(f"/v1/registrations/{ascii_id}", json=body) for _ in range(4))
         )
         assert {response.status_code for response in responses} <= {200, 409}
         await erasing

@@ -1,4 +1,9 @@
-"""Erasure and answer deletion also destroy the keys of personal data whose log records were lost."""
+"""Tests that erasing a person and deleting form answers still work after records of the command log were
+lost.
+
+Both destroy encryption keys. The ledger database keeps copies of the encrypted data, so its keys must be
+found without the log. `decryptable_data()` returns all that can still be read.
+"""
 
 import pytest
 
@@ -21,18 +26,19 @@ class TruncatedLog(FastPollingLog):
         return self.start, (await super().bounds(partition))[1]
 
 
-async def register_with_guest(platform, event, host):
+async def register_with_guest(platform, event, buyer_name):
     guest = {"name": "Greta", "email": "greta@example.org"}
     seats = [
         {"category": "std", "answers": {"diet": "vegan"}},
         {"category": "std", "attendee": guest, "answers": {"diet": "kosher"}},
     ]
-    response = await platform.register(event, person(host) | {"seats": seats})
+    response = await platform.register(event, person(buyer_name) | {"seats": seats})
     assert response.status_code == 201, response.text
 
 
 @pytest.mark.parametrize("rules", [{}, {"rules_version": 5}], ids=["own key", "in the contact's data"])
 async def test_guest_is_erased_from_records_before_and_after_a_log_loss(rules):
+    """Under the old rules version 5, a guest's data is encrypted together with the buyer's."""
     async with running_platform(log=TruncatedLog(), **rules) as platform:
         event = await platform.open_event(form=FORM)
         await register_with_guest(platform, event, "Ada")
@@ -44,7 +50,6 @@ async def test_guest_is_erased_from_records_before_and_after_a_log_loss(rules):
 
 
 async def test_answers_from_a_lost_log_are_deleted():
-    """The ledger's facts still contain the old ciphertexts, so their keys must be destroyed."""
     async with running_platform(log=TruncatedLog()) as platform:
         event = await platform.open_event(form=FORM, answers_kept_days=1)
         await register_with_guest(platform, event, "Ada")

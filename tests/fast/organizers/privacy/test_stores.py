@@ -1,4 +1,11 @@
-"""Every store of personal data is registered for export and erasure, and both are complete."""
+"""Tests that every store of personal data is registered for GDPR export and erasure, and that both are
+complete.
+
+The first test requires every SQL table and every kind of record (encrypted document) to be registered or
+exempted. The main test gives one person, Zenobia, every kind of data, erases her, and then searches
+everything that can still be decrypted. A booking covers several dates of a series, and a "question" is an
+unmatched bank payment.
+"""
 
 from __future__ import annotations
 
@@ -88,6 +95,7 @@ WITHOUT_ATTENDEES_DATA = {
     "loses its search terms when it ends": "job",
     "holds the kinds of records": "documents.documents",
 }
+"""The record kinds and tables that need no export or erasure of their own, by reason."""
 PAYING_IBAN, ENTERED_IBAN, BOB_IBAN = (
     "DE78370400440000000111",
     "DE31370400440000000666",
@@ -95,7 +103,9 @@ PAYING_IBAN, ENTERED_IBAN, BOB_IBAN = (
 )
 EMAIL, NEW_EMAIL, PHONE = "zenobia@example.org", "palmyra@example.net", "phone-of-the-queen"
 TRACES = ("zenobia", "palmyra", PAYING_IBAN.lower(), ENTERED_IBAN.lower(), PHONE)
+"""Strings that reveal Zenobia's data wherever they occur."""
 REFERENCE = "cash from Zenobia"
+"""A payment reference typed by the organizer. An erasure keeps it, and reports that it did."""
 
 
 def record_kinds():
@@ -120,7 +130,7 @@ def tables():
 
 
 def test_every_kind_of_record_and_every_table_is_accounted_for():
-    """A new record kind or table needs a `PersonalDataStore`, or a reason in `WITHOUT_ATTENDEES_DATA`."""
+    """A new record kind or table needs a `PersonalDataStore`, or an entry in `EXEMPT_STORES_BY_REASON`."""
     service = Platform().service
     stores = personal_data_stores(service.base, service.features)
     registered = [kind for store in stores for kind in store.kinds]
@@ -198,6 +208,7 @@ async def register(platform, event, name, payment="transfer"):
 
 
 async def add_phone(platform, registration, device):
+    """Register a device for updates of the ticket's wallet pass."""
     wallets, seat = platform.service.features.wallet_updates, registration["seats"][0]["number"]
     content = await wallets.content(WalletPassSerial(registration["id"], seat, holder=1), "en")
     await wallets.add_phone(content, device, f"token of {device}")
@@ -300,15 +311,15 @@ async def test_all_data_of_a_person_is_exported_and_erased():
         event = await platform.open_event(
             payment=terms, pools=[{"key": "main", "capacity": 9}], passing_on=True
         )
-        refund_client = MailOffice(platform, event)
-        await refund_client.notification.start()
+        mail_harness = MailOffice(platform, event)
+        await mail_harness.notification.start()
         try:
             links = await buy_everything(platform, provider, event)
             course, pass_events = await book_course_and_visit(platform)
             events = [event, *course, *pass_events]
             await check_exports(platform, events, links)
             await wait_until_all_sent(platform)
-            assert places_with(await readable_data(platform, refund_client.mailbox, events), *TRACES) >= {
+            assert places_with(await readable_data(platform, mail_harness.mailbox, events), *TRACES) >= {
                 *events, "spool", "direct mails", "note", "paying-account", "entered-account", "refund-file",
                 "payment-question", "payment-dismissed", "wallet-pass", "wallet-phone",
             }  # fmt: skip
@@ -319,9 +330,9 @@ async def test_all_data_of_a_person_is_exported_and_erased():
             assert {*(await erase(platform, course[1]))["other_events"]} == {*course} - {course[1]}
             assert (await erase(platform, pass_events[1]))["other_events"] == pass_events[:1]
             await wait_until_all_sent(platform)
-            stored = await readable_data(platform, refund_client.mailbox, events)
+            stored = await readable_data(platform, mail_harness.mailbox, events)
         finally:
-            await refund_client.notification.stop()
+            await mail_harness.notification.stop()
         assert places_with(stored, *TRACES) == set()
         assert places_with(stored, BOB_IBAN) >= {"paying-account", "refund-file", "payment-question"}
         assert places_with(stored, "phone-of-dora") == {"wallet-pass", "wallet-phone"}
@@ -406,6 +417,7 @@ async def test_an_entered_iban_shows_nobody_elses_payments():
 
 
 async def names_on(platform, events):
+    """Return how often Zenobia's address occurs in each event's registrations."""
     rows = [
         (await platform.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         for event in events
