@@ -96,7 +96,7 @@ def test_deciding_for_a_person_who_was_not_loaded_raises(partition: Partition):
     event = partition.create(event_spec(one_per_email=True))
     # Pretend that the event's state was only partly loaded from the database.
     partition.state_of(event).whole = False
-    with pytest.raises(AssertionError, match="is loaded before"):
+    with pytest.raises(AssertionError, match="loaded before"):
         partition.register(event, person="ann")
 
 
