@@ -1,4 +1,8 @@
-"""Calibrates the capacity planner by running `veltrix plan`, which has low priority and aborts under load."""
+"""Measures this machine for the capacity planner, by running `veltrix plan` in a subprocess.
+
+The command runs at low priority and aborts under load. Its printed plan is discarded, so the numbers of
+people and seats are placeholders.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Continues the offsets of a log that replaced another one.
+"""Shifts the offsets of a replacement command log, so that they follow the offsets of the lost log.
 
-Every new log starts at offset 0, but the ledger already has decisions with those offsets if it outlived its
-log. So the offsets of a replacement start at `first_offset(generation)`. They always rise, and an offset in a
-link, a decision or a position is never ambiguous.
+A log's generation counts how often the log was replaced. Every new log starts at offset 0, but the ledger
+(the database of decisions) already refers to the old log's offsets. So the offsets of a replacement start at
+`first_offset(generation)`. Offsets thus always rise, and a stored offset is never ambiguous.
 """
 
 from __future__ import annotations

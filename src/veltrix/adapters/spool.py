@@ -1,4 +1,6 @@
-"""Writes mails as `.eml` files into a directory, one for each notice, to read them or pass them on.
+"""A mail transport that writes `.eml` files into a directory instead of sending the mails.
+
+Each file is named after the id of its notice, which is the queued notification that the mail delivers.
 
 A file appears complete or not at all (it is written under another name, then renamed), and the same notice
 written twice is one file. Creating a file takes 0.1 ms, or up to 2 ms after many were deleted (ext4 searches

@@ -1,4 +1,8 @@
-"""Fetches rounds of drand's quicknet chain over HTTP. Relays are untrusted, so each signature is verified."""
+"""Fetches public random values for lottery draws from drand's quicknet chain over HTTP.
+
+drand publishes numbered rounds, and the signature of a round is its random value. The relays that serve the
+rounds are untrusted, so each signature is verified.
+"""
 
 from __future__ import annotations
 

@@ -21,10 +21,12 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What this member should do: `take` free partitions, and `give` others to members that wait for them."""
+    """The partition numbers that one member should acquire or release."""
 
     take: tuple[int, ...]
+    """Unowned partitions to acquire."""
     give: tuple[int, ...]
+    """Owned partitions to hand over to members that wait for them."""
 
 
 def spread(
@@ -62,10 +64,11 @@ def spread(
 
 
 def _shares(members: Mapping[str, Member], owned: Mapping[str, int]) -> dict[str, int]:
+    """Return how many partitions each member should own."""
     partitions = frozenset().union(*(member.wants for member in members.values()))
-    least, larger = divmod(len(partitions), len(members))
-    order = sorted(members, key=lambda name: (-owned[name], members[name].joined))
-    return {name: least + (rank < larger) for rank, name in enumerate(order)}
+    base_share, remainder = divmod(len(partitions), len(members))
+    ranked_members = sorted(members, key=lambda name: (-owned[name], members[name].joined))
+    return {name: base_share + (rank < remainder) for rank, name in enumerate(ranked_members)}
 
 
 def _surplus(
@@ -76,6 +79,10 @@ def _surplus(
     surplus: int,
     deficits: dict[str, int],
 ) -> Iterable[int]:
+    """Yield up to `surplus` partitions that member `me` should hand over to members below their share.
+
+    `deficits` counts the partitions that each member lacks, and is updated in place.
+    """
     for partition in sorted((number for number, owner in owners.items() if owner == me), reverse=True):
         if surplus <= 0:
             return

@@ -26,6 +26,7 @@ from veltrix.adapters.etcd.transport import (
 from veltrix.ports.errors import Unavailable
 
 _FRESH_S: Final = 1.0
+"""How long an endpoint is assumed to be alive after its last response."""
 _HAS_LEADER: Final = ("hasleader", "true")
 
 

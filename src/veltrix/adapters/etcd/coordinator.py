@@ -1,4 +1,7 @@
-"""Distributes ownership through etcd: one lease for each process, one key for each owned resource.
+"""Elects one owning process for each resource, such as a log partition, through etcd.
+
+Each process has one lease, and each owned resource has one key. The ledger (the database of decisions)
+fences former owners: it refuses their writes. A round is one pass of the `Reconciler`.
 
 A grant is the ownership of one resource, its term is the fencing token, and a campaign is an attempt to win.
 

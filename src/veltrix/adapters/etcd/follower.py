@@ -44,7 +44,7 @@ class Change:
 
 
 class Follower:
-    """Reports all keys to `listed` and changes to `changed`, from its own thread.
+    """Watches a key prefix in a thread, and calls `listed` with all keys and `changed` with later changes.
 
     `listed` is called again after each interruption. Then `changed` may report changes older than the
     listing.

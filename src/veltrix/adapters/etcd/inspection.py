@@ -42,33 +42,32 @@ class Member:
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """The status of one endpoint. Only `address` and `error` are set if it did not respond.
-
-    `refuses_status` is set if the endpoint reports its version and alarms only to the role root.
-    `clock_ahead_s` is the smallest possible offset of its clock: 0 if the clocks may agree, None if unknown.
-    """
+    """The status of one endpoint. Only `address` and `error` are set if the endpoint did not respond."""
 
     address: str
     error: str = ""
     version: str = ""
     leads: bool = False
+    """Whether this member is the leader of the etcd cluster."""
     complaints: tuple[str, ...] = ()
+    """The errors and alarms that the member reports."""
     clock_ahead_s: float | None = None
+    """The smallest possible offset from our clock: 0 if the clocks may agree, None if unknown."""
     refuses_status: bool = False
+    """Whether the endpoint reports its version and alarms only to the role root."""
 
 
 @dataclass(frozen=True, slots=True)
 class Inspection:
-    """The result of `inspect_etcd`. `least_lease_s` is the TTL that etcd grants for a one-second lease.
-
-    `patroni` has the keys below Patroni's prefix; empty if they are elsewhere or not readable.
-    """
+    """The result of `inspect_etcd`."""
 
     servers: tuple[Server, ...]
     error: str = ""
     members: tuple[Member, ...] = ()
     least_lease_s: int | None = None
+    """The TTL that etcd grants when it is asked for a one-second lease."""
     patroni: dict[str, bytes] | None = None
+    """The keys of Patroni, PostgreSQL's failover manager. None if they could not be read."""
 
 
 async def inspect_etcd(settings: EtcdSettings, *, patroni: str = "/service/") -> Inspection:

@@ -57,9 +57,9 @@ class Lease:
         self._closing.set()
         if self._thread.is_alive():
             self._thread.join(_JOIN_S)
-        number, self.number = self.number, 0
-        if number:
-            self._client.lease_revoke(number)
+        lease_id, self.number = self.number, 0
+        if lease_id:
+            self._client.lease_revoke(lease_id)
 
     def _run(self) -> None:
         while not self._closing.is_set():
@@ -67,10 +67,10 @@ class Lease:
                 self._grant() if not self.number else self._renew()
                 wait_s = self._ttl_s / _RENEWALS
             except LeaseGone:
-                number, self.number, self.deadline_s = self.number, 0, 0.0
+                lease_id, self.number, self.deadline_s = self.number, 0, 0.0
                 self.lost += 1
                 _log.warning("the lease has ended, and all resources bound to it are lost")
-                self._ended(number)
+                self._ended(lease_id)
                 continue
             except PortError as error:
                 _log.info("the lease could not be renewed: %s", error)
@@ -82,13 +82,13 @@ class Lease:
             self._closing.wait(wait_s)
 
     def _grant(self) -> None:
-        # A new number for each attempt: if the answer is lost, that lease simply expires.
-        number = secrets.randbits(62) + 1
+        # A new id for each attempt: if the answer is lost, that lease simply expires.
+        lease_id = secrets.randbits(62) + 1
         sent_s = time.monotonic()
-        ttl_s = self._client.lease_grant(number, self._ttl_s)
+        ttl_s = self._client.lease_grant(lease_id, self._ttl_s)
         self.deadline_s = sent_s + ttl_s
-        self.number = number
-        self._begun(number)
+        self.number = lease_id
+        self._begun(lease_id)
 
     def _renew(self) -> None:
         sent_s = time.monotonic()

@@ -8,17 +8,19 @@ from veltrix.adapters.etcd.assignment import parse_ranges
 
 
 class Membership(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The state that a process announces to the other members.
-
-    `wants` has the partitions that the member owns or waits for, as ranges. `rules` is the newest rules
-    version that it supports; releases that announce none support version 2. `clock` is how many seconds its
-    clock is ahead of the ledger's.
-    """
+    """The state that a process announces to the other members."""
 
     wants: str = ""
+    """The log partitions that the member owns or waits for, as ranges such as "0-3,7"."""
     rules: int = 2
+    """The newest version of the decision rules that the member supports.
+
+    Old releases omit it, and support 2.
+    """
     clock: int | None = None
+    """How many seconds the member's clock is ahead of the database's clock."""
     slow: bool = False
+    """Whether the member is stalled or hung, and offers its partitions to healthy members."""
 
     @classmethod
     def decode(cls, value: bytes) -> Membership:

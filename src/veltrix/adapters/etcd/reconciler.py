@@ -1,11 +1,13 @@
-"""Reconciles what a process owns with what it should own, round after round.
+"""The background thread of `EtcdCoordinator`, which acquires and releases resources such as log partitions.
 
-A round compares the known keys with the claims of this process, and then asks etcd for the difference: it
-updates the membership (which says what this process waits for), deletes keys, and campaigns for free
-resources. A round follows every change, so it need not know what has changed.
+A claim is a caller's request for a resource, and a grant is the resulting ownership. The thread works in
+rounds. A round compares the cached etcd keys with the claims and grants of this process. It then updates the
+membership key (which lists the wanted partitions), deletes the owner keys of released resources, and
+campaigns for free resources by trying to create their owner keys. A round follows every change, so it need
+not know what has changed.
 
-A slow member stops wanting the partitions that a healthy member wants, and deletes their keys without waiting
-for its event loop. If all members are slow, nothing moves.
+A slow member gives up the partitions that a healthy member wants, and deletes their keys without waiting for
+its event loop. If all members are slow, nothing moves.
 """
 
 from __future__ import annotations
@@ -52,11 +54,12 @@ class Claim:
 
 @dataclass(slots=True)
 class _Owned:
-    """A grant, its key, and since when it is being handed over (0: it is not)."""
+    """A resource that this process owns: the grant and its owner key in etcd."""
 
     grant: Grant
     entry: Entry
     leaving_s: float = 0.0
+    """The monotonic time at which a hand-over began, or 0 without a hand-over."""
 
 
 @dataclass(slots=True)
@@ -66,8 +69,10 @@ class _Work:
 
     lease: int = 0
     membership: bytes | None = None
+    """The new value of the membership key, or None if the key is up to date."""
     delete: list[Entry] = field(default_factory=list)
     take: list[str] = field(default_factory=list)
+    """The resources to campaign for."""
 
 
 class Reconciler:

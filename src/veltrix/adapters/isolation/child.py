@@ -27,7 +27,11 @@ _BACKGROUND_NICENESS: Final = 19
 
 
 def main(folder: str, channel_fd: str, *limits: str) -> int:
-    """Run tasks until one fails; returns the exit code."""
+    """Run tasks until one fails, and return the exit code.
+
+    `limits` holds the memory limit in bytes, the file size limit in bytes, the CPU limit in seconds, and
+    optionally "background" for the lowest priority.
+    """
     memory_bytes, file_bytes, cpu_s = map(int, limits[:3])
     os.nice(_BACKGROUND_NICENESS if limits[3:] else _NICENESS)
     for kind, soft_limit, margin in (

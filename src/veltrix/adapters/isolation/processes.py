@@ -1,4 +1,8 @@
-"""Runs tasks in worker processes, and removes their files."""
+"""Runs tasks in worker processes with limits on memory, CPU time and file size.
+
+Each worker (see `child`) has a temporary folder, which is removed when the worker stops. After a light task,
+a worker stays available for reuse for `Limits.warm_s` seconds.
+"""
 
 from __future__ import annotations
 

@@ -71,7 +71,7 @@ class _Append:
 
 
 class _Lane:
-    """The appends of one partition: the queued ones, and the number in flight."""
+    """The send queue of one partition, called a lane: its waiting appends, and the number in flight."""
 
     __slots__ = ("in_flight", "last_offset", "partition", "waiting")
 
@@ -137,6 +137,9 @@ class Appender:
         await self._client.close()
 
     def _check(self, partition: int, record: Record) -> tuple[_Lane, Headers]:
+        """Check that the record can be appended, and return its partition's queue (lane) and Kafka
+        headers.
+        """
         if self._closing:
             raise Unavailable("the log is closed")
         if self._refusal is not None:
@@ -247,6 +250,7 @@ class Appender:
             append.done.set_exception(error)
 
     def _forget(self, append: _Append) -> None:
+        """Stop counting an append against the queue limits."""
         self._records -= 1
         self._bytes -= len(append.value)
 

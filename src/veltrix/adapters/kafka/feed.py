@@ -1,8 +1,11 @@
-"""Published facts in Kafka: one CloudEvent each, in the same partition as their command.
+"""Publishes facts through Kafka, and delivers them to the subscribers in this process.
 
-A batch is a run of messages. A header of the last one says up to which offset commands are decided. A batch
-without facts is one message without a value. Subscribers get whole batches, so `next_offset` is never ahead
-of the facts that they have seen.
+A fact is a domain event that results from deciding a command. Each fact is sent as one CloudEvent, in the
+partition with the same number as its command's partition. The ledger (the database) stores the facts too.
+
+A batch is a run of messages. The last message has a header with `next_offset`, the offset of the first
+undecided command. A batch without facts is one message without a value. Subscribers get whole batches, so
+`next_offset` is never ahead of the facts that they have seen.
 """
 
 from __future__ import annotations

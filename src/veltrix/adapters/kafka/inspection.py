@@ -46,15 +46,20 @@ async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
     """Inspect the cluster, its topics and each broker. Both steps have the same time limit."""
     connect_errors = await _connect_errors(settings.bootstrap_servers, timeout_s / 2)
     request_errors = await asyncio.gather(
-        *(_request_error(settings, address, reason, timeout_s / 2) for address, reason in connect_errors)
+        *(
+            _request_error(settings, address, error_message, timeout_s / 2)
+            for address, error_message in connect_errors
+        )
     )
     silent = tuple(
-        (address, reason)
-        for (address, _), reason in zip(connect_errors, request_errors, strict=True)
-        if reason
+        (address, error_message)
+        for (address, _), error_message in zip(connect_errors, request_errors, strict=True)
+        if error_message
     )
     if len(silent) == len(settings.bootstrap_servers):
-        return Cluster(error="; ".join(f"{address}: {reason}" for address, reason in silent), silent=silent)
+        return Cluster(
+            error="; ".join(f"{address}: {error_message}" for address, error_message in silent), silent=silent
+        )
     try:
         async with asyncio.timeout(timeout_s):
             topics = await inspect_topics(settings)
@@ -68,16 +73,18 @@ async def inspect_kafka(settings: KafkaSettings, timeout_s: float) -> Cluster:
     admin = AdminClient(client(settings) | {"log_level": _CRITICAL})
     nodes = await asyncio.gather(
         *(
-            _inspect_node(admin, id_, address, reason, timeout_s)
-            for id_, (address, reason) in zip(ids, connect_errors, strict=True)
+            _inspect_node(admin, id_, address, error_message, timeout_s)
+            for id_, (address, error_message) in zip(ids, connect_errors, strict=True)
         )
     )
     return Cluster("", topics, tuple(nodes), silent)
 
 
-async def _inspect_node(admin: AdminClient, id_: int, address: str, reason: str, timeout_s: float) -> Node:
-    if reason:
-        return Node(id_, address, reason)
+async def _inspect_node(
+    admin: AdminClient, id_: int, address: str, connect_error: str, timeout_s: float
+) -> Node:
+    if connect_error:
+        return Node(id_, address, connect_error)
     resource = ConfigResource(ResourceType.BROKER, str(id_))
     try:
         async with asyncio.timeout(timeout_s):
@@ -90,10 +97,10 @@ async def _inspect_node(admin: AdminClient, id_: int, address: str, reason: str,
     return Node(id_, address, "", {name: str(entry.value) for name, entry in config.items()})
 
 
-async def _request_error(settings: KafkaSettings, address: str, reason: str, timeout_s: float) -> str:
+async def _request_error(settings: KafkaSettings, address: str, connect_error: str, timeout_s: float) -> str:
     """Return why a broker is unusable, or "" if it responds. A hung broker still accepts connections."""
-    if reason:
-        return reason
+    if connect_error:
+        return connect_error
     admin = AdminClient(client(settings) | {"bootstrap.servers": address, "log_level": _CRITICAL})
     try:
         await asyncio.to_thread(admin.list_topics, settings.commands, timeout=timeout_s)

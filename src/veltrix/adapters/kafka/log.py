@@ -1,4 +1,9 @@
-"""The log in Kafka: the topic of commands. Partitions are assigned explicitly, without consumer groups."""
+"""The command log in Kafka: the topic to which requests are appended before they are decided.
+
+Partitions are assigned explicitly, without consumer groups. A background task stops all reads and appends if
+the topic or cluster is replaced, because the offsets stored in the ledger (the database of decisions) would
+no longer match.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Reads already published facts with a separate consumer, for the checks after a partition take-over."""
+"""Reads back facts (domain events) that were already published to Kafka, with a separate consumer.
+
+Facts have a sequence number (`seq`) within their partition. A process that takes over a partition uses the
+last number to learn how far the previous owner had published.
+"""
 
 from __future__ import annotations
 

@@ -18,24 +18,23 @@ _BEHIND_MAX_BYTES: Final = 8 * 1024 * 1024
 
 
 class Window:
-    """Consecutive records of one partition, from `start` up to `next_offset`.
+    """A buffer of consecutive records of one partition, from offset `start` up to `next_offset`.
 
-    The partition is known to have records up to `known_end`. `gaps` counts consecutive fetches with missing
-    records. `searched` is the last offset that was looked up because its message did not arrive.
+    `gaps` counts consecutive fetches with missing records.
     """
 
     def __init__(self, partition: int, offset: int, known_end: int, first: int) -> None:
         self.partition = partition
-        self.first = first
+        self.first = first  # the oldest offset that the broker has
         self.start = offset
         self.next_offset = offset
-        self.known_end = known_end
+        self.known_end = known_end  # the broker is known to have all offsets before this one
         self.paused = False
         self.dropped = False
         self.error: PortError | None = None
         self.gaps = 0
-        self.searched = -1
-        self.read_s = 0.0
+        self.searched = -1  # the last offset that was looked up because its message did not arrive
+        self.read_s = 0.0  # event loop time of the last read
         self._read_offset = offset
         self._records: list[LogRecord] = []
         self._bytes_ahead = 0

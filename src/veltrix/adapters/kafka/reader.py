@@ -31,8 +31,10 @@ _FETCH_S: Final = 5.0
 _GAP_S: Final = 1.0
 """How long to wait for records before checking whether their offsets have messages at all."""
 _FRESH_S: Final = 2.0
+"""How long after a partition's last read its cached bounds are still used."""
 _IDLE_TIMEOUT_S: Final = 60.0
 _GAPS_MAX: Final = 3
+"""How often a gap is fetched again before checking whether its offsets have messages at all."""
 
 _Burst = tuple[dict[int, list[LogRecord]], list[tuple[int, KafkaError]]]
 

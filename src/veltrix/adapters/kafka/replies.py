@@ -1,6 +1,8 @@
-"""Replies in Kafka. Each process that waits for decisions has a slot, which is its partition.
+"""Sends the decision on a command back to the process that waits for it, through Kafka.
 
-A reply is a best-effort message: it is sent once, to one replica, and dropped if it cannot be delivered.
+Each waiting process has a slot: the number of its partition in the reply topic. A reply is a best-effort
+message. It is sent once, to one replica, and dropped if it cannot be delivered; the waiting process then
+reads the decision from the ledger (the database).
 """
 
 from __future__ import annotations

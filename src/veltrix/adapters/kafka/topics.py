@@ -60,14 +60,16 @@ class Broker:
 
 @dataclass(frozen=True, slots=True)
 class Topic:
-    """A topic's shape. `replicas` and `in_sync` are the lowest of its partitions; -1 without a topic."""
+    """The description of a Kafka topic."""
 
     name: str
     exists: bool
     topic_id: str = ""
     partitions: int = 0
     replicas: int = -1
+    """The lowest replica count among the partitions, or -1 if the topic does not exist."""
     in_sync: int = -1
+    """The lowest count of in-sync replicas among the partitions, or -1 if the topic does not exist."""
     settings: dict[str, str] = field(default_factory=dict)
 
 

@@ -1,4 +1,8 @@
-"""Elects owners among the members of a simulated cluster, in memory."""
+"""Elects owners of resources, such as log partitions, among the members of an in-memory cluster.
+
+A grant is one member's ownership of a resource. Its term, (epoch, revision), is a fencing token that rises
+with every grant.
+"""
 
 from __future__ import annotations
 

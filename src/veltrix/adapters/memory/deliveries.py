@@ -1,4 +1,10 @@
-"""Queries and admin actions, such as replay, on the in-memory store of notices (mails and webhooks)."""
+"""Queries and admin actions on the in-memory store of notices (outgoing mails and webhooks).
+
+A target is the mail server or webhook endpoint that receives a notice. An admin action, which messages call
+an order, is a numbered task such as sending notices again. An `entry` is a stored notice with its delivery
+state, and its `place` is its insertion number, which serves as the paging cursor. The ports document the
+methods.
+"""
 
 from __future__ import annotations
 
@@ -130,16 +136,16 @@ class MemoryDeliveries(NoticeRows):
             raise Fenced(f"orders are carried out up to {self._progress}, not {at}")
         for notice in notices:
             self._add(notice)
-        place = 0
+        resume_after = 0
         if action.kind in (AdminActionKind.REPLAY, AdminActionKind.RELEASE, AdminActionKind.DROP):
-            place = self._apply_page(action, at.place, now_ms)
+            resume_after = self._apply_page(action, at.place, now_ms)
         elif action.kind is AdminActionKind.ENABLE and action.target in self._targets:
             stored = self._targets[action.target]
             self._targets[action.target] = replace(enabled(stored, now_ms), version=stored.version + 1)
         elif action.kind is AdminActionKind.UNBOUNCE:
             for address in action.addresses:
                 self._bounces.pop((action.organizer, address), None)
-        self._progress = Progress(at.seq, place) if place else Progress(action.seq)
+        self._progress = Progress(at.seq, resume_after) if resume_after else Progress(action.seq)
         return self._progress
 
     async def rewind(self, at: Progress, seq: int) -> bool:
@@ -196,24 +202,22 @@ class MemoryDeliveries(NoticeRows):
         return True
 
     def _apply_page(self, action: AdminAction, after: int, now_ms: int) -> int:
-        """Apply an action to the next page of notices.
-
-        Return the position to resume after, or 0 when done.
-        """
-        wanted = replace(action.wanted or Wanted(), organizer=action.organizer)
+        """Apply an action to the next page of notices. Return the `place` to resume after, or 0 when done."""
+        notice_filter = replace(action.wanted or Wanted(), organizer=action.organizer)
         until_ms = action.created_ms + 1
         matches = [
             entry
-            for entry in self._matching(wanted)
+            for entry in self._matching(notice_filter)
             if entry.place > after and entry.notice.created_ms < until_ms
         ]
         page = matches[: limits.ACTION_PAGE]
         for entry in page:
-            self._apply_action(action.kind, wanted, entry, now_ms)
+            self._apply_action(action.kind, notice_filter, entry, now_ms)
         self._advance_queues(now_ms)
         return page[-1].place if len(matches) > len(page) else 0
 
     def _apply_action(self, kind: AdminActionKind, wanted: Wanted, entry: Entry, now_ms: int) -> None:
+        """Apply a replay, release or drop action to one notice, if the notice's status allows the action."""
         if kind is AdminActionKind.REPLAY:
             if entry.status not in (wanted.statuses or REPLAYED) or entry.status is NoticeStatus.SUPPRESSED:
                 return

@@ -1,4 +1,8 @@
-"""Documents in memory."""
+"""The in-memory store of documents: versioned, opaque values such as encrypted notes and jobs.
+
+A document is identified by (organizer, kind, id). Its `about` field names whom or what it concerns, so that
+all documents on that subject can be found or erased. A `due_ms` or `expires_ms` of 0 means never.
+"""
 
 from __future__ import annotations
 

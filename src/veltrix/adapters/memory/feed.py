@@ -1,4 +1,7 @@
-"""Delivers published facts and replies within one process."""
+"""In-process publish/subscribe for facts (domain events), and delivery of replies.
+
+A reply carries the decision on a command to the process that submitted the command.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +51,7 @@ class MemoryFeed:
 
 
 class MemoryReplies:
-    """Sends replies to this process, or to others with the same `switchboard`."""
+    """Delivers replies between instances that share a `switchboard`, which maps addresses to instances."""
 
     def __init__(
         self,

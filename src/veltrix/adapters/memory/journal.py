@@ -1,4 +1,10 @@
-"""The in-memory store of the journal, which lists the movements of money."""
+"""The in-memory store of the journal, which lists each organizer's movements of money.
+
+The journal is derived from the facts (domain events) of each log partition. A partition's cursor records how
+far its facts were processed; `append` and `reset` return False if the cursor is not the expected one. States
+are opaque values that the journal's writer keeps between batches. A `JournalRow` wraps the accounting data
+(`row.row`) with its organizer, event and position.
+"""
 
 from __future__ import annotations
 

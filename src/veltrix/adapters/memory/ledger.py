@@ -1,4 +1,10 @@
-"""The ledger in memory, the reference for the other ledgers."""
+"""The in-memory ledger, which is the reference implementation for the SQLite and PostgreSQL ledgers.
+
+The ledger stores the decision on each command of the log, and the resulting events, registrations and facts
+(domain events). Each log partition has a head: its owner, the owner's term (a fencing token) and the next
+offset to decide. A hold is a registration that reserves capacity until a deadline. Fields named `seats` refer
+to tickets, and `spots` to reserved seats. The ports document the methods.
+"""
 
 from __future__ import annotations
 
@@ -241,6 +247,7 @@ class MemoryLedger(MemoryQueries):
         return state
 
     def _person(self, key: tuple[str, str]) -> Person:
+        """Count the active registrations and their tickets for an (event id, person hash) key."""
         person = Person()
         for registration_id in self._tables.persons.get(key, ()):
             registration = self._tables.registrations[registration_id]

@@ -1,4 +1,4 @@
-"""The log in memory."""
+"""The in-memory command log: a partitioned, append-only list of records, like a Kafka topic."""
 
 from __future__ import annotations
 

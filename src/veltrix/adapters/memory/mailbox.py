@@ -11,8 +11,8 @@ from veltrix.ports.notification.notices import EMAIL
 class MemoryMailbox:
     """A mail transport for tests and the simulator.
 
-    `sent` has every mail that arrived, by notice: the same notice sent twice is the same mail. `tries` has
-    every attempt in order, whatever its outcome.
+    `sent` holds the delivered mails by notice id (the id of the outgoing notification), so a mail that is
+    sent twice appears once. `tries` holds every attempt in order, whatever its outcome.
     """
 
     def __init__(self) -> None:

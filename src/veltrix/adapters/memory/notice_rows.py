@@ -1,4 +1,9 @@
-"""The tables of the in-memory notice store, and its shared helpers. A notice is one mail or webhook."""
+"""The tables of the in-memory notice store, and helpers for its subclasses.
+
+A notice is one outgoing mail or webhook, and its target is the mail server or webhook endpoint. A notice is
+open until it has a final status. Ordered notices are webhooks that must reach their endpoint in sequence.
+`partition` and `seq` identify the fact (domain event) that caused a notice.
+"""
 
 from __future__ import annotations
 
@@ -33,24 +38,29 @@ WAITING = (NoticeStatus.PENDING, NoticeStatus.UNKNOWN)
 
 @dataclass(slots=True)
 class Entry:
-    """A notice and its delivery state.
-
-    `place` is its insertion number. `due_ms` is the time of its next attempt or the end of its lease, and
-    None if it is finished, held or queued behind another notice. `before` counts the attempts before it was
-    last reopened. `fence` rises with state changes, so that stale results are ignored.
-    """
+    """A stored notice and its delivery state."""
 
     place: int
+    """The insertion number, starting at 1."""
     notice: Notice
     planned_ms: int
     status: NoticeStatus = NoticeStatus.PENDING
     due_ms: int | None = None
+    """The time of the next attempt or the end of the lease.
+
+    None if finished, held or queued behind another notice.
+    """
     attempts: int = 0
     before: int = 0
+    """The number of attempts made before the notice was last reopened, for example by a replay."""
     fence: int = 0
+    """A counter that rises with each claim, result and other state change, so that stale results are
+    ignored.
+    """
     detail: str = ""
     tried_ms: int | None = None
     rows: list[AttemptRow] = field(default_factory=list)
+    """The most recent delivery attempts."""
 
     @property
     def held(self) -> bool:
@@ -61,7 +71,12 @@ class Entry:
         return self.due_ms is not None and self.due_ms <= now_ms
 
     def blocks(self, later: Entry, now_ms: int) -> bool:
-        """Whether another mail of the same order must wait for this open one."""
+        """Return whether `later`, a mail about the same ticket order, must wait until this mail is sent.
+
+        A mail blocks only while it is being sent or is due soon, and only for a limited number of claims
+        (each claim and its result add 2 to `fence`). A mail that waits for the sending budget blocks without
+        these limits, except that an announcement blocks only other announcements.
+        """
         notice, other = self.notice, later.notice
         if self.status is NoticeStatus.PENDING and self.detail == OVER_BUDGET:
             is_awaited = notice.kind not in ANNOUNCEMENTS or other.kind in ANNOUNCEMENTS
@@ -110,15 +125,15 @@ class NoticeRows:
 
     def __init__(self, *, clock: Clock | None = None) -> None:
         self._clock = clock or WallClock()
-        self._positions: dict[int, int] = {}
+        self._positions: dict[int, int] = {}  # partition -> seq of the last processed fact
         self._entries: dict[str, Entry] = {}
         self._live: dict[str, Entry] = {}  # all open notices, and finished ones until the next claim
         self._keys: set[tuple[str, int, int, str, str]] = set()
         self._jobs: dict[tuple[int, int], FanOut] = {}
-        self._held: dict[int, int] = {}
+        self._held: dict[int, int] = {}  # partition -> seq up to which notices are held
         self._targets: dict[str, Target] = {}
         self._mail_usage: dict[str, tuple[Usage, int]] = {}
-        self._paced: dict[str, float] = {}
+        self._paced: dict[str, float] = {}  # target -> timestamp of its rate limiter, in ms
         self._bounces: dict[tuple[str, str], Bounce] = {}
         self._progress = Progress()
         self._closed = False
@@ -138,6 +153,9 @@ class NoticeRows:
             entry.hold()
 
     def _suppress(self, event: str, person: str) -> list[str]:
+        """Cancel the open notices to a person at an event, and return the ids of all that person's notices
+        there.
+        """
         notice_ids: list[str] = []
         for entry in self._entries.values():
             if entry.notice.event != event or entry.notice.recipient != person:

@@ -1,6 +1,10 @@
-"""The in-memory store of notices (mails and webhooks), which dispatchers claim under a lease.
+"""The in-memory queue of notices (outgoing mails and webhooks).
 
-A target is a webhook endpoint or mail server, and a job plans notices for everybody at an event.
+The notification service plans notices from facts (domain events) and calls `record`; a partition's position
+is the number of its last processed fact. Dispatchers `claim` due notices under a lease, send them, and report
+the results to `finish`. A target is a webhook endpoint or mail server, with a circuit breaker whose healthy
+state is CLOSED. A job (`FanOut`) plans notices for everybody at an event. `notice_rows` explains the fields
+of an entry.
 """
 
 from __future__ import annotations
@@ -71,16 +75,19 @@ class MemoryNotices(MemoryDeliveries):
             due += self._allowed(target, entries, now_ms, limit, allowed.of(target))
         due.sort(key=lambda entry: (entry.due_ms or 0, entry.place))
         claimed = [self._claim_entry(entry, now_ms, lease_ms) for entry in due[:limit]]
-        taken: dict[str, int] = {}
+        claims_by_target: dict[str, int] = {}
         for claim in claimed:
-            taken[claim.notice.target] = taken.get(claim.notice.target, 0) + 1
-        for target, count in taken.items():
+            claims_by_target[claim.notice.target] = claims_by_target.get(claim.notice.target, 0) + 1
+        for target, count in claims_by_target.items():
             self._record_claims(target, count, now_ms, now_ms + lease_ms, allowed.of(target))
         return claimed
 
     async def correct_times(self, now_ms: int) -> int:
+        """Move future timestamps back after the clock was set back, and return the number of corrected
+        notices.
+        """
         self._check_open()
-        late = [
+        future_entries = [
             entry
             for entry in self._entries.values()
             if entry.status in OPEN
@@ -89,7 +96,7 @@ class MemoryNotices(MemoryDeliveries):
             and (entry.attempts > entry.before or entry.notice.partition > FOLLOW_UPS)
         ]
         corrected = 0
-        for entry in late:
+        for entry in future_entries:
             assert entry.due_ms is not None
             if entry.attempts == entry.before:
                 entry.due_ms = now_ms
@@ -100,9 +107,9 @@ class MemoryNotices(MemoryDeliveries):
             entry.tried_ms = None if entry.tried_ms is None else min(entry.tried_ms, now_ms)
             entry.notice = replace(entry.notice, created_ms=min(entry.notice.created_ms, now_ms))
             corrected += 1
-        rest_max_ms = round(limits.THROTTLED_MAX_S * 1000)
+        blocked_max_ms = round(limits.THROTTLED_MAX_S * 1000)
         for name, target in self._targets.items():
-            if target.since_ms > now_ms or target.blocked_until_ms > now_ms + rest_max_ms:
+            if target.since_ms > now_ms or target.blocked_until_ms > now_ms + blocked_max_ms:
                 since_ms = min(target.since_ms, now_ms)
                 version = target.version + 1
                 self._targets[name] = replace(target, since_ms=since_ms, blocked_until_ms=0, version=version)
@@ -259,8 +266,8 @@ class MemoryNotices(MemoryDeliveries):
         return list(islice(self._unblocked(ready, now_ms), max(0, min(max_count, limit))))
 
     def _unblocked(self, due: list[Entry], now_ms: int) -> Iterator[Entry]:
-        """Yield the notices that need not wait for an earlier mail of their order, and postpone the
-        others.
+        """Yield the notices that no earlier mail about the same ticket order blocks, and postpone the
+        rest.
         """
         threads: dict[str, list[Entry]] = {}
         for entry in self._live.values():

@@ -1,4 +1,10 @@
-"""Queries on the in-memory ledger. The table `seats` holds tickets, and `spots` holds reserved seats."""
+"""Read-only queries on the in-memory ledger, which stores decisions on commands and the resulting state.
+
+The table `seats` holds tickets, `spots` holds reserved seats, and `category` is a ticket type. `arrival`
+numbers registrations in the order of their requests. Facts (domain events) are numbered from 1 in each
+partition, by `seq`. Canonical rows have the same form in every ledger adapter, so that an audit can compare
+ledgers.
+"""
 
 from __future__ import annotations
 
@@ -89,17 +95,20 @@ class MemoryQueries:
         return matches
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
+        """Map each registration's id to the same person's first active registration that precedes it, if
+        any.
+        """
         self._check_open()
         earliest: dict[str, str] = {}
         for registration in registrations:
             person_ids = self._tables.persons.get((registration.event, registration.person), ())
-            before = [
+            earlier_active = [
                 other
                 for other in map(self._tables.registrations.__getitem__, person_ids)
                 if other.arrival < registration.arrival and other.status in ACTIVE
             ]
-            if before:
-                earliest[registration.id] = min(before, key=lambda other: other.arrival).id
+            if earlier_active:
+                earliest[registration.id] = min(earlier_active, key=lambda other: other.arrival).id
         return earliest
 
     async def listed_entries(self, event: str) -> dict[str, Entry]:
@@ -162,6 +171,9 @@ class MemoryQueries:
         return [numbered for numbered in facts if numbered.fact.organizer == organizer][:limit]
 
     async def times(self, partition: int, offset: int, seq: int) -> tuple[int | None, int | None]:
+        """Return when the decision at `offset` was committed and when fact `seq` was published, or None if
+        unknown.
+        """
         self._check_open()
         stored = self._tables.partitions.get(partition)
         if stored is None:
@@ -187,7 +199,7 @@ class MemoryQueries:
         return canonical_rows(self._tables)
 
     def row_count(self) -> int:
-        """How many rows there are."""
+        """Return the number of canonical rows, excluding reserved seats."""
         tables = self._tables
         logged = sum(
             len(partition.decisions) + len(partition.facts) for partition in tables.partitions.values()

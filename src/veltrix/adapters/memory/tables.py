@@ -1,7 +1,10 @@
-"""The ledger's tables as dictionaries, with the constraints that a database would enforce.
+"""The tables of the in-memory ledger as dictionaries, with the constraints that a database would enforce.
 
-As in the databases, `seats` holds tickets and `spots` holds reserved seats. An "exclusive" registration falls
-under its event's limit of one registration per e-mail address.
+The ledger stores the decision on each command, the resulting state, and facts (domain events). A batch is
+committed in two steps, so that it is atomic: `check` validates it, and `apply` stores it.
+
+As in the databases, `seats` holds tickets and `spots` holds reserved seats. A person is identified by a keyed
+hash. An "exclusive" registration falls under its event's limit of one registration per e-mail address.
 """
 
 from __future__ import annotations
@@ -25,25 +28,32 @@ _MAY_CHANGE_ARRIVAL = UNDECIDED | {RegistrationStatus.UNVERIFIED, RegistrationSt
 
 @dataclass(slots=True)
 class PoolRecord:
-    """A pool's seat counts. `0 <= taken <= ceiling` always holds."""
+    """The counts of a pool, which is a capacity that ticket types share.
+
+    `0 <= taken <= ceiling` always holds.
+    """
 
     capacity: int
     taken: int
     ceiling: int
+    """The capacity, or the number of seats still taken if the capacity was lowered below that number."""
 
 
 @dataclass(slots=True)
 class Partition:
-    """A partition's head, decisions and facts. The index of a decision is its offset, that of a fact its
-    sequence number minus 1. `committed` has (next offset, ms) of each batch, `published` (seq, ms) each time
-    that facts were published."""
+    """The ledger's data for one log partition."""
 
     head: Head
+    """The partition's owner and progress."""
     log_partitions: int
     decisions: list[Decision] = field(default_factory=list)
+    """The decisions, indexed by log offset."""
     facts: list[NumberedFact] = field(default_factory=list)
+    """The facts, indexed by sequence number minus 1."""
     committed: list[tuple[int, int]] = field(default_factory=list)
+    """The (next offset, commit time in ms) of each batch."""
     published: list[tuple[int, int | None]] = field(default_factory=list)
+    """The (last sequence number, time in ms) of each publication of facts."""
 
 
 @dataclass(slots=True)
@@ -60,7 +70,7 @@ class Staged:
 
 @dataclass(slots=True)
 class Tables:
-    """All rows and indexes. `hold_ends` is when the full duration of a hold has passed."""
+    """All rows and indexes of the ledger."""
 
     partitions: dict[int, Partition] = field(default_factory=dict)
     events: dict[str, EventRow] = field(default_factory=dict)
@@ -70,17 +80,24 @@ class Tables:
     registrations: dict[str, Registration] = field(default_factory=dict)
     registration_partition: dict[str, int] = field(default_factory=dict)
     seats: dict[tuple[str, int], tuple[str, Ticket]] = field(default_factory=dict)
+    """Maps (event id, ticket number) to (registration id, ticket)."""
     commands: dict[str, Decision] = field(default_factory=dict)
     arrivals: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
+    """The sorted (arrival number, registration id) pairs of each event."""
     waiting: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
+    """The waitlist of each event, in the same form as `arrivals`."""
     waiting_for_addons: dict[str, set[str]] = field(default_factory=dict)
     persons: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    """Maps (event id, person) to the ids of that person's registrations."""
     guests: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     decided_persons: dict[tuple[str, str], list[Decision]] = field(default_factory=dict)
     exclusive: set[str] = field(default_factory=set)
     holders: dict[tuple[str, str], str] = field(default_factory=dict)
+    """Maps (event id, person) to the id of that person's admitted exclusive registration."""
     hold_ends: dict[str, int] = field(default_factory=dict)
+    """Maps a registration id to the time in ms at which its hold has lasted its full duration."""
     spots: dict[str, dict[str, int]] = field(default_factory=dict)
+    """Maps an event id and a seat key to the number of the ticket on that seat."""
 
     def check(self, changes: Changes) -> Staged:
         """Validate a batch and return its new rows without storing them. Raises `Fenced` or `Rejected`."""
@@ -204,7 +221,7 @@ class Tables:
                 raise Rejected(f"registration {registration.id} is of no event that exists")
             staged.registrations[registration.id] = registration
             self._stage_tickets(staged, registration)
-        strict: dict[str, bool] = {}
+        one_per_email_by_event: dict[str, bool] = {}
         holders: dict[tuple[str, str], str] = {}
         for registration in staged.registrations.values():
             before = self.registrations.get(registration.id)
@@ -216,9 +233,9 @@ class Tables:
                 exclusive = registration.id in self.exclusive
             else:
                 event = registration.event
-                if event not in strict:
-                    strict[event] = self._one_per_email(event, staged, changes)
-                exclusive = strict[event]
+                if event not in one_per_email_by_event:
+                    one_per_email_by_event[event] = self._one_per_email(event, staged, changes)
+                exclusive = one_per_email_by_event[event]
             staged.exclusive[registration.id] = exclusive
             if not exclusive or registration.status not in _ADMITTED:
                 continue

@@ -169,8 +169,9 @@ def opening_key(opening: Opening) -> str:
 def refund_key(order: RefundOrder) -> str:
     """Return the idempotency key for a refund attempt.
 
-    Two consecutive attempts share a key, because the provider may still be processing the first. Under the
-    same key it only repeats its response, so recovering from a failure needs the next key.
+    Attempts 1 and 2 share a key, as do 3 and 4 and so on, because the provider may still be processing the
+    first of a pair. The key must change eventually, because the provider answers a known key with its earlier
+    response, even if that was a failure.
     """
     return f"{order.id}-{(order.attempt + 1) // 2}"
 

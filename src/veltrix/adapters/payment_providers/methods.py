@@ -1,5 +1,8 @@
-"""Chooses the payment methods of a checkout. An account has one list for all its events, and providers refuse
-a checkout if a method in it does not fit."""
+"""Chooses the payment methods to offer at a provider's checkout.
+
+An organizer's account has one list of methods for all events, but providers refuse the whole checkout if a
+listed method is unavailable for the payment, for example in its currency.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +22,11 @@ async def open_with_methods(
     methods: Sequence[str],
     card_method: str,
 ) -> _T:
-    """Call `create` with the methods that support the currency, and an idempotency key.
+    """Create the checkout that `opening` describes, by calling `create(methods, idempotency_key)`.
 
-    Falls back to `card_method`, since other restrictions depend on the account's country and active methods.
+    Only methods that support the currency are offered. If the provider still refuses, retry with
+    `card_method` (the provider's name for card payments), since other restrictions depend on the account's
+    country and active methods.
     """
     currency, key = opening.currency, opening_key(opening)
     if opening.only_method:

@@ -1,4 +1,10 @@
-"""The adapter for the payment provider Mollie, with its hosted checkout page."""
+"""The adapter for the payment provider Mollie, with its hosted checkout page.
+
+The private structs mirror Mollie's JSON, and are converted to the port's types. There, a payout is Mollie's
+settlement, a movement is a change of the balance, a notice is a webhook, and a refund's `order` is our refund
+request. `account.secret` is the API key; `account.books_secret` is the organization's access token, which
+settlements and balances require. Amounts named `_minor` are in the currency's smallest unit.
+"""
 
 from __future__ import annotations
 
@@ -83,7 +89,7 @@ _KINDS: Final = {
 """The parts of a settlement, in the order in which they are read."""
 _BALANCE: Final = "/v2/balances/primary"
 _OTHER_DEDUCTIONS: Final = {"reservations": Detour.RESERVE, "repayments": None}
-"""What Mollie deducts from a transaction besides fees. Repayments are those of a loan."""
+"""The deductions from a transaction besides fees: money held in reserve, and loan repayments."""
 _TRANSACTION_KINDS: Final = {
     name: kind
     for kind, names in {
@@ -566,6 +572,9 @@ def _known_payment(payment: _Payment) -> KnownPayment:
 
 
 def _refund(refund: _Refund) -> ProviderRefund:
-    state, order = _REFUND_STATES.get(refund.status, RefundState.ON_ITS_WAY), _text(refund.metadata, "refund")
+    state, our_refund_id = (
+        _REFUND_STATES.get(refund.status, RefundState.ON_ITS_WAY),
+        _text(refund.metadata, "refund"),
+    )
     amount_minor, is_queued = _minor(refund.amount), refund.status == "queued"
-    return ProviderRefund(refund.id, state, "", amount_minor, order, _ms(refund.created), is_queued)
+    return ProviderRefund(refund.id, state, "", amount_minor, our_refund_id, _ms(refund.created), is_queued)

@@ -1,4 +1,9 @@
-"""The adapter for the payment provider Stripe, with its hosted Checkout page."""
+"""The adapter for the payment provider Stripe, with its hosted Checkout page.
+
+The private structs mirror Stripe's JSON, and are converted to the port's types. There, a payment is a
+Checkout session, its `reference` is the payment intent's id, a movement is a balance transaction, a notice is
+a webhook, and a refund's `order` is our refund request. Amounts named `_minor` are in ISO 4217 minor units.
+"""
 
 from __future__ import annotations
 
@@ -86,7 +91,9 @@ _WRITE_PROBES: Final[dict[Permission, tuple[str, dict[str, str]]]] = {
     Permission.CHECKOUTS: ("/v1/checkout/sessions/cs_veltrix_key_check/expire", {}),
     Permission.REFUNDS: ("/v1/refunds", {"payment_intent": "pi_veltrix_key_check"}),
 }
-"""Changes to objects that do not exist. A key without the permission gets 403 instead of "not found"."""
+"""Harmless requests that test write permissions on nonexistent objects: 403 means that the permission is
+missing.
+"""
 _EVENTS: Final = (
     "checkout.session.completed",
     "checkout.session.expired",

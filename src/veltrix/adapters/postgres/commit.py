@@ -1,4 +1,8 @@
-"""Converts a batch to the parameters of `ledger.commit_batch`: scalars, then the rows of each table."""
+"""Builds the call of the SQL function `ledger.commit_batch`, which stores a batch of decided commands.
+
+The parameters are scalars, followed by the rows of each table. The function begins with the fence check,
+which refuses the batch if this process no longer owns the log partition.
+"""
 
 from __future__ import annotations
 
@@ -40,13 +44,13 @@ def with_reserved_seats(statement: str, parameters: int) -> str:
 def parameters_of(changes: Changes, written: Mapping[str, Event], now_ms: int | None) -> list[Any]:
     """Return the parameters of `COMMIT` for a batch.
 
-    `written` has the events as stored; unchanged ones are not sent again. Without `now_ms`, the full time of
-    a hold counts from the server's clock.
+    `written` caches the stored events by id, so that unchanged events are not sent again. `now_ms` is the
+    time from which new holds (temporary reservations) run; None selects the server's clock.
     """
     created = [registration for registration in changes.registrations if registration.version == 1]
     # Changed registrations may be in the table already.
     changed = [registration for registration in changes.registrations if registration.version > 1]
-    strict = _strict_events(changes)
+    one_per_email = _strict_events(changes)
     # Facts embed the same snapshots, so each is encoded only once.
     snapshots = {id(registration): encode_plain(registration) for registration in changes.registrations}
     return [
@@ -67,16 +71,16 @@ def parameters_of(changes: Changes, written: Mapping[str, Event], now_ms: int | 
             for numbered in changes.facts
         ],
         [
-            registration_row(registration, strict[registration.event], snapshots[id(registration)])
+            registration_row(registration, one_per_email[registration.event], snapshots[id(registration)])
             for registration in created
         ],
         _all_ticket_rows(created),
         [
-            registration_row(registration, strict[registration.event], snapshots[id(registration)])
+            registration_row(registration, one_per_email[registration.event], snapshots[id(registration)])
             for registration in changed
         ],
         _all_ticket_rows(changed),
-        [event for event in strict if event not in written],
+        [event for event in one_per_email if event not in written],
         [event_row(row.event) for row in changes.events if written.get(row.event.id) is not row.event],
         [(row.event.id, row.next_seat, encode_plain(row.code_uses)) for row in changes.events],
         [(row.event, row.pool, row.capacity, row.taken) for row in changes.pools],
@@ -106,15 +110,15 @@ def _strict_events(changes: Changes) -> dict[str, bool]:
 
     This covers the batch only; the server also checks what the event allowed before.
     """
-    strict = {registration.event: True for registration in changes.registrations}
-    after = [row.event for row in changes.events]
-    after += [
+    one_per_email = {registration.event: True for registration in changes.registrations}
+    event_versions = [row.event for row in changes.events]
+    event_versions += [
         numbered.fact.event_after for numbered in changes.facts if numbered.fact.event_after is not None
     ]
-    for event in after:
-        if event.id in strict and not event.spec.one_per_email:
-            strict[event.id] = False
-    return strict
+    for event in event_versions:
+        if event.id in one_per_email and not event.spec.one_per_email:
+            one_per_email[event.id] = False
+    return one_per_email
 
 
 def _all_ticket_rows(registrations: Iterable[Registration]) -> list[tuple[Any, ...]]:

@@ -1,7 +1,8 @@
-"""Fills an empty, prepared database with rows from another store. Used by `veltrix move`.
+"""Copies rows from another store into an empty, migrated PostgreSQL database. Used by `veltrix move`.
 
-The database is marked first. While it is marked, the ledger belongs to no log (`MOVING`), no process can take
-a partition, and an interrupted copy starts again from the beginning. The last step removes the mark.
+`mark` first sets the log id in `ledger.partitions` to a placeholder that begins with `MOVING`. No real log
+matches it, so no service can take over a partition, and an interrupted copy starts again from the beginning.
+`fill` and `compare` then copy and verify each table, and `complete` writes the real log id.
 """
 
 from __future__ import annotations
@@ -163,24 +164,28 @@ class DatabaseImport:
 
     async def compare(self, table: str, pages: Iterator[Rows]) -> tuple[int, str]:
         """Compare a table with `pages`. Return the count of equal rows, and the first difference or ""."""
-        text, keys = _COLUMNS[table]
-        columns = [f'"{column}"' for column in text.split()]
+        column_names, key_length = _COLUMNS[table]
+        columns = [f'"{column}"' for column in column_names.split()]
         selected = ["translate(id::text, '-', '')", *columns[1:]] if table == "vault.keys" else columns
-        query = f"SELECT {', '.join(selected)} FROM {table} ORDER BY {', '.join(columns[:keys])}"
+        query = f"SELECT {', '.join(selected)} FROM {table} ORDER BY {', '.join(columns[:key_length])}"
         equal_rows = 0
         async with self._connection.transaction(readonly=True):
             cursor = await self._connection.cursor(query)
             for page in pages:
                 copied = await cursor.fetch(len(page))
-                for row, other in zip(page, copied, strict=False):
-                    if row != tuple(other):
+                for row, copied_row in zip(page, copied, strict=False):
+                    if row != tuple(copied_row):
                         return (
                             equal_rows,
-                            f"{table}: row {row[:keys]} is {tuple(other)[:keys]} in the copy, or differs",
+                            f"{table}: row {row[:key_length]} is {tuple(copied_row)[:key_length]} "
+                            "in the copy, or differs",
                         )
                     equal_rows += 1
                 if len(copied) < len(page):
-                    return equal_rows, f"{table}: the row {page[len(copied)][:keys]} is missing in the copy"
+                    return (
+                        equal_rows,
+                        f"{table}: the row {page[len(copied)][:key_length]} is missing in the copy",
+                    )
             if await cursor.fetch(1):
                 return equal_rows, f"{table}: the copy has more rows"
         return equal_rows, ""

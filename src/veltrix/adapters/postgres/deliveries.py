@@ -1,6 +1,11 @@
-"""Queries and admin actions on notices (mails and webhooks) in PostgreSQL.
+"""Queries and admin actions on notices (outgoing mails and webhooks) in PostgreSQL.
 
-The registration service has read access only. The column `place` is a notice's insertion number.
+A target is the mail server or webhook endpoint that receives a notice. An admin action is a numbered task,
+such as sending notices again. A held notice waits for an operator to release or drop it. The registration
+service has read access only.
+
+The column `place` is a notice's insertion number, `partition` and `seq` identify the fact (domain event) that
+caused it, and `fence` rises with state changes, so that stale results are ignored.
 """
 
 from __future__ import annotations
@@ -290,13 +295,13 @@ def notice_row(notice: Notice) -> tuple[Any, ...]:
 
 def _selected_by(action: AdminAction) -> Wanted:
     """Return the filter for the notices that an admin action may change."""
-    wanted = replace(action.wanted or Wanted(), organizer=action.organizer)
+    notice_filter = replace(action.wanted or Wanted(), organizer=action.organizer)
     if action.kind is not AdminActionKind.REPLAY:
-        return replace(wanted, held=True)
-    untouchable = {NoticeStatus.SUPPRESSED, NoticeStatus.ATTEMPTING}
-    statuses = (wanted.statuses or REPLAYED) - untouchable
+        return replace(notice_filter, held=True)
+    never_replayed = {NoticeStatus.SUPPRESSED, NoticeStatus.ATTEMPTING}
+    statuses = (notice_filter.statuses or REPLAYED) - never_replayed
     # An empty set of statuses would match all of them. No notice has an empty id, so this matches none.
-    return replace(wanted, statuses=statuses) if statuses else replace(wanted, ids=("",))
+    return replace(notice_filter, statuses=statuses) if statuses else replace(notice_filter, ids=("",))
 
 
 def _condition(wanted: Wanted) -> tuple[str, list[Any]]:

@@ -79,28 +79,29 @@ class Role:
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """What one server reports; only `address` and `error` when it did not answer.
-
-    `lacks_database`: the rest was read from the database `postgres`. `standbys` are the names of the standbys
-    that stream from it, `sessions` the (name, role, superuser) of Veltrix' connections to this database.
-    `clock_ahead_s` is how far its clock is ahead of ours, `clock_slack_s` the error of that measurement.
-    `weak_rules` is None if the role may not read them.
-    """
+    """The state of one server. Only `address` and `error` are set if the server did not respond."""
 
     address: str
     error: str = ""
     lacks_database: bool = False
+    """Whether Veltrix' database is missing, so that the database `postgres` was inspected instead."""
     version: int = 0
     primary: bool = False
     encrypted: bool = False
     settings: dict[str, str] = field(default_factory=dict)
     role: Role = Role("", False, (), False)
     of_roles: dict[str, dict[str, str]] = field(default_factory=dict)
+    """The settings made with ALTER ROLE, by role name."""
     standbys: tuple[str, ...] = ()
+    """The names of the standbys that stream from this server."""
     sessions: tuple[tuple[str, str, bool], ...] = ()
+    """The (application name, role, is superuser) of Veltrix' connections to this database."""
     weak_rules: tuple[str, ...] | None = None
+    """The pg_hba.conf rules that use `trust` or `password` for remote hosts. None if they may not be read."""
     clock_ahead_s: float = 0.0
+    """How far the server's clock is ahead of ours."""
     clock_slack_s: float = 0.0
+    """The measurement error of `clock_ahead_s`."""
 
     def number(self, name: str) -> int:
         """Return a numeric setting, or 0 if this version of PostgreSQL does not have it."""

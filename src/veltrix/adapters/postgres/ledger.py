@@ -1,4 +1,9 @@
-"""The ledger in PostgreSQL: the decisions on commands, and the resulting events and registrations."""
+"""The ledger in PostgreSQL: the decisions on commands, and the resulting events and registrations.
+
+Only the owner of a log partition writes that partition's rows. The partition's head stores the owner, its
+term (a fencing token) and the next offset to decide. A hold is a registration that reserves capacity until a
+deadline. Writes call SQL functions in `sql/platform/functions`. The port `Ledger` documents the methods.
+"""
 
 from __future__ import annotations
 
@@ -207,6 +212,7 @@ class PostgresLedger(PostgresQueries):
         return None if self._clock is None else self._clock.now_ms()
 
     def _remember(self, changes: Changes) -> None:
+        """Cache the committed events, so that later batches need not send unchanged events again."""
         for row in changes.events:
             self._written[row.event.id] = row.event
         while len(self._written) > limits.EVENTS_CACHED:

@@ -1,6 +1,8 @@
-"""Loads everything that is needed to decide a batch, with one query for each kind of row.
+"""Loads the state that is needed to decide a batch of commands, with one query for each kind of row.
 
-The queries do not share a snapshot. They need none: only the partition's owner changes these rows.
+The queries need no common snapshot, because only the caller, which owns the log partition, changes these
+rows. `seats` are tickets, `person` is a keyed hash that identifies a person, `arrival` orders registrations
+by request, and entries are the registrations in a lottery draw.
 """
 
 from __future__ import annotations
@@ -58,7 +60,8 @@ JOIN ledger.events e ON e.organizer = w.organizer AND e.slug = w.slug
 _DECIDED: Final = f"""
 SELECT {DECISION_COLUMNS} FROM ledger.decisions d WHERE d.command = ANY ($1::text[]) AND {FIRST}
 """
-# Every registration was given to its person by a decision, so the index on decisions finds it.
+# A person gets a registration only by a `register` or `transfer` command, so the decisions' index on `person`
+# finds all of the person's registrations.
 _PEOPLE: Final = f"""
 SELECT DISTINCT r.id, r.event, r.person, r.active_seats
 FROM ledger.decisions d
@@ -66,7 +69,7 @@ JOIN ledger.registrations r ON r.id = d.subject AND r.person = d.person
 WHERE d.person = ANY ($1::text[]) AND d.outcome = 'accepted' AND d.kind IN ('register', 'transfer')
     AND r.{ACTIVE}
 """
-# Usually no command was decided before, and this single query replaces two.
+# Also returns the ids of already decided commands. Usually there are none, which saves the query `_DECIDED`.
 _PEOPLE_AND_DECIDED: Final = f"""({_PEOPLE}) UNION ALL
 SELECT d.command, NULL, NULL, 0 FROM ledger.decisions d WHERE d.command = ANY ($2::text[]) AND {FIRST}
 """
@@ -80,11 +83,11 @@ _REGISTRATIONS: Final = "SELECT id, snapshot FROM ledger.registrations WHERE id 
 async def load_batch(connection: Connection, needs: Needs) -> Loaded:
     """Load the rows that `needs` lists, and add them to the state of their event if that is loaded too."""
     loaded = Loaded()
-    repeated = list(needs.commands)
+    decided_command_ids = list(needs.commands)
     if needs.people:
-        repeated = await _load_people(connection, needs, loaded)
-    if repeated:
-        for row in await connection.fetch(_DECIDED, repeated):
+        decided_command_ids = await _load_people(connection, needs, loaded)
+    if decided_command_ids:
+        for row in await connection.fetch(_DECIDED, decided_command_ids):
             decision = decision_of(tuple(row))
             loaded.decided[decision.command] = decision
     if needs.events:
@@ -132,7 +135,10 @@ async def _load_events(connection: Connection, event_ids: list[str], loaded: Loa
 
 
 async def _load_unpaid(connection: Connection, state: EventState) -> None:
-    """Count the unpaid tickets of each origin. They are mostly new, so reading backwards ends early."""
+    """Rebuild the event's counts of unpaid tickets by origin (the buyer's network and mailbox).
+
+    Unpaid registrations are mostly recent, so the scan starts at the newest and stops at the stored total.
+    """
     missing, before = state.counters.unpaid_tickets, _LAST_ARRIVAL
     while missing and (page := await connection.fetch(_NEWEST, state.event.id, before, SCAN_ROWS)):
         missing -= sum(state.count_unpaid(decode_registration(snapshot)) for _, snapshot in page)
@@ -144,11 +150,14 @@ async def _load_waiting(
     query: str,
     after: int | str,
     state: EventState,
-    line_up: Callable[[list[Registration]], None],
+    add_page: Callable[[list[Registration]], None],
 ) -> None:
-    """Pass a query's registrations to `line_up` page by page, letting other tasks run in between."""
+    """Pass a query's registrations to `add_page` page by page, letting other tasks run in between.
+
+    `after` is the initial cursor, which must sort before every value of the query's first column.
+    """
     while page := await connection.fetch(query, state.event.id, after, SCAN_ROWS):
-        line_up([decode_registration(snapshot) for _, snapshot in page])
+        add_page([decode_registration(snapshot) for _, snapshot in page])
         if len(page) < SCAN_ROWS:
             return
         after = page[-1][0]
@@ -156,22 +165,22 @@ async def _load_waiting(
 
 
 async def _load_people(connection: Connection, needs: Needs, loaded: Loaded) -> list[str]:
-    """Count the registrations that a Register or Transfer gave to a person and that they still have.
+    """Count each person's active registrations and tickets into `loaded.people`.
 
-    Returns which of the commands were decided before.
+    Return the ids in `needs.commands` that already have a decision, which the same query finds.
     """
     counts = {key: Person() for key in needs.people}
     people = list({person for _, person in counts})
-    repeated = []
+    decided_command_ids = []
     for row_id, event, person, tickets in await connection.fetch(
         _PEOPLE_AND_DECIDED, people, list(needs.commands)
     ):
         if event is None:
-            repeated.append(row_id)
+            decided_command_ids.append(row_id)
             continue
         count = counts.get((event, person))
         if count is not None:
             count.registrations += 1
             count.seats += tickets
     loaded.people.update(counts)
-    return repeated
+    return decided_command_ids

@@ -1,4 +1,10 @@
-"""The store of notices (mails and webhooks) in PostgreSQL, shared by concurrent planners and dispatchers."""
+"""The queue of notices (outgoing mails and webhooks) in PostgreSQL, shared by concurrent processes.
+
+Planners derive notices from facts (domain events) and `record` them; a partition's position is the number of
+its last processed fact. Dispatchers `claim` due notices under a lease, send them, and report the results to
+`finish`. A job (`FanOut`) plans notices for everybody at an event. The logic is in SQL functions, which take
+lists of rows as one array for each column.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +69,7 @@ _COUNTS: Final = "SELECT " + ", ".join(
 
 
 class PostgresNotices(PostgresDeliveries):
-    """Inbox, notices and jobs. `migrate` creates their tables.
+    """The notice queue. `migrate` creates its tables.
 
     A claim skips notices that another dispatcher is claiming, so dispatchers do not wait for each other.
     `ahead_s` returns how many seconds the primary's clock is known to be ahead.

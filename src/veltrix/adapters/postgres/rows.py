@@ -1,4 +1,8 @@
-"""Converts domain values to columns, and rows to domain values."""
+"""Converts between domain objects and the rows of the PostgreSQL schema `ledger`.
+
+A decision is the stored outcome of one command, and a head is the owner and progress of a log partition.
+`registration.seats` holds tickets, and `ticket.category` is the ticket type.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +22,11 @@ ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied', 'enter
 
 # The conditions of partial indexes. PostgreSQL uses such an index only if the query implies its condition.
 FIRST: Final = "original IS NULL AND command <> ''"
+"""Selects the first decision on each command, and not the decisions on its duplicates."""
 HOLDER: Final = "person IS NOT NULL AND outcome = 'accepted' AND kind IN ('register', 'transfer')"
+"""Selects the decisions that gave a registration to a person."""
 UNUSED: Final = "key_id IS NOT NULL AND outcome <> 'accepted'"
+"""Selects the decisions on commands that have an encryption key but were not accepted."""
 
 EVENT_COLUMNS: Final = (
     "e.id, e.partition, e.organizer, e.slug, e.status, e.version, e.hash_key, e.created_ms, e.changed_ms, "
@@ -95,7 +102,8 @@ def event_of(row: Sequence[Any]) -> Event:
 def registration_row(registration: Registration, exclusive: bool, snapshot: bytes) -> tuple[Any, ...]:
     """Convert a registration to a parameter row of `commit_batch`.
 
-    A hold's duration counts from the commit.
+    `exclusive` says whether the event allows only one registration per e-mail address. `snapshot` is the
+    registration as JSON. A hold's duration is passed too, because it counts from the commit.
     """
     deadline_ms = registration.hold_deadline_ms
     status: str = registration.status._value_  # `value` is a descriptor and many times slower

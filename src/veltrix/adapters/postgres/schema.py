@@ -10,7 +10,8 @@ from veltrix.adapters.postgres.errors import port_error
 from veltrix.adapters.postgres.migrator import pending_changes
 from veltrix.adapters.postgres.settings import PostgresSettings
 
-# These make overselling, two owners and two decisions impossible, whatever the code does.
+# With these constraints and indexes, no bug can oversell, give a ticket (`seat`) to two registrations, give a
+# reserved seat (`spot`) to two tickets, or decide a command twice.
 CONSTRAINTS: Final = (
     "never_oversold",
     "no_negative_capacity",
@@ -32,13 +33,14 @@ WHERE n.nspname = 'ledger' AND i.indisunique AND i.indisvalid
 
 @dataclass(frozen=True, slots=True)
 class Schema:
-    """A database's current migration `step`, its pending `steps`, and its missing or invalid
-    `constraints`.
-    """
+    """The result of `examine_schema`."""
 
     step: str
+    """The last applied migration, or "" for a new database."""
     steps: tuple[str, ...]
+    """The names of the pending changes."""
     constraints: tuple[str, ...]
+    """The required constraints and unique indexes that are missing or invalid."""
 
 
 async def examine_schema(settings: PostgresSettings, *, vault: bool) -> Schema:

@@ -45,7 +45,9 @@ class SqlFiles:
     """All files of one database. Each group is in the order in which it is applied."""
 
     released: str
+    """The migration step of release 0.1.0, from which `migrations` start."""
     oldest_compatible: str
+    """The oldest migration step whose release can still run on the current schema."""
     schema: tuple[SqlFile, ...]
     functions: tuple[SqlFile, ...]
     migrations: tuple[SqlFile, ...]

@@ -21,8 +21,9 @@ CLOSING: Final = 421
 
 # The server is closing, a login is missing or wrong, or commands came in the wrong order.
 _ACCOUNT_CODES: Final = frozenset({CLOSING, 503, 530, 534, 535, 538})
-# Enhanced codes without their class. The sender's address; a server that is full, closed or congested; the
-# login; and Microsoft's codes for a foreign sender and disabled passwords.
+# A "subject" here is an enhanced status code without its first digit: "1.7" for 5.1.7. The account's subjects
+# cover a bad sender address, a full, closed or congested server, a failed login, and Microsoft's codes for a
+# foreign sender and disabled passwords.
 _ACCOUNT_SUBJECTS: Final = frozenset({"1.7", "1.8", "3.1", "3.2", "4.5", "7.8", "2.252", "7.60", "7.30"})
 _MESSAGE_SUBJECTS: Final = frozenset({"2.3", "3.4", "6.1", "6.3", "6.7"})  # size or encoding
 _ADDRESS_SUBJECTS: Final = frozenset({"1.1", "1.2", "1.3", "1.4", "1.6", "1.10"})

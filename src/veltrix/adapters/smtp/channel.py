@@ -54,7 +54,7 @@ class _Stale(Exception):
 
 @dataclass(slots=True)
 class _Connection:
-    """A connection and the extensions of its server."""
+    """An open connection, with flags for the server's extensions PIPELINING, SIZE, 8BITMIME and SMTPUTF8."""
 
     conversation: Conversation
     pipelining: bool
@@ -132,7 +132,10 @@ class SmtpChannel:
         return ""
 
     async def log_in(self) -> AccountFault | None:
-        """Connect and log in, and keep the connection for the next mail."""
+        """Connect and log in, keeping the connection for the next mail.
+
+        Return the fault, or None on success.
+        """
         try:
             connection = await self._connect(asyncio.get_running_loop().time() + self._timeout_s)
         except _Failed as failed:
@@ -195,9 +198,9 @@ class SmtpChannel:
             try:
                 attempt = await _transmit(connection, mail, deadline_s)
             except _Failed as failed:
-                is_used_up = reused is not None and _may_be_session_limit(failed.attempt)
-                self._return_connection(connection, keep=failed.reusable and not is_used_up)
-                if not is_used_up:
+                hit_session_limit = reused is not None and _may_be_session_limit(failed.attempt)
+                self._return_connection(connection, keep=failed.reusable and not hit_session_limit)
+                if not hit_session_limit:
                     return failed.attempt
                 reused = None
                 continue

@@ -1,6 +1,6 @@
-"""Reads delivery reports from an account's inbox over IMAP (RFC 9051).
+"""Reads delivery reports (bounces) from a mail account's inbox over IMAP (RFC 9051).
 
-The inbox is opened read-only. Of other mails, only a few headers are fetched.
+The inbox is opened read-only. Headers are fetched first, and a mail's body only if it may be a report.
 """
 
 from __future__ import annotations
@@ -77,7 +77,11 @@ async def read_inbox(
     token: str,
     after: InboxPosition | None,
 ) -> InboxPage | AccountFault:
-    """Read the next page of delivery reports over the socket, and close it. Raises `OSError`."""
+    """Read the page of delivery reports that follows `after`, and close the socket. Raises `OSError`.
+
+    `token` is an OAuth access token, or "" to log in with the password. If `after` is None, only the login is
+    checked, and an empty page with the starting position is returned.
+    """
     # A thread of its own, because a slow server must not occupy the shared ones.
     thread = ThreadPoolExecutor(1, "imap")
     with sock:

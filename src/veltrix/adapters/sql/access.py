@@ -1,4 +1,4 @@
-"""API keys in SQL. The command line writes them too while the platform runs."""
+"""The SQL store of API keys. CLI commands may write to its table while the server is running."""
 
 from __future__ import annotations
 

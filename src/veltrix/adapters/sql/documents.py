@@ -1,6 +1,7 @@
-"""The SQL store of documents: versioned data beside the ledger, such as notes and jobs.
+"""The SQL store of documents: encrypted, versioned records such as notes and jobs.
 
-The column `about` holds the id of a document's subject.
+The column `about` holds the id of a document's subject: an event, registration, member or image. `due_ms` is
+when a worker should process the document, and `expires_ms` when it is deleted; 0 means never.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ SELECT {_COLUMNS} FROM wanted JOIN registration.documents ON organizer = $1 AND 
     ORDER BY newest.created_ms DESC, newest.id DESC LIMIT 1
 )
 """
-"""Looks up only the newest document of each subject, because notes, for example, have many versions."""
+"""The query for the newest document of each subject. It skips older documents, which can be numerous."""
 _EXPIRED: Final = """
 (organizer, kind, id) IN (
     SELECT organizer, kind, id FROM registration.documents WHERE expires_ms > 0 AND expires_ms <= $1 LIMIT $2
@@ -119,5 +120,7 @@ def _row(document: Document) -> tuple[Any, ...]:
 
 
 def _document(row: Any) -> Document:
-    organizer, kind, identity, created_ms, event, about, due_ms, expires_ms, version, content = row
-    return Document(organizer, kind, identity, content, created_ms, event, about, due_ms, expires_ms, version)
+    organizer, kind, document_id, created_ms, event, about, due_ms, expires_ms, version, content = row
+    return Document(
+        organizer, kind, document_id, content, created_ms, event, about, due_ms, expires_ms, version
+    )

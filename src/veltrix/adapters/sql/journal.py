@@ -1,6 +1,9 @@
-"""The SQL store of the journal, which lists charges and movements of money, with monthly totals.
+"""The SQL store of the journal, which lists charges and movements of money (entries), with monthly totals.
 
-A cursor per partition records up to which fact the journal has been built.
+The journal is derived from the facts (domain events) of each log partition. A partition's cursor identifies
+the last processed fact by its number `seq`, and by a `mark` that distinguishes different facts with the same
+number. `append` and `reset` return False if the stored cursor is not `before`. States are opaque values that
+the journal's writer keeps between batches, by subject: an event, registration or order.
 """
 
 from __future__ import annotations
@@ -209,6 +212,10 @@ async def _insert(run: Run, statement: str, rows: Sequence[tuple[Any, ...]]) -> 
 
 
 def _cells(stored: JournalRow) -> tuple[Any, ...]:
+    """Convert a journal row to the values of `_ADD_ROWS`.
+
+    `other_payer` is "" if the payer is the row's own order.
+    """
     row = stored.row
     kind, payer = ("entry", row.payer) if isinstance(row, Entry) else ("charge", row.order)
     kind = "cash" if moves_cash(row) else kind

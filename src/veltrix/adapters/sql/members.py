@@ -1,4 +1,8 @@
-"""Members and sessions in SQL. The command line writes them too while the platform runs."""
+"""The SQL store of organizers' team members, their one-time sign-in links and their sessions.
+
+`address` is the hash of a member's e-mail address, and `sealed` holds the member's encrypted personal data.
+CLI commands may write to these tables while the server is running.
+"""
 
 from __future__ import annotations
 

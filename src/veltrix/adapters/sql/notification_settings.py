@@ -1,7 +1,11 @@
-"""Notification settings and admin actions in SQL. The command line writes them too while the platform runs.
+"""The SQL store of organizers' notification settings, in the schema `outreach`.
 
-Each change begins with an update of `revisions`, whose row stays locked until the commit. So changes happen
-one after the other, and each sees what the one before has written. The table `orders` holds admin actions.
+It holds webhook endpoints and their signing secrets, suppressions (addresses that get no mail of a category)
+and mail templates. The table `orders` holds admin actions, which are numbered tasks for the notification
+service, such as sending mails again.
+
+CLI commands may write while the server is running. Transactions therefore begin with an update of
+`revisions`, whose row stays locked until the commit, so that they run one after the other.
 """
 
 from __future__ import annotations
@@ -93,6 +97,11 @@ organizer = $2 AND kind = 'test_mail' AND payload <> $1 AND (
     (addresses IN {addresses} AND (addresses <> '' OR target = ''))
     OR (given_by IN {addresses} AND given_by <> '')
 )
+"""
+"""The condition for direct mails (stored as 'test_mail') to or from the given addresses that still have a
+payload.
+
+The address "" matches mails that have neither `addresses` nor a `target`.
 """
 _COUNTED: Final = ("endpoints", "secrets", "suppressions", "templates", "orders")
 _filter_decoder: Final = msgspec.json.Decoder(Wanted)

@@ -1,7 +1,8 @@
-"""Lists the blocks of decisions that a ledger has, for look-ups in indexes that are sorted by block.
+"""Lists the blocks of the ledger's table `decisions`, which has one row for each command in the log.
 
-A block is a run of decisions whose ids are equal when shifted right by `BLOCK_SHIFT`.
-Offsets have large gaps where a log was replaced, so the blocks are not simply all up to the newest.
+A decision's id combines its log partition and offset. A block is a run of ids that are equal when shifted
+right by `BLOCK_SHIFT`. The indexes in `decision_index` are sorted by block first, so a lookup needs the list
+of blocks. Block numbers are not consecutive, because offsets jump where a log was replaced.
 """
 
 from __future__ import annotations
@@ -37,6 +38,9 @@ class Blocks:
         return self._json
 
     def _extend(self, connection: sqlite3.Connection, partition: int, end: int) -> None:
+        """Add the partition's blocks between the newest cached block and the decision id `end`
+        (exclusive).
+        """
         known = self._blocks.setdefault(partition, [])
         first = known[0] + 1 << BLOCK_SHIFT if known else key_of(partition, 0)
         new: list[int] = []

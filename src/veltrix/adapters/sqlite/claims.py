@@ -1,11 +1,14 @@
-"""Claims due notices (mails and webhooks) under a lease, and records the results of their attempts.
+"""Claims due notices (outgoing mails and webhooks) under a lease, and records the results of their attempts.
 
-PostgreSQL has the same rules in `notification_claims.sql`; `test_notice_equivalence.py` compares them. A
-target is a webhook endpoint or mail server, and `place` is a notice's row number. Ordered notices form one
-queue per target and event.
+A target is a webhook endpoint or mail server, with a rate limiter (`paced_ms`) and a circuit breaker whose
+healthy state is 'closed'. Ordered notices form one queue per target and event. `place` is a notice's row
+number, and `fence` rises with each claim and result, so that stale results are ignored.
 
-Everything here runs inside a transaction of `SqliteNotices`. `deltas` collects how the number of notices in
-each status changes. `defer` leaves a write to the thread that commits, if nothing here reads it afterwards.
+Everything here runs inside a transaction of `SqliteNotices`. `deltas` collects the changes to the number of
+notices in each status. `defer` hands a write to the committing thread, and is used only for writes that
+nothing here reads back.
+
+PostgreSQL has the same rules in `notification_claims.sql`; `test_notice_equivalence.py` compares them.
 """
 
 from __future__ import annotations
@@ -69,7 +72,9 @@ WHERE (a.registration = coalesce(nullif(n.thread, ''), n.registration) AND +a.th
             OR a.status IN ('pending', 'unknown') AND a.due_ms <= ?2 + {limits.MAIL_ORDER_WAIT_MS})
     END
 """
-"""The latest due time of the earlier mails of the same order that mail `n` must wait for, or NULL."""
+"""The subquery for the time until which mail `n` waits for earlier mails about the same ticket order, or
+NULL.
+"""
 _DUE: Final = f"""
 SELECT due_ms, place, status, attempts, fence, tried_before, {NOTICE_COLUMNS},
     CASE WHEN channel <> 'webhook' AND (registration <> '' OR thread <> '') THEN ({_BLOCKED_UNTIL}) END
@@ -178,9 +183,9 @@ def claim(
     if not taken:
         return [], wrote
     claimed: list[Claimed] = []
-    for _, _, status, attempts, fence, before, *fields in taken:
+    for _, _, status, attempts, fence, attempts_before_reopening, *fields in taken:
         deltas[status] -= 1
-        claimed.append(Claimed(notice_of(fields), attempts + 1 - (before or 0), fence + 1))
+        claimed.append(Claimed(notice_of(fields), attempts + 1 - (attempts_before_reopening or 0), fence + 1))
     deltas["attempting"] += len(taken)
     places = json_of([row[1] for row in taken])
     defer(lambda connection: connection.execute(_TAKE, (now_ms + lease_ms, now_ms, places)))
@@ -293,14 +298,14 @@ def correct_times(connection: sqlite3.Connection, now_ms: int) -> tuple[int, int
 def finish(
     connection: sqlite3.Connection, results: Sequence[Result], deltas: StatusDeltas, defer: Defer
 ) -> int:
-    """Records results whose fence is still current; returns how many there were."""
+    """Record the results whose `fence` still matches their notice's, and return how many were recorded."""
     ids = json_of([result.notice for result in results])
     states = {row[0]: row[1:] for row in connection.execute(_OPEN_STATES, (ids,))}
     rows: list[tuple[Any, ...]] = []
     attempts: list[tuple[Any, ...]] = []
     finished: list[tuple[int, int]] = []
     for result in results:
-        place, status, fence, tried, ordered = states.get(result.notice, (0, "", -1, 0, None))
+        place, status, fence, attempt_count, ordered = states.get(result.notice, (0, "", -1, 0, None))
         if fence != result.fence:
             continue
         del states[result.notice]
@@ -311,9 +316,9 @@ def finish(
             started_ms = at_ms if result.started_ms is None else result.started_ms
             code = NONE if result.code is None else result.code
             row = (result.outcome, code, result.detail, result.excerpt)
-            attempts.append((place, tried, started_ms, at_ms, *row))
+            attempts.append((place, attempt_count, started_ms, at_ms, *row))
         next_ms = NONE if result.next_ms is None else result.next_ms
-        rows.append((place, new_status, next_ms, result.detail, at_ms, tried - (not result.outcome)))
+        rows.append((place, new_status, next_ms, result.detail, at_ms, attempt_count - (not result.outcome)))
         if ordered and new_status not in ("pending", "attempting", "unknown"):
             finished.append((place, at_ms))
         if result.bounced:

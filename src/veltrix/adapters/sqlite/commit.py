@@ -1,4 +1,7 @@
-"""Commits a batch with a single SQL statement.
+"""Commits a batch of decided commands to the SQLite ledger with a single SQL statement.
+
+A batch has one decision per command, the resulting facts (domain events), and the changed state. The
+fence is the check that this process still owns the log partition and continues at the expected offset.
 
 Python releases the GIL for each statement and must win it back from a busy event loop. With a dozen
 statements a batch would wait longer for the GIL than for the disk. So one statement writes the whole batch
@@ -89,8 +92,9 @@ INSERT INTO pools (event, pool, capacity, taken, ceiling)
 SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 2 FROM json_each(NEW.head, '$.pools')
 WHERE NOT EXISTS (SELECT 1 FROM pools WHERE event = value ->> 0 AND pool = value ->> 1);
 """
-# Rows that will be rewritten leave the unique index first: within a batch a registration may pass from one
-# person to another, and only the final state counts. The second bit keeps the value of the first.
+# `exclusive = 1` puts a registration into the unique index for "one registration per e-mail address". Changed
+# rows leave that index first, because a registration may be transferred within a batch and only the final
+# state counts. The temporary value 3 keeps the low bit, so that `exclusive & 1` in `_ROWS` restores the 1.
 _UNINDEX_CHANGED: Final = """
 UPDATE registrations SET exclusive = 3
 WHERE exclusive = 1 AND id IN (SELECT value FROM json_each(NEW.head, '$.again'));
@@ -198,12 +202,12 @@ def statements_of(
     these commands was already decided. `now_ms` is the ledger's clock, and `steady_ms` the clock that times
     holds. An inconsistent batch (see `fault_of`) is rejected, but a fenced owner gets `Fenced` first.
     """
-    strict = _strict_events(connection, changes, written)
+    one_per_email_events = _strict_events(connection, changes, written)
     snapshots = _snapshots(changes)
     parts = (
         _decisions(changes, now_ms),
         _facts(changes, snapshots),
-        _registrations(changes, snapshots, strict, steady_ms),
+        _registrations(changes, snapshots, one_per_email_events, steady_ms),
         _tickets(changes),
     )
     row_count = max(map(len, parts))
@@ -318,7 +322,7 @@ def _facts(changes: Changes, snapshots: Sequence[bytes]) -> list[tuple[Any, ...]
 
 
 def _registrations(
-    changes: Changes, snapshots: Sequence[bytes], strict: set[str], steady_ms: int
+    changes: Changes, snapshots: Sequence[bytes], one_per_email_events: set[str], steady_ms: int
 ) -> list[tuple[Any, ...]]:
     rows: list[tuple[Any, ...]] = []
     for registration, snapshot in zip(changes.registrations, snapshots, strict=True):
@@ -337,7 +341,7 @@ def _registrations(
                 registration.hold_number,
                 NONE if deadline_ms is None else deadline_ms,
                 ends_ms,
-                int(registration.event in strict),
+                int(registration.event in one_per_email_events),
                 packed(snapshot),
             )
         )
@@ -396,8 +400,8 @@ def _strict_events(
     connection: sqlite3.Connection, changes: Changes, written: Mapping[str, Event]
 ) -> set[str]:
     """Return the batch's events that allowed only one registration per e-mail address throughout."""
-    specs: dict[str, list[bool]] = {registration.event: [] for registration in changes.registrations}
-    for event_id, flags in specs.items():
+    flags_by_event: dict[str, list[bool]] = {registration.event: [] for registration in changes.registrations}
+    for event_id, flags in flags_by_event.items():
         before = written.get(event_id)
         if before is not None:
             flags.append(before.spec.one_per_email)
@@ -405,11 +409,11 @@ def _strict_events(
         row = connection.execute("SELECT spec FROM events WHERE id = ?", (event_id,)).fetchone()
         if row is not None:
             flags.append(decode_spec(row[0]).one_per_email)
-    after = [row.event for row in changes.events]
-    after += [
+    event_versions = [row.event for row in changes.events]
+    event_versions += [
         numbered.fact.event_after for numbered in changes.facts if numbered.fact.event_after is not None
     ]
-    for event in after:
-        if event.id in specs:
-            specs[event.id].append(event.spec.one_per_email)
-    return {event_id for event_id, flags in specs.items() if flags and all(flags)}
+    for event in event_versions:
+        if event.id in flags_by_event:
+            flags_by_event[event.id].append(event.spec.one_per_email)
+    return {event_id for event_id, flags in flags_by_event.items() if flags and all(flags)}

@@ -1,8 +1,8 @@
-"""Compresses the JSON that a ledger stores for each fact and registration, to less than a quarter.
+"""Compresses the stored JSON of registrations and facts (domain events) to less than a quarter of its size.
 
-Most of this JSON is the same in each row: names of fields and usual values. They are in a dictionary that was
-trained on it (`scripts/train_dictionary.py`), so that a single short row compresses well. Rows that a
-ledger of schema version 1 had are plain JSON and stay as they are.
+Field names and common values repeat in every row. A Zstandard dictionary that was trained on such rows
+(`scripts/train_dictionary.py`) lets even a single short row compress well. Rows written with schema version 1
+remain plain JSON, and are recognized by their opening brace.
 """
 
 from __future__ import annotations

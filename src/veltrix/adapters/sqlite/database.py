@@ -72,19 +72,25 @@ def _try_to_write(directory: Path, size: int) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """A kind of file: name for messages, `PRAGMA application_id`, schema version, and `sql/SCHEMA.sql`.
-
-    `upgrades` has the statements that lead from each older version to the next one, after what is missing was
-    added (`layout.py`). `replaced` has queries for the rows of tables that older versions lack.
-    """
+    """The description of one kind of database file, such as the log or the vault."""
 
     name: str
+    """The name used in error messages."""
     application_id: int
+    """The `PRAGMA application_id` that identifies files of this kind."""
     version: int
     schema: str
+    """The name of the schema file in `sql/`, without ".sql"."""
     secure_delete: bool = False
     upgrades: Mapping[int, Sequence[str]] = field(default_factory=dict)
+    """The statements that upgrade each older version to the next.
+
+    They run after the additions of `layout.py`.
+    """
     replaced: Mapping[str, str] = field(default_factory=dict)
+    """Queries that substitute for tables that an older file lacks when it is opened read-only, by table
+    name.
+    """
 
 
 class Database:

@@ -1,5 +1,7 @@
 """Secondary index of decisions by command id and person, written in batches.
 
+A decision is the stored outcome of one command in the log. A person is identified by a keyed hash.
+
 Both keys are random, so an ordinary index would dirty one page for nearly every row, which is more than all
 other writes of a registration. Instead, `decisions_by_command` and `decisions_by_person` are filled in sorted
 batches of `STEP` decisions, in the commit that advances `next_offset` past the batch. Each process caches the
@@ -44,7 +46,9 @@ class _PartitionCache:
     start: int
     end: int
     commands: dict[str, int] = field(default_factory=dict)
+    """Maps a command id to the id of its first decision. Later decisions concern duplicates."""
     people: defaultdict[str, list[tuple[int, int]]] = field(default_factory=lambda: defaultdict(list))
+    """Maps a person to (decision id, whether that decision gave the person a registration) pairs."""
 
 
 class UnindexedDecisions:

@@ -1,4 +1,11 @@
-"""Queries and admin actions on notices (mails and webhooks) in SQLite. `place` is a notice's row number."""
+"""Queries and admin actions on notices (outgoing mails and webhooks) in SQLite.
+
+A target is the mail server or webhook endpoint that receives a notice. An admin action is a numbered task,
+such as sending notices again. A held notice waits for an operator to release or drop it.
+
+The column `place` is a notice's row number, `partition` and `seq` identify the fact (domain event) that
+caused it, and `fence` rises with state changes, so that stale results are ignored.
+"""
 
 from __future__ import annotations
 
@@ -162,7 +169,7 @@ class SqliteDeliveries(FileStore):
         return [Backlog(*row) for row in rows]
 
     async def statuses(self, partition: int, seq: int) -> dict[NoticeStatus, int]:
-        # The partition is part of the text, so that the index of messages is used.
+        # The partition is a literal, because the query must match the condition of a partial index.
         condition = f"partition = {partition:d} AND seq = ?"
         query = f"SELECT status, count(*) FROM notices WHERE {condition} GROUP BY status"
         with self._snapshots.now() as connection:
@@ -192,7 +199,7 @@ class SqliteDeliveries(FileStore):
         self, action: AdminAction, at: Progress, now_ms: int, notices: Sequence[Notice] = ()
     ) -> Progress:
         deltas: StatusDeltas = Counter()
-        place = 0
+        resume_after = 0
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
             current = Progress(*connection.execute("SELECT seq, place FROM progress").fetchone())
@@ -200,13 +207,13 @@ class SqliteDeliveries(FileStore):
                 raise Fenced(f"admin actions are carried out up to {current}, not {at}")
             self._add(notices, deltas, at_once=True)
             if action.kind in _PAGED:
-                place = _apply_page(connection, action, at.place, now_ms, deltas)
+                resume_after = _apply_page(connection, action, at.place, now_ms, deltas)
             elif action.kind is AdminActionKind.ENABLE:
                 _enable(connection, action.target, now_ms)
             elif action.kind is AdminActionKind.UNBOUNCE:
                 query = "DELETE FROM bounces WHERE organizer = ? AND address = ?"
                 connection.executemany(query, [(action.organizer, address) for address in action.addresses])
-            progress = Progress(at.seq, place) if place else Progress(action.seq)
+            progress = Progress(at.seq, resume_after) if resume_after else Progress(action.seq)
             connection.execute("UPDATE progress SET seq = ?, place = ?", (progress.seq, progress.place))
         self._count(counts, deltas)
         return progress
@@ -271,10 +278,14 @@ class SqliteDeliveries(FileStore):
         return True
 
     def _add(self, notices: Sequence[Notice], moved: StatusDeltas, *, at_once: bool = False) -> None:
+        """Insert notices in the current transaction. The subclass `SqliteNotices` implements this."""
         raise NotImplementedError
 
     def _count(self, counts: Counter[str] | None, deltas: StatusDeltas) -> None:
-        """Restore the cached counts after a successful commit; after a failed one they are counted again."""
+        """Restore the cached number of notices in each status after a commit, with `deltas` applied.
+
+        Callers clear the cache when their transaction begins, so that a failed commit forces a recount.
+        """
         if counts is not None:
             counts.update(deltas)
             self._counts = counts
@@ -315,17 +326,18 @@ def _apply_page(
     connection: sqlite3.Connection, action: AdminAction, after: int, now_ms: int, deltas: StatusDeltas
 ) -> int:
     """Apply an action to the next page of notices. Return the position to resume after, or 0 when done."""
-    wanted = replace(action.wanted or Wanted(), organizer=action.organizer)
+    notice_filter = replace(action.wanted or Wanted(), organizer=action.organizer)
     if action.kind is AdminActionKind.REPLAY:
-        wanted = replace(
-            wanted,
-            statuses=(wanted.statuses or REPLAYED) - {NoticeStatus.SUPPRESSED, NoticeStatus.ATTEMPTING},
+        notice_filter = replace(
+            notice_filter,
+            statuses=(notice_filter.statuses or REPLAYED)
+            - {NoticeStatus.SUPPRESSED, NoticeStatus.ATTEMPTING},
         )
-        if not wanted.statuses:
+        if not notice_filter.statuses:
             return 0
     else:
-        wanted = replace(wanted, held=True)
-    condition, values = _condition(wanted)
+        notice_filter = replace(notice_filter, held=True)
+    condition, values = _condition(notice_filter)
     rows = connection.execute(
         f"SELECT place, status, ordered FROM notices WHERE place > ? AND created_ms <= ? AND {condition} "
         "ORDER BY place LIMIT ?",

@@ -1,7 +1,8 @@
-"""Reads every row of a data directory, table by table, to copy it into another kind of store.
+"""Reads every row of a SQLite data directory, table by table, so that `veltrix move` can copy it to
+PostgreSQL.
 
-Tables and columns have the names that all stores use. Where SQLite stores values differently (two numbers in
-one key, a key's bytes in a cell), they are converted here.
+Tables have their PostgreSQL names, and rows are converted to PostgreSQL's columns: composite ids are split
+into partition and number, JSON is decompressed, and integer flags become booleans where needed.
 """
 
 from __future__ import annotations
@@ -235,7 +236,7 @@ class Dump:
         return tuple(_TABLES)
 
     def heads(self) -> list[Head]:
-        """The head of each partition."""
+        """Return the head (owner and progress) of each log partition."""
         columns = (
             "partition, epoch, revision, owner, next_offset, log_time_ms, rules_version, next_seq, "
             "relayed_seq, last_hash, topic_id"
@@ -256,6 +257,9 @@ class Dump:
             yield page if adapt is None else [adapt(row) for row in page]
 
     def _with_file_content(self, row: tuple[Any, ...]) -> tuple[Any, ...]:
+        """Fill in the content of a document that is part of an uploaded file, which is stored outside
+        SQLite.
+        """
         organizer, kind, part, _, _, about, *_, content = row
         return (
             (*row[:-1], self._read_parts(organizer, about).get(part, content)) if kind == FILE_PART else row

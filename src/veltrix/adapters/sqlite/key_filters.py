@@ -1,7 +1,8 @@
-"""Bloom filters that avoid ledger lookups for commands and people that are certainly new.
+"""Bloom filters that avoid database lookups for command ids and people that are certainly new.
 
-Nearly all are new in a sales rush. Their ids are random, so an ordinary index over millions of them would
-cost more than all other writes of a registration (`sql/ledger.sql`).
+Before deciding a command, the ledger looks up whether the command is a duplicate and which registrations its
+person has. In a sales rush nearly all commands and people are new, and each lookup would search every block
+of the index (see `decision_index`). A holder is a person who has been given a registration.
 """
 
 from __future__ import annotations
@@ -26,10 +27,14 @@ _COMMANDS: Final = "SELECT command FROM decisions_by_command WHERE block = ?"
 _HOLDERS: Final = "SELECT person FROM decisions_by_person WHERE block = ? AND holder = 1"
 _PAGE_ROWS: Final = 500
 _PAUSE_S: Final = 0.002
-"""The pause between pages (half a millisecond each), which gives priority to startup and requests."""
+"""The pause between pages, which gives priority to startup and requests.
+
+Loading a page takes about 0.5 ms.
+"""
 _PATTERNS: Final = [
     1 << a | 1 << 8 + b | 1 << 16 + c | 1 << 24 + d for a, b, c, d in product(range(8), repeat=4)
 ]
+"""All 4,096 words of 32 bits that have one bit set in each byte."""
 _KINDS_THAT_ASSIGN_HOLDER: Final = frozenset({"register", "transfer"})
 
 
@@ -96,7 +101,10 @@ class LedgerKeyFilters:
         return not self._complete or person in self._repeat_holders
 
     def add(self, decisions: Iterable[Decision]) -> list[str]:
-        """Add the keys of a batch. Return the commands that it treats as new but that may be duplicates."""
+        """Add the commands and people of a batch.
+
+        Return the newly decided command ids that may already be stored.
+        """
         possible_duplicates: list[str] = []
         for decision in decisions:
             if (

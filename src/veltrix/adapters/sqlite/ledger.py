@@ -1,4 +1,9 @@
-"""SQLite implementation of the ledger, which stores decisions and the resulting state of events."""
+"""The ledger in SQLite: the decisions on commands, and the resulting events and registrations.
+
+Each log partition has a head, which stores its owner, the owner's term (a fencing token) and the next offset
+to decide. A hold is a registration that reserves capacity until a deadline. Facts are domain events, and
+count as relayed once they are published. The port `Ledger` documents the methods.
+"""
 
 from __future__ import annotations
 
@@ -223,8 +228,8 @@ class SqliteLedger(SqliteQueries):
 
         try:
             await self._require_writer().run(build_statements)
-        except ConstraintViolation as forbidden:
-            raise batches.refusal_of(str(forbidden), changes) from forbidden
+        except ConstraintViolation as violation:
+            raise batches.refusal_of(str(violation), changes) from violation
         self._cache_events(changes)
 
     async def relayed(
@@ -271,8 +276,8 @@ class SqliteLedger(SqliteQueries):
 
     async def keys_of(self, event: str, person: str, before_offset: int) -> list[str]:
         with self._snapshots.now() as connection:
-            newest = self._newest.of_people(connection, (person,))
-            values = (person, event, before_offset, self._blocks.as_json(connection), newest)
+            unindexed_ids = self._newest.of_people(connection, (person,))
+            values = (person, event, before_offset, self._blocks.as_json(connection), unindexed_ids)
             rows = connection.execute(_KEYS_OF, values).fetchall()
         return list(dict.fromkeys(key for _, key_id in rows for key in split_keys(key_id)))
 

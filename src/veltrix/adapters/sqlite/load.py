@@ -1,4 +1,9 @@
-"""Loads everything that is needed to decide a batch, with one query for each kind of row."""
+"""Loads the state that is needed to decide a batch of commands, with one query for each kind of row.
+
+`Needs` lists what to load, and `Loaded` receives it. `seats` are tickets, `person` is a keyed hash that
+identifies a person, `arrival` orders registrations by request, and entries are the registrations in a lottery
+draw.
+"""
 
 from __future__ import annotations
 
@@ -63,13 +68,15 @@ CROSS JOIN registrations r ON r.id = registration ORDER BY registration
 """
 
 
-def load_batch(connection: sqlite3.Connection, needs: Needs, loaded: Loaded, known: LedgerKeyFilters) -> None:
+def load_batch(
+    connection: sqlite3.Connection, needs: Needs, loaded: Loaded, key_filters: LedgerKeyFilters
+) -> None:
     """Load a batch's rows, except events, into `loaded` and into the event states that it contains."""
     loaded.slugs.update(_event_ids_by_slug(connection, needs.slugs))
-    commands = known.commands_among(needs.commands)
-    loaded.decided.update(first_decisions(connection, commands, known))
+    commands = key_filters.commands_among(needs.commands)
+    loaded.decided.update(first_decisions(connection, commands, key_filters))
     if needs.people:
-        _load_people(connection, needs.people, loaded, known)
+        _load_people(connection, needs.people, loaded, key_filters)
     for event, number in needs.seats:
         row = connection.execute(
             "SELECT registration FROM seats WHERE event = ? AND number = ?", (event, number)
@@ -85,13 +92,15 @@ def load_batch(connection: sqlite3.Connection, needs: Needs, loaded: Loaded, kno
 
 
 def first_decisions(
-    connection: sqlite3.Connection, commands: Collection[str], known: LedgerKeyFilters
+    connection: sqlite3.Connection, commands: Collection[str], key_filters: LedgerKeyFilters
 ) -> dict[str, Decision]:
     """Return the first decision of each command that has already been decided."""
     if not commands:
         return {}
-    newest = known.newest.of_commands(connection, commands)
-    rows = connection.execute(_DECIDED, (_json(commands), known.blocks.as_json(connection), newest))
+    unindexed_ids = key_filters.newest.of_commands(connection, commands)
+    rows = connection.execute(
+        _DECIDED, (_json(commands), key_filters.blocks.as_json(connection), unindexed_ids)
+    )
     return {decision.command: decision for decision in map(decision_of, rows)}
 
 
@@ -119,7 +128,10 @@ async def load_events(connection: sqlite3.Connection, events: Iterable[str], loa
 
 
 async def _load_unpaid(connection: sqlite3.Connection, state: EventState) -> None:
-    """Count the unpaid tickets of each origin. They are mostly new, so reading backwards ends early."""
+    """Rebuild the event's counts of unpaid tickets by origin (the buyer's network and mailbox).
+
+    Unpaid registrations are mostly recent, so the scan starts at the newest and stops at the stored total.
+    """
     missing, before = state.counters.unpaid_tickets, _LAST_ARRIVAL
     while missing and (page := connection.execute(_NEWEST, (state.event.id, before, SCAN_ROWS)).fetchall()):
         missing -= sum(state.count_unpaid(registration_of(snapshot)) for _, snapshot in page)
@@ -132,11 +144,14 @@ async def _load_waiting(
     query: str,
     after: int | str,
     state: EventState,
-    line_up: Callable[[list[Registration]], None],
+    add_page: Callable[[list[Registration]], None],
 ) -> None:
-    """Pass the query's registrations to `line_up` in pages, letting other tasks run in between."""
+    """Pass a query's registrations to `add_page` page by page, letting other tasks run in between.
+
+    `after` is the initial cursor, which must sort before every value of the query's first column.
+    """
     while page := connection.execute(query, (state.event.id, after, SCAN_ROWS)).fetchall():
-        line_up([registration_of(snapshot) for _, snapshot in page])
+        add_page([registration_of(snapshot) for _, snapshot in page])
         if len(page) < SCAN_ROWS:
             return
         after = page[-1][0]
@@ -154,16 +169,19 @@ def _event_ids_by_slug(
 
 
 def _load_people(
-    connection: sqlite3.Connection, people: Iterable[tuple[str, str]], loaded: Loaded, known: LedgerKeyFilters
+    connection: sqlite3.Connection,
+    people: Iterable[tuple[str, str]],
+    loaded: Loaded,
+    key_filters: LedgerKeyFilters,
 ) -> None:
-    """Count the registrations that a Register or Transfer gave to a person and that they still have."""
+    """Count the active registrations and tickets of each (event id, person) pair into `loaded.people`."""
     counts = {key: Person() for key in people}
     loaded.people.update(counts)
-    holders = {person for _, person in counts if known.holds(person)}
+    holders = {person for _, person in counts if key_filters.holds(person)}
     if not holders:
         return
-    newest = known.newest.of_people(connection, holders, holder=True)
-    values = (_json(holders), known.blocks.as_json(connection), newest)
+    unindexed_ids = key_filters.newest.of_people(connection, holders, holder=True)
+    values = (_json(holders), key_filters.blocks.as_json(connection), unindexed_ids)
     for _, event, person, tickets in connection.execute(_PEOPLE, values):
         totals = counts.get((event, person))
         if totals is not None:

@@ -67,7 +67,10 @@ class DataDirectoryLock:
         os.pwrite(self._descriptor, f"{os.getpid()}\n{url}\n{local_url}\n".encode(), 0)
 
     def release(self) -> None:
-        """Release the lock; safe to call twice. The file stays, or two processes could each lock one."""
+        """Release the lock; safe to call twice.
+
+        The file is not deleted, because one process could then lock the deleted file and another a new file.
+        """
         if self._descriptor is not None:
             os.close(self._descriptor)
             self._descriptor = None

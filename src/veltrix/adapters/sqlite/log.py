@@ -41,7 +41,10 @@ _SELECT = (
 
 @dataclass(slots=True)
 class _Append:
-    """One call of `append_all`, waiting for its group. The result is about its first record."""
+    """One call of `append_all` that waits for its commit.
+
+    `done` receives the position of its first record.
+    """
 
     partition: int
     records: Sequence[Record]
@@ -209,6 +212,10 @@ class SqliteLog:
             self._idle.set()
 
     def _tail(self, partition: int) -> Tail:
+        """Return the partition's tail, which caches its offsets and newest records.
+
+        Raises `Rejected` if there is none.
+        """
         if not 0 <= partition < self._identity.partitions:
             raise Rejected(f"there is no partition {partition}; the log has {self._identity.partitions}")
         return self._tails[partition]

@@ -1,4 +1,8 @@
-"""Keeps the WALs short while Litestream reads them."""
+"""Keeps SQLite's write-ahead logs (WALs) short while Litestream replicates them.
+
+The vault, which is the database of encryption keys, needs special care: personal data is erased by destroying
+its key, so old copies of keys must not remain in the WAL.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +19,7 @@ from veltrix.domain import limits
 _WAL_HEADER_BYTES: Final = 32
 _FRAME_HEADER_BYTES: Final = 24
 SMALL_WRITE: Final = "INSERT INTO _litestream_seq VALUES (1, 1) ON CONFLICT DO UPDATE SET seq = seq + 1"
+"""A harmless write to Litestream's own table, which adds a frame to the WAL."""
 
 
 class Checkpoints:
@@ -38,6 +43,9 @@ class Checkpoints:
             self._prepare(name)
 
     def is_fatal(self, name: str, line: str) -> bool:
+        """Return whether a Litestream log line about database `name` requires a restart, which here it
+        never does.
+        """
         return False
 
     def shorten_wals(self, daemon: Daemon) -> None:

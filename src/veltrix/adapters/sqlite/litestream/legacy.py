@@ -1,10 +1,12 @@
 """Workarounds for two defects of Litestream 0.5.10, and for the replicas that it wrote.
 
-- It captures the WAL and then checkpoints it, without blocking writers. A transaction between these steps
-  never reaches the replica. So an open read transaction prevents every restart of a WAL, and ends only under
-  the write lock.
-- Over SFTP it writes each file under its final name, and then trusts that name. So a failed upload ends the
-  session, and a restore skips incomplete files.
+First, Litestream copies (captures) the WAL and then checkpoints it without blocking writers, so a transaction
+between these steps never reaches the replica. `GuardedCheckpoints` keeps a read transaction open, which
+prevents SQLite from restarting the WAL, and ends that transaction only while holding the write lock.
+
+Second, Litestream writes each SFTP upload under its final name, and later assumes that the file is complete.
+So a failed upload ends the session (one run of Litestream), and `TolerantLitestream` skips incomplete files
+in a restore.
 """
 
 from __future__ import annotations
@@ -39,6 +41,10 @@ _CHECKSUM_FLAG: Final = 1 << 63
 
 
 class GuardedCheckpoints(Checkpoints):
+    """The checkpoint strategy for Litestream 0.5.10, which lets a WAL restart only after it was fully
+    captured.
+    """
+
     log_level, busy_timeout = "debug", "10ms"
 
     def __init__(self, litestream: Litestream, stack: ExitStack) -> None:
@@ -132,6 +138,10 @@ class TolerantLitestream(Litestream):
 
 
 def is_complete(file: ReplicatedFile, upload: Upload) -> bool:
+    """Return whether an upload ends with a plausible LTX trailer.
+
+    S3 uploads are atomic, and always complete.
+    """
     if isinstance(file.storage, S3Storage):
         return True
     if upload.size < _HEADER_BYTES + _TRAILER.size:

@@ -1,7 +1,8 @@
-"""Joins separately replicated files into one backup.
+"""The manifest, which makes separately replicated SQLite databases one consistent backup.
 
-The log is uploaded last, with a table of the transaction that each other file has reached in the replica. A
-restore reads the log first, so no other file is newer than the log, and no half-finished upload is used.
+The manifest is a table in the command log's database, and lists the last uploaded Litestream transaction of
+each database. The log is uploaded last. A restore reads the log first and restores the other databases to the
+listed transactions, so none is newer than the log, and no half-finished upload is used.
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ VAULT: Final = "vault.db"
 
 
 class Manifest(NamedTuple):
+    """The start time of an upload round, and the last uploaded transaction id by database file name."""
+
     at_ms: int
     transactions: Mapping[str, int]
 

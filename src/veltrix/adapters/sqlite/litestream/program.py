@@ -1,4 +1,4 @@
-"""Configures and runs the program `litestream`."""
+"""Configures and runs Litestream, which continuously copies SQLite databases to a backup (the replica)."""
 
 from __future__ import annotations
 
@@ -27,14 +27,17 @@ from veltrix.ports.errors import Unavailable
 VERSION: Final = (0, 5, 18)
 """The tested version, which `veltrix setup` installs."""
 SNAPSHOT: Final = 9
+"""The compaction level at which Litestream stores full snapshots."""
 _NEVER: Final = "876000h"
 _WITH_LIFELINE: Final = ("/bin/sh", "-c", 'exec 3<&0; (read _ <&3; kill -9 0) & exec "$@"', "sh")
-"""Kills a command when its standard input is closed, so that it never outlives this process."""
+"""A shell wrapper that kills its command when standard input closes, so that it never outlives this
+process.
+"""
 _LOGGED_FILE: Final = re.compile(r" db=(\S+)")
 _ERROR: Final = re.compile(" level=ERROR |^(panic|fatal error|Error): ")
 """Matches error lines. The log also contains other text, such as an SFTP server's banner."""
 _TOP_COMPACTION_FAILED: Final = re.compile('msg="compaction failed".* level=2 ')
-"""Harmless: the next compaction repeats the work, and the lower level has all data."""
+"""Matches a harmless error: the next compaction repeats the work, and the lower level has all data."""
 _POLL_S: Final = 0.05
 
 
@@ -56,10 +59,14 @@ class Upload(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ReplicatedFile:
+    """A local database file and the storage to which it is replicated."""
+
     path: Path
     storage: Storage
     checkpoint_pages: int
+    """The WAL length, in pages, from which the WAL is checkpointed."""
     prefix: str = ""
+    """The parent folder in the storage, with a final slash, or "" for the root."""
 
     @property
     def folder(self) -> str:

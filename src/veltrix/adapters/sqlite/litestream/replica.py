@@ -1,4 +1,7 @@
-"""The layout of a replica, and the check of which server owns it. A session is one run of Litestream.
+"""The layout of a replica (the continuous backup of a data directory), and the check of its owner.
+
+A session is one run of Litestream. A server that was restored from the replica is the successor of the
+server that wrote it. The local `Claim` records the last session of this data directory.
 
     generations/SESSION/NAME.db/   Litestream's files. No two runs of Litestream share a folder.
     generations/SESSION.complete   Written once the session can be restored.
@@ -30,7 +33,10 @@ COMPLETE: Final = ".complete"
 
 
 class Superseded(Exception):
-    """Another server owns the replica. That server has this server's data until the log time `until_ms`."""
+    """Another server was restored from the replica and now owns it.
+
+    It has this server's data up to `until_ms`.
+    """
 
     def __init__(self, until_ms: int) -> None:
         self.until_ms = until_ms
@@ -64,6 +70,7 @@ class Replica:
         return ([Session()] if self.storage.names(LOG) else []) + marked_sessions(self.storage)
 
     def log_id(self) -> str:
+        """Return a short hash of the command log's id, which identifies this installation."""
         topic_id, *_ = single_row(self.files[LOG].path, "identity") or ("",)
         return sha256(topic_id.encode()).hexdigest()[:8]
 
@@ -89,7 +96,8 @@ class Replica:
     def publish(self, session: Session) -> None:
         """Mark a session as complete.
 
-        The local claim is saved first, or this server could look superseded.
+        The local claim is saved first. Otherwise, after a crash, this server would mistake its own session
+        for a successor's.
         """
         claim = Claim(session, Claim.load(self.directory).inherited_ms)
         claim.save(self.directory)

@@ -1,4 +1,9 @@
-"""Keeps Litestream running, and has it upload the changed files in rounds (`manifest.py`)."""
+"""Runs the continuous backup of the data directory to its replica, with Litestream.
+
+A session is one run of Litestream, and uploads in rounds. Each round uploads the changed databases, then the
+command log with the manifest (see `manifest.py`), and also copies users' uploaded files. Replication stops
+when this server is superseded, which means that another server has taken over the replica.
+"""
 
 from __future__ import annotations
 
@@ -97,7 +102,7 @@ class Replicator:
     def _next_session(self) -> Session:
         """Prepare the storage and return a new session.
 
-        Unreachable storage fails here, before a WAL is held.
+        Unreachable storage fails here, before Litestream starts and prevents the WALs from being truncated.
         """
         replica, last = self._replica, Claim.load(self._replica.directory).session
         replica.require_owner(replica.sessions())

@@ -1,6 +1,8 @@
-"""Deletes replica data that is past the retention period, including old copies of erased keys.
+"""Deletes data from the replica (the backup) after the retention period, including copies of erased
+encryption keys.
 
-Litestream's own retention is off, because it covers only the running session.
+A session is one run of Litestream, with its own folder. Litestream's own retention is off, because it covers
+only the running session.
 """
 
 from __future__ import annotations
@@ -19,26 +21,34 @@ _DELETED_FILES: Final = "deleted-files.json"
 
 
 def expire(replica: Replica, running: Session) -> None:
-    """Delete expired data if the running session owns the replica. Blocks, and raises `Unavailable`."""
+    """Delete expired data if the running session owns the replica. Blocks, and raises `Unavailable`.
+
+    The last session that began before the cutoff is kept, because it covers the start of the retention
+    period. The empty `Session()` stands for the top-level folders that release 0.9.0 wrote.
+    """
     sessions, cutoff_s = replica.sessions(), time.time() - replica.retention_s
     if sessions[-1:] != [running]:
         return
-    if begun_before := [session for session in sessions if session.started_ms < cutoff_s * 1000]:
-        sessions = sessions[sessions.index(begun_before[-1]) :]
+    if sessions_before_cutoff := [session for session in sessions if session.started_ms < cutoff_s * 1000]:
+        sessions = sessions[sessions.index(sessions_before_cutoff[-1]) :]
         _expire_uploads(replica.litestream(sessions[0]), cutoff_s)
     for storage in reversed(replica.storages):
         for name in sorted(storage.names(GENERATIONS), reverse=True):  # each marker before its folder
             session = Session.parse(name.removesuffix(COMPLETE))
             if session and session < running and session not in sessions:
                 storage.remove(f"{GENERATIONS}/{name}")
-    if Session() in begun_before[:-1]:
+    if Session() in sessions_before_cutoff[:-1]:
         for name, file in replica.files.items():
             file.storage.remove(name)
     _expire_files(replica, cutoff_s)
 
 
 def _expire_uploads(litestream: Litestream, cutoff_s: float) -> None:
-    """Keep the last snapshot before the cutoff and what follows. Litestream needs its newest transaction."""
+    """Delete the Litestream files that the last snapshot before the cutoff makes redundant.
+
+    The level 0 file that ends at the snapshot's transaction is kept, because Litestream needs its newest
+    transaction.
+    """
     for name, file in litestream.files.items():
         uploads = litestream.uploads(name)
         snapshots = (upload for upload in uploads if upload.level == SNAPSHOT)

@@ -36,10 +36,11 @@ class Session(NamedTuple):
 
 
 class Claim(msgspec.Struct, frozen=True):
-    """The directory's last session, and the log time up to which it restored the previous generation."""
+    """The local record of which session in the replica belongs to this data directory."""
 
     session: Session = Session()
     inherited_ms: int = 0
+    """The time up to which this directory's data was restored from the previous generation, or 0."""
 
     @classmethod
     def load(cls, directory: Path) -> Claim:
@@ -53,19 +54,23 @@ class Claim(msgspec.Struct, frozen=True):
 
 
 class Status(msgspec.Struct):
-    """The status of the replica at `urls`: complete up to `synced_ms`, with the last upload `error`.
+    """The health of the replica (the backup) at `urls`.
 
-    `restored_ms` is the last successful trial restore, and `restore_error` says why a later one failed.
-    `emptied_ms` is when the replica was last found deleted. A time of 0 means never.
+    A time of 0 means never, and an empty error means success.
     """
 
     urls: list[str] = []
     synced_ms: int = 0
+    """The time up to which the replica is complete."""
     error: str = ""
+    """Why the last upload failed."""
     restored_ms: int = 0
+    """The time of the last successful trial restore."""
     restore_error: str = ""
     expiry_error: str = ""
+    """Why the last deletion of expired data failed."""
     emptied_ms: int = 0
+    """When the replica was last found deleted."""
 
     @classmethod
     def load(cls, directory: Path) -> Status | None:

@@ -1,4 +1,7 @@
-"""Lists, reads, writes and deletes the files of a replica, which Litestream has no commands for."""
+"""Lists, reads, writes and deletes the files of a replica (a backup) in a directory, over SFTP or in S3.
+
+Litestream uploads the databases itself, but has no commands for these operations.
+"""
 
 from __future__ import annotations
 

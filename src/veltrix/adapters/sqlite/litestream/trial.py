@@ -16,10 +16,10 @@ _FOLDER: Final = "trial-restore"
 
 
 def restore_on_trial(litestream: Litestream, transactions: Mapping[str, int]) -> str:
-    """Restore and check each file in turn, and return the first error message, or "".
+    """Restore and check each database in turn. Return the first error message, or "" on success.
 
-    The uploader keeps updating `transactions`. Each file gets two attempts, because a concurrent compaction
-    can remove uploads.
+    `transactions` maps each file name to its last uploaded transaction, and another thread keeps updating it.
+    Each file gets two attempts, because a concurrent compaction can remove uploads.
     """
     for name in list(transactions):
         if _attempt(litestream, name, transactions[name]) and (
@@ -34,6 +34,10 @@ def remove_trial_copy(directory: Path) -> None:
 
 
 def _attempt(litestream: Litestream, name: str, transaction: int) -> str:
+    """Restore one database into a temporary folder and check it.
+
+    Return an error message, or "" on success.
+    """
     directory = litestream.files[name].path.parent
     copy = directory / _FOLDER / name
     try:
