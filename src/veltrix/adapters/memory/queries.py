@@ -199,7 +199,7 @@ class MemoryQueries:
         return canonical_rows(self._tables)
 
     def row_count(self) -> int:
-        """Return the number of canonical rows, excluding reserved seats."""
+        """How many rows there are."""
         tables = self._tables
         logged = sum(
             len(partition.decisions) + len(partition.facts) for partition in tables.partitions.values()
