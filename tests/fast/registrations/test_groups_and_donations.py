@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.support.console.browsing import running_console
+from tests.support.console.door import sign_in_phone
 from tests.support.console.forms import form_of
 from tests.support.matrix.shop import Client
 from tests.support.money_stories.in_process import run_in_process
@@ -167,3 +170,31 @@ async def test_an_invoice_lists_a_group_ticket_once():
         view = await platform.ledger.event(event)
         lines = charged_to(registration.account.order, view.event, registration, "en").lines
         assert [(len(line.seats), line.price_minor) for line in lines] == [(2, 10_000)]
+
+
+async def test_check_in_opens_while_donations_are_on_sale():
+    """Cached check-in pages of older releases are offered only what they can sell: single tickets."""
+    async with running_console() as (platform, _, sign_in):
+        event = await platform.open_event(**GALA)
+        phone, _ = await sign_in_phone(platform, sign_in, event)
+        assert (await phone.get(f"/door/{event}")).status_code == 200
+        settings = (await phone.get(f"/door/{event}/settings")).json()
+        assert [offer["key"] for offer in settings["sale"]] == ["std"]
+
+
+async def test_a_donation_changes_neither_the_numbers_nor_the_count_of_tickets():
+    async with running_platform() as platform:
+        path, _ = await order(platform, await platform.open_event(**GALA), "gift", "std", "std")
+        page = path.replace("/v1/registrations", "/r")
+        for dialog in ("", "/change", "/offer"):
+            text = words(await fetch_html(platform, page + dialog))
+            assert set(re.findall(r"Ticket (\d)", text)) == {"1", "2"}
+        assert "Give back 2 tickets" in words(await fetch_html(platform, f"{page}/cancel"))
+
+
+async def test_a_buyer_of_several_tables_sees_which_table_is_given_back():
+    async with running_platform() as platform:
+        event = await platform.open_event(**GALA | {"hall": "[main]\n#1-2: 1-4"})
+        path, _ = await order(platform, event, "table", "table")
+        text = words(await fetch_html(platform, path.replace("/v1/registrations", "/r") + "/cancel"))
+        assert re.findall(r"Table · Table (\d), seats 1\N{EN DASH}4", text) == ["1", "2"]

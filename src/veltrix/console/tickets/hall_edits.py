@@ -105,8 +105,8 @@ def count_up_to(field: str, text: str, maximum: int) -> int:
 def selected_seats(section: Section, selection: str) -> list[Seat]:
     """The seats that a text such as `A-E; K: 5-8` names: whole rows, or some seats. Raises `Problem`."""
     parts = [part for part in selection.split(";") if part.strip()]
-    whole_rows = {row for row, _ in _named(f"{rows}: 1" for rows in parts if ":" not in rows)}
-    single_seats = _named(part for part in parts if ":" in part)
+    whole_rows = {row for row, _ in _named(section, (f"{rows}: 1" for rows in parts if ":" not in rows))}
+    single_seats = _named(section, (part for part in parts if ":" in part))
     seats = [
         seat
         for row in section.rows
@@ -118,12 +118,15 @@ def selected_seats(section: Section, selection: str) -> list[Seat]:
     return seats
 
 
-def _named(lines: Iterable[str]) -> set[tuple[str, str]]:
+def _named(section: Section, lines: Iterable[str]) -> set[tuple[str, str]]:
+    """Parse lines into row names and seat numbers. A name that no row has stands for a table."""
     try:
         seats = Hall(parse_sections(lines)).spots.values()
     except HallError:
         raise invalid_body(_NO_SELECTION) from None
-    return {(seat.row.casefold(), seat.number) for seat in seats}
+    rows = {row.name.casefold() for row in section.rows}
+    typed = ((seat.row.casefold(), seat.number) for seat in seats)
+    return {(row if row in rows else TABLE_MARK + row, number) for row, number in typed}
 
 
 def into_area(pool: str) -> SeatEdit:

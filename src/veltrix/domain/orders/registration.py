@@ -636,8 +636,12 @@ class Registration:
         ]
 
     def place_of(self, ticket: int) -> int:
-        """Return the ticket's position in the order, from 1. Cancelled tickets count, and add-ons do not."""
-        return [ticket.number for ticket in self.seats if ticket.addon is UNSET].index(ticket) + 1
+        """Return the ticket's position in the order, from 1. Cancelled tickets count, and add-ons do not.
+
+        Donations come last, because they are not shown among the tickets.
+        """
+        items = sorted(self.seats, key=lambda item: bool(item.donation))
+        return [item.number for item in items if item.addon is UNSET].index(ticket) + 1
 
     def ticket_types_of(self, ticket: int) -> list[str]:
         """Return the types of an active ticket and its add-ons. A donation has no attendee and gives none."""

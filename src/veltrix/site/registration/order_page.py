@@ -172,9 +172,7 @@ class OrderPageBuilder:
         shows_seats = self._event.spec.hall is not None and self._access.seat is None
         return OrderPage(
             self._heading(),
-            self._all_dates.ticket_count
-            if self._all_dates
-            else sum(ticket.active for ticket in self._view.seats),
+            self._all_dates.ticket_count if self._all_dates else _ticket_count(self._view.seats),
             self._cards(colour, validity),
             [] if self._has_moved else list(self._lines(with_active=not asks_first)),
             request,
@@ -322,7 +320,7 @@ class OrderPageBuilder:
                 button = text["give_back_count"].format(count=ticket.group_size)
                 yield GiveBackOption(
                     self._name(ticket),
-                    ticket.title if ticket.group_size > 1 else ticket.included,
+                    self._group_label(ticket) if ticket.group_size > 1 else ticket.included,
                     ticket.back,
                     consequence,
                     button,
@@ -334,10 +332,17 @@ class OrderPageBuilder:
                     button = text["addon_leave" if addon.waits else "addon_cancel"].format(addon=addon.title)
                     yield GiveBackOption(addon.title, attendee, addon.back, "", button, addon.number)
 
+    def _group_label(self, first: TicketView) -> str:
+        """The title of a group ticket, with the reserved seats of all its members."""
+        order = self._access.registration
+        seats = (order.seat_of(item) for item in order.seats if first.number in (item.number, item.part_of))
+        label = ticket_seats_label(self._event.spec, filter(None, seats), self._fmt.language)
+        return _joined(first.title, label)
+
     def _give_back_everything(self) -> GiveBackOption:
-        view, text, count = self._view, self._text, len(self._active)
+        view, text, count = self._view, self._text, _ticket_count(self._active)
         label, detail = text["all_tickets"], ""
-        if count == 1:
+        if len(self._active) == 1:
             label, detail = self._name(self._active[0]), self._active[0].included
         has_tickets = view.status == "confirmed" and count > 0
         consequence = text["tickets_end"].format(count=count) if has_tickets else ""
@@ -388,6 +393,12 @@ class OrderPageBuilder:
             hint = text["refund_up_to"].format(amount=refund.amount) if refund and refund.amount else ""
             hint = "" if self._booking and not self._booking.whole else hint
             yield MenuItem(self._give_back_title(), "cancel", "undo", hint, danger=True)
+
+
+def _ticket_count(tickets: list[TicketView]) -> int:
+    """Count the active tickets. Donations count only if there is nothing else."""
+    active = [ticket for ticket in tickets if ticket.active]
+    return sum(not ticket.is_donation for ticket in active) or len(active)
 
 
 def _joined(*parts: str) -> str:

@@ -236,3 +236,12 @@ async def test_buyers_see_the_rows_of_each_ticket_type():
         page = (await theatre.platform.public.get(f"/e/{theatre.id}")).text
         assert "Rows A\N{EN DASH}B" in page
         assert "Row C" in page
+
+
+@pytest.mark.parametrize(
+    ("selection", "remaining"), [("2-3", 10), ("#2-3", 10), ("3: 1-2", 24), ("1", 24), ("#1", 18)]
+)
+async def test_tables_are_selected_by_number_unless_a_row_has_that_number(selection, remaining):
+    async with running_theatre() as theatre:
+        await theatre.submit("seating/text", {"hall": "1: 1-2\n#1-3: 1-8"})
+        assert f"Seating plan · {remaining}" in await theatre.edit("remove", selection)

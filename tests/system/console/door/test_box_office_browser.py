@@ -4,6 +4,7 @@ from tests.support.browser import browser
 from tests.support.console.browsing import running_console
 from tests.support.console.door_page import scan, wait_on_page
 from tests.support.console.in_browser import check_page
+from tests.support.platform import person
 from tests.support.seats import THEATRE
 from tests.support.serving import served
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
@@ -113,3 +114,17 @@ async def test_the_sale_notices_a_payment_made_elsewhere(tmp_path):
             await wait_on_page(
                 tab, "document.querySelector('#tickets code') && !document.querySelector('.total')"
             )
+
+
+async def test_check_in_names_the_table_of_a_guest(tmp_path):
+    with browser(tmp_path) as tab:
+        async with running_console() as (platform, _, _), served(platform) as url:
+            await platform.wait_for_rules_adoption()
+            event = await platform.open_event(
+                payment={"at_door": True}, pools=[{"key": "main", "capacity": 8}], hall="[main]\n#5: 1-8"
+            )
+            (ticket,) = (await platform.register(event, person())).json()["registration"]["seats"]
+            await open_box_office(tab, platform, url, event)
+            await tab.follow("Check-in")
+            await wait_on_page(tab, "document.querySelector('[data-door]').dataset.kept")
+            assert "Table 5, seat 1" in (await scan(tab, ticket["ticket"]))[1]

@@ -169,7 +169,9 @@ function described(ticket) {
   const slots = slotsOf(slotsOn(ticket, chosen)).map(({ title, starts }) => `${title} ${clock(starts)}`);
   const bought = [...categories.map((key) => door.categories[key] ?? key), ...slots].join(" + ");
   const [section, row, number] = (ticket.spot ?? "").split("/");
-  return [section, row && fill(texts.spot, { row, number }), bought].filter(Boolean).join(" · ");
+  const label = row?.startsWith("#") ? texts.table_seat : texts.spot;
+  const seat = row && fill(label, { row: row.replace(/^#/, ""), number });
+  return [section, seat, bought].filter(Boolean).join(" · ");
 }
 
 // A warning if none of the ticket's slots at this door is now.
