@@ -191,7 +191,7 @@ async def test_paginated_scan_during_a_draw_returns_each_registration_once(scan,
     async with running_platform() as platform:
         draw = await open_draw(platform)
         ids = [(await draw.enter(name))["registration"]["id"] for name in NAMES]
-        for module, name in (limits, "PAGE_MAX_ROWS"), (exports, "_PAGE_SIZE"), (actions, "_PAGE"):
+        for module, name in (limits, "PAGE_MAX_ROWS"), (exports, "_PAGE_SIZE"), (actions, "_PAGE_SIZE"):
             monkeypatch.setattr(module, name, 4)
         monkeypatch.setattr(actions, "_SINGLE_READS_MAX", 0)
         scanned = []

@@ -54,7 +54,7 @@ async def test_snapshot_is_closed_whether_the_audit_passes_or_fails(
     ledger = SnapshotTrackingLedger(harness.ledger, extra_columns)
     with suppress(Mismatch):
         report = await audit(harness.log, ledger, lambda part, done, total: None)
-        assert report.passed is not (extra_columns or lost_records)
+        assert report.passed == (not extra_columns and not lost_records)
     assert (ledger.read, ledger.open) == (True, False)
 
 

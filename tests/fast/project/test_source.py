@@ -63,9 +63,11 @@ def rules_for(path: Path) -> Iterator[tuple[str, Iterator[str]]]:
         yield "late binding", rules.late_binding_findings(source)
         yield "outside world", rules.outside_world_findings(source, module)
         yield "docstrings", rules.docstring_findings(source)
-    if path.is_relative_to(ROOT / "tests"):
+    if path.is_relative_to(ROOT / "tests") and (
+        path.name.startswith("test_") or path.parent.name == "suites"
+    ):
         yield "claims", rules.short_test_name_findings(source)
-    else:
+    if not path.is_relative_to(ROOT / "tests"):
         yield "long functions", (f"{name}: {lines}" for name, lines in rules.long_functions(source))
     yield "exemptions", rules.exemption_findings(source)
 

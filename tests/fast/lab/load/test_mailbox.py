@@ -114,7 +114,7 @@ class FakeMetricsClient:
         self.pages = list(pages)
         self.request_count = 0
 
-    async def ask(self, method: str, path: str) -> Response:
+    async def request(self, method: str, path: str) -> Response:
         self.request_count += 1
         accepted, pending = self.pages.pop(0) if len(self.pages) > 1 else self.pages[0]
         lines = [
