@@ -30,7 +30,10 @@ class Settings:
     mail_leaves: bool = True
     """Whether mails are sent, and not only written to files."""
     limit_per_recipient: bool = False
-    """Whether `mail_limit.py` applies. The configuration turns it on by default."""
+    """Whether to limit the mails that visitors can cause to one mailbox (see `mail_limit.py`).
+
+    The configuration turns this on by default.
+    """
     invitations_per_day: int = limits.INVITATIONS_PER_DAY
     processes: int = 1
     """The number of registration processes on this machine."""
@@ -38,11 +41,13 @@ class Settings:
     """After this wait, the registration page shows the queue position."""
     wait_default_s: float = limits.WAIT_DEFAULT_S
     held_requests_max: int = limits.HELD_REQUESTS_MAX
+    """How many requests may wait for their decision at once. Further requests get a 202 response."""
     undecided_max: int = limits.UNDECIDED_MAX
+    """How many undecided commands a partition of the log may have before requests are rejected."""
     rate_per_address_per_s: float = limits.RATE_PER_ADDRESS_PER_S
     rate_burst_per_address: float = limits.RATE_BURST_PER_ADDRESS
     rate_times: BucketStore | None = None
-    """The store of rate limit buckets, if several processes share it."""
+    """The store of rate limit buckets, if several processes share one."""
     stream_clients_max: int = limits.STREAM_CLIENTS_MAX
     stream_heartbeat_s: float = limits.STREAM_HEARTBEAT_S
     stream_coalesce_s: float = limits.STREAM_COALESCE_S
@@ -52,6 +57,7 @@ class Settings:
     import_in_flight: int = limits.IMPORT_IN_FLIGHT
     imports_at_once: int = 4
     key_block: int = limits.KEY_BLOCK
+    """How many encryption keys for personal data are reserved at a time."""
     keys_reserved_low: int = limits.KEYS_RESERVED_LOW
     stop_timeout_s: float = 15.0
     apple_passes: WalletPassFiles | None = None
@@ -60,10 +66,11 @@ class Settings:
     """Updates issued Apple Wallet passes; `pass_objects` updates those in Google Wallet."""
     pass_objects: PassObjects | None = None
     has_beacon_relays: bool = True
+    """Whether a server of drand, the public randomness beacon for ticket draws, is configured."""
     beacon_public_key: str = QUICKNET.public_key
     """The key that the beacon's signatures are verified with. Proofs of draws name it."""
     provider_rates: Mapping[str, RateLimit] = field(default_factory=dict)
-    """The limits of live accounts, by payment provider."""
+    """The request rate limits of live (not test) accounts, by payment provider."""
     invoice_years: int = limits.INVOICE_YEARS
     """How long invoices are kept, from the end of their year."""
     halted: Mapping[int, str] = field(default_factory=dict)

@@ -30,7 +30,7 @@ def derive_code(hashes: KeyedHashes, batch: str, number: int) -> str:
 
 
 def find_code(hashes: KeyedHashes, batches: tuple[CodeBatch, ...], text: str) -> str | None:
-    """The name (`BATCH/NUMBER`) of an entered code; None if it is in no batch."""
+    """Return the name (`BATCH/NUMBER`) of the code that a user entered, or None if no batch contains it."""
     normalized = compact_code(text).translate(_LOOKALIKES)
     if len(normalized) != _CHARS or any(char not in _ALPHABET for char in normalized):
         return None

@@ -1,5 +1,11 @@
-"""Submits commands for HTTP requests: identifies the request, wraps its command in an envelope, appends
-it to the log, and turns the decision into a response."""
+"""Submits commands on behalf of HTTP handlers.
+
+A command is a requested change, such as a registration. It is wrapped in an `Envelope` with its id and
+metadata, and appended to a partition of the log. The processing service then accepts or refuses it, and this
+decision becomes the HTTP response. A retried request gets the same command id and therefore the same
+decision. The envelope's fingerprint, a keyed hash of the request, reveals an Idempotency-Key that is reused
+for a different request.
+"""
 
 from __future__ import annotations
 
@@ -41,15 +47,15 @@ canonical_json = msgspec.json.Encoder(order="deterministic").encode
 
 @dataclass(slots=True)
 class RequestIdentity:
-    """The inputs of a command's id, which are the same for a retried request.
-
-    `key` is the Idempotency-Key, and `generated_key` is True if the server generated it.
-    """
+    """The inputs of a command's id, which are the same for a retried request."""
 
     route: str
     credential: str
+    """The id of the API key, the registrant's link, or `PUBLIC` for an anonymous request."""
     key: str
+    """The Idempotency-Key."""
     generated_key: bool
+    """Whether the server generated `key` because the client sent none."""
     actor: Actor
 
 
@@ -116,7 +122,10 @@ class CommandSubmitter:
         content: bytes,
         command: str = "",
     ) -> Envelope:
-        """Wrap a command about an existing event. Its fingerprint is computed from `content`."""
+        """Wrap a command about an existing event.
+
+        The fingerprint is computed from `content`. `command`, if given, replaces the computed command id.
+        """
         organizer, event = cached_event.event.organizer, cached_event.event.id
         return Envelope(
             id=command or self.command_id(request, cached_event),
@@ -224,7 +233,7 @@ class CommandSubmitter:
     def refused(
         self, request: HttpRequest, decided_command: DecidedCommand, generated_key: str | None = None
     ) -> Problem:
-        """The problem for a refusal."""
+        """Build the error response for a refused command."""
         decision = decided_command.decision
         refusal = decision.refusal or Refusal.QUARANTINED
         members: dict[str, object] = {"refusal": refusal.value, "decision": decision_ref(decision)}

@@ -1,7 +1,10 @@
-"""Waitlist positions of registrations, and of waiting add-ons whose ticket has a seat.
+"""Computes the waitlist positions of registrations and of add-ons.
 
-The waitlists of up to 100 events are cached in memory and updated by facts, so that a response needs no read
-of the ledger.
+A waitlist is sorted by arrival number, the order in which requests reached the log. An add-on has a position
+of its own when the registration already has its seats and only the add-on is waiting.
+
+The waitlists of up to 100 events are cached in memory, so that a response needs no database read. The cache
+is updated from facts, the change notifications that the processing service publishes.
 """
 
 from __future__ import annotations
@@ -21,12 +24,13 @@ _PAGE: Final = 5_000
 
 
 class _CachedWaitlist:
-    """The waitlist of one event.
+    """The cached waitlist of one event.
 
-    `arrivals` holds the sorted arrival numbers of waitlisted registrations, and `addons` the sorted (arrival,
-    ticket number) pairs of each add-on type. `changes` buffers updates during loading, and is None
-    afterwards. `versions` holds each registration's latest version, because a reply may arrive after newer
-    facts.
+    - `arrivals`: the sorted arrival numbers of the waitlisted registrations.
+    - `addons`: the sorted (arrival number, ticket number) pairs of each add-on type.
+    - `versions`: each registration's latest version, because a reply may arrive after newer facts.
+    - `changes`: updates buffered while the waitlist is loading; None afterwards.
+    - `settled`: set when loading has finished or failed.
     """
 
     __slots__ = (
@@ -151,7 +155,7 @@ class WaitlistPositions:
 
 
 def waiting_addons(registration: Registration) -> list[Ticket]:
-    """The waitlisted add-ons of a registration whose tickets have seats."""
+    """Return the registration's waitlisted add-ons, or an empty list if the registration has no seats."""
     if registration.status not in SEATED:
         return []
     return [

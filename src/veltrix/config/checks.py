@@ -139,6 +139,7 @@ def _directories(values: Values) -> Conflicts:
 
 
 ENGINES: Final = ("kafka.bootstrap_servers", "postgres.hosts", "etcd.endpoints")
+"""The settings that locate the three external services ("engines") of a cluster."""
 
 
 def _cluster(values: Values) -> Conflicts:

@@ -555,7 +555,11 @@ class MailDomains:
 
 
 def setting(kind: Kind, default: Any, meaning: str, derived: str = "") -> Any:
-    """A setting as a dataclass field. `derived` describes the value that None is replaced with."""
+    """Define a setting as a dataclass field.
+
+    `meaning` is its description in the reference. If `default` is None, the reference shows `derived` as the
+    default.
+    """
     return field(default=default, metadata={"kind": kind, "meaning": meaning, "derived": derived})
 
 

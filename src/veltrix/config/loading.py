@@ -87,7 +87,7 @@ def read_sections(file: Path) -> dict[str, dict[str, Any]]:
 
 
 def _find_config_file(file: Path | None, environ: Mapping[str, str], system: Path) -> Path | None:
-    """Return the explicitly named file, else the user's, else that of the system service."""
+    """Return the explicitly named configuration file, else the user's file, else the system-wide file."""
     if file is not None:
         return file
     if named := environ.get(FILE_VARIABLE):
@@ -133,7 +133,7 @@ def _parse_values(raw_values: Mapping[str, RawValue]) -> tuple[dict[str, Any], l
 
 
 def _derive(values: dict[str, Any], origins: dict[str, Origin], environ: Mapping[str, str]) -> list[Problem]:
-    """Set values that depend on other settings or on the machine."""
+    """Fill in the values that depend on other settings or on the machine, and return any errors."""
     problems: list[Problem] = []
     if values["data.directory"] is None:
         home = _xdg(environ, "XDG_DATA_HOME", ".local/share")
@@ -161,7 +161,10 @@ def _derive(values: dict[str, Any], origins: dict[str, Origin], environ: Mapping
 
 
 def _read_password(section: str, values: dict[str, Any], origins: dict[str, Origin]) -> list[Problem]:
-    """Read the password of a section from its file; an error if both are set."""
+    """Read a section's `password_file` into `values`, and return any errors.
+
+    Setting both the password and the file is an error.
+    """
     key, file_key = f"{section}.password", f"{section}.password_file"
     path: Path = values[file_key]
     origin = origins[file_key]

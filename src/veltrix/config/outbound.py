@@ -1,4 +1,4 @@
-"""The section `[outbound]`."""
+"""The configuration section `[outbound]`, which sets the proxy for outgoing HTTPS requests."""
 
 from __future__ import annotations
 

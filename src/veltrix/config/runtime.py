@@ -1,7 +1,8 @@
-"""Cluster settings: which settings can change while processes run, and how changes are checked.
+"""Validates and applies cluster settings, which override the configuration while processes run.
 
-`apply_assignments` validates a change before it is stored. Processes apply its valid part (`apply_valid`),
-because older and newer versions may not know all keys.
+`apply_assignments` validates an operator's change before it is stored. Each process then applies the stored
+values with `apply_valid`, which skips invalid values, because an older or newer release may not know every
+key.
 """
 
 from __future__ import annotations
@@ -100,10 +101,13 @@ def apply_valid(config: Config, values: Mapping[str, Any]) -> tuple[Config, list
     return overlay, problems
 
 
-def _key_problem(key: str, assignment: str) -> Problem | None:
-    """The problem of an invalid key or assignment, if any."""
-    if assignment:
-        return Problem(assignment, "", "", "is not an assignment", "write it as KEY=VALUE")
+def _key_problem(key: str, malformed_assignment: str) -> Problem | None:
+    """Return the error for a key that cannot be changed, or None.
+
+    `malformed_assignment` is the operator's input if it had no "=", and is otherwise empty.
+    """
+    if malformed_assignment:
+        return Problem(malformed_assignment, "", "", "is not an assignment", "write it as KEY=VALUE")
     if key in CHANGEABLE:
         return None
     if key in SETTINGS:

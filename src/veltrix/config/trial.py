@@ -1,5 +1,6 @@
-"""Isolates a trial copy (`veltrix restore --trial`) from the people and services that the original
-contacts.
+"""Isolates a trial copy, which `veltrix restore --trial` restores from a backup in order to test it.
+
+The copy contains real data, so it must not contact attendees, payment providers or other services.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from veltrix.config.model import Config
 from veltrix.domain.limits import NOWHERE
 
 TRIAL_MARKER: Final = "trial"
+"""The name of the file that marks a data directory as a trial copy."""
 _NO_SERVER: Final = "http://127.0.0.1:0"  # nothing can listen on port 0
 
 

@@ -1,1 +1,4 @@
-"""The organizers' pages. They use the operations of the API with the member's permissions, and no store."""
+"""The console: the web interface in which an organizer's team members manage their events.
+
+Its pages call the HTTP API in-process with the signed-in member's permissions.
+"""

@@ -1,1 +1,1 @@
-"""Who may use the console: signing in, accounts, members and what they did."""
+"""Access to the console: sign-in, accounts, team members and the audit log."""

@@ -61,7 +61,7 @@ class AccountPages:
 
     @console_form("/account/sessions", "endSessions", ANY_ROLE)
     async def end(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """End one other session, or all."""
+        """End one or all of the member's other sessions."""
         if "session" not in fields:
             raise Problem("invalid_body")
         await self.console.sign_ins.end_others(visitor.visit, fields["session"])

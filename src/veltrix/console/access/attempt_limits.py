@@ -26,7 +26,10 @@ class Recent(msgspec.Struct):
 
 
 class Attempts:
-    """Limits of attempts in `limits.SIGN_IN_WINDOW_S`. Names are stored as keyed hashes."""
+    """A sliding-window rate limiter over `limits.SIGN_IN_WINDOW_S`.
+
+    Counter names are stored as keyed hashes.
+    """
 
     def __init__(self, documents: Documents, clock: Clock, entropy: Entropy, signer: Signer) -> None:
         self._clock = clock
@@ -46,14 +49,20 @@ class Attempts:
         return max([await self._count(name, limit) for name, limit in counters])
 
     async def _count(self, name: str, limit: int) -> int:
+        """Add an attempt to one counter, retrying after write conflicts.
+
+        Return 0 on success, otherwise the seconds to wait (1 if every write conflicted).
+        """
         for _ in range(_TRIES):
             record, times_ms = await self._recent(name)
             if len(times_ms) >= limit:
                 return self._wait_s(times_ms)
             now_ms = self._clock.now_ms()
             value, expires_ms = Recent([*times_ms, now_ms]), now_ms + _WINDOW_MS
-            identity = self._record_id(name)
-            if await self._records.put(_NO_ORGANIZER, identity, record, value, now_ms, expires_ms=expires_ms):
+            record_id = self._record_id(name)
+            if await self._records.put(
+                _NO_ORGANIZER, record_id, record, value, now_ms, expires_ms=expires_ms
+            ):
                 return 0
         return 1
 

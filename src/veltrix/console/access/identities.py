@@ -1,7 +1,8 @@
-"""Accounts at an identity provider that members are linked with.
+"""Stores the links between team members and their accounts at an OpenID Connect provider.
 
-They are matched by issuer and subject, never by e-mail address: whoever controls an address at the provider
-must not get into the account of a member. A link needs a signed-in member, or somebody with a sign-in link.
+Accounts are matched by issuer and subject, never by e-mail address: controlling an address at the provider
+must not give access to a member's account. To link an account, the member must be signed in or have a sign-in
+URL.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ _LINKED_MAX: Final = 50
 
 
 class Linked(msgspec.Struct):
-    """An account of a member."""
+    """A provider account that is linked to a member."""
 
     issuer: str
     subject: str
@@ -32,7 +33,7 @@ class Linked(msgspec.Struct):
 
 
 class Identities:
-    """Links and finds members. The link is a record of the member; an index finds it by the account."""
+    """Stores each link with its member, and keeps a reverse index from provider account to members."""
 
     def __init__(
         self, documents: Documents, clock: Clock, entropy: Entropy, signer: Signer, sign_ins: SignIns
@@ -59,9 +60,11 @@ class Identities:
         """Link a member with an account. Doing so again changes nothing."""
         key, now_ms = _key(identity), self._clock.now_ms()
         value = Linked(identity.issuer, identity.subject, identity.name)
-        name = f"{key}.{member.id}"
-        await self._index.add(self._index.new(_NO_ORGANIZER, name, member.id, now_ms, about=key))
-        await self._records.add(self._records.new(member.organizer, name, value, now_ms, about=member.id))
+        record_id = f"{key}.{member.id}"
+        await self._index.add(self._index.new(_NO_ORGANIZER, record_id, member.id, now_ms, about=key))
+        await self._records.add(
+            self._records.new(member.organizer, record_id, value, now_ms, about=member.id)
+        )
 
     async def unlink(self, member: Member, name: str) -> None:
         """Remove the link between a member and an account."""

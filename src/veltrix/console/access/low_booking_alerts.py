@@ -1,4 +1,6 @@
-"""Mails an organizer's owners and managers when too few people have booked a date of a series."""
+"""Mails an organizer's owners and managers when too few people have booked a date (one occurrence) of an
+event series.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Looks up members for the audit log, notes and door devices, which do not know the console."""
+"""Looks up team members for code that does not import the console: the audit log, notes and check-in
+devices.
+"""
 
 from __future__ import annotations
 

@@ -243,6 +243,10 @@ class MemberHandlers:
         return await self._link_out(member, token)
 
     async def _replay_link(self, request: HttpRequest) -> SignInLink:
+        """Rebuild the response for a retried request.
+
+        `request.result` is the member id that `_link` saved.
+        """
         request.params = {"member": request.result}
         return await self._link_out(await self._member(request), _link_token(request))
 
@@ -298,4 +302,5 @@ def _event_faults(role: Role, events: list[str]) -> Iterator[FieldFault]:
 
 
 def _link_token(request: HttpRequest) -> str:
+    """Derive the sign-in token from the request, so that a retry gets the same token."""
     return base64.urlsafe_b64encode(request.derive("sign-in link", 32)).decode().rstrip("=")

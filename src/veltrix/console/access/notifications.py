@@ -1,4 +1,4 @@
-"""Which mails members get about tasks and sales, and the dialog in which they choose."""
+"""Team members' subscriptions to mails about open tasks and sales, and the dialog that edits them."""
 
 from __future__ import annotations
 
@@ -17,6 +17,8 @@ from veltrix.web.requests import HttpResponse
 
 @dataclass(frozen=True)
 class Subscribers:
+    """Finds the members who subscribed to task or summary mails, and sends mails to them."""
+
     sign_ins: SignIns
     mails: SignInMails
 
@@ -32,6 +34,7 @@ class Subscribers:
         return subscribers
 
     async def tell(self, member: Member, mail: DirectMail, once: str) -> None:
+        """Mail a member. `once` is the deduplication key."""
         await self.mails.send(member, mail, once)
 
 
@@ -47,6 +50,7 @@ class NotificationPages:
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         sign_ins = self.console.sign_ins
         preferences = Notifications(bool(fields.get("tasks")), bool(fields.get("summary")), visitor.language)
-        if member := await sign_ins.members.member(visitor.member.id):  # without the dates of their series
+        # Reload the member: `visitor.member.events` also lists series occurrences, which must not be saved.
+        if member := await sign_ins.members.member(visitor.member.id):
             await sign_ins.members.save(sign_ins.with_notifications(member, preferences))
         return visitor.redirect("/console/account", "saved")

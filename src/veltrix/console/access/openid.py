@@ -1,4 +1,6 @@
-"""The pages that sign in with an account at an identity provider, where one is configured."""
+"""Console pages for signing in through an OpenID Connect provider, and for linking a provider account to a
+team member.
+"""
 
 from __future__ import annotations
 
@@ -40,18 +42,19 @@ _TOKEN_BYTES: Final = 32
 
 
 class Attempt(msgspec.Struct):
-    """An attempt to sign in, which the browser keeps in an encrypted cookie.
-
-    `member`: link the account with this signed-in member. `link`: link it with the member of this sign-in
-    link, and use the link up.
-    """
+    """The state of a sign-in attempt, which the browser keeps in an encrypted cookie."""
 
     state: str
     nonce: str
     verifier: str
     until_ms: int
     member: str = ""
+    """The id of the signed-in member who is linking a provider account, if any."""
     link: str = ""
+    """The token of a single-use sign-in link, if any.
+
+    The provider account is linked to the token's member, and the token is consumed.
+    """
 
 
 class OpenIdPages:
@@ -96,7 +99,7 @@ class OpenIdPages:
 
     @console_form("/account/openid", "openIdForm", ANY_ROLE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Link an account with the member, or end a link."""
+        """Start linking a provider account to the member, or unlink an account."""
         if fields.get("action") != "remove":
             return await self.redirect_to_provider(visitor.call, member=visitor.member.id)
         await self._identities.unlink(visitor.member, fields.get("account", ""))

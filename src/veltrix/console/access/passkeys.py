@@ -27,13 +27,14 @@ from veltrix.web.problems import Problem
 
 _log = get_logger("registration")
 _SIGN_IN: Final = ""
+"""The purpose that sign-in challenges are signed with. Registration challenges use the member's id."""
 _RANDOM_BYTES: Final = 16
 _TIME_BYTES: Final = 8
 _NO_ORGANIZER: Final = "-"  # no organizer has this name
 
 
 class Passkey(msgspec.Struct):
-    """A passkey. `credential` is its id in the authenticator; `uses` is the authenticator's own count."""
+    """A stored passkey. `credential` is its WebAuthn credential id, and `uses` is the signature counter."""
 
     name: str
     credential: bytes
@@ -151,8 +152,8 @@ class Passkeys:
         except (WebAuthnException, ValueError) as error:
             raise _refused(error) from None
         value = Passkey(name, verified.credential_id, verified.credential_public_key, verified.sign_count)
-        identity, now_ms = _record_id(verified.credential_id), self._clock.now_ms()
-        record = self._records.new(member.organizer, identity, value, now_ms, about=member.id)
+        record_id, now_ms = _record_id(verified.credential_id), self._clock.now_ms()
+        record = self._records.new(member.organizer, record_id, value, now_ms, about=member.id)
         if not all(await self._records.add(record)):
             raise Problem("passkey_refused")
 
@@ -242,7 +243,7 @@ def _refused(error: Exception) -> Problem:
 
 
 def _record_id(credential: bytes) -> str:
-    """The id of a passkey's record. Credential ids may be too long."""
+    """Return the id of a passkey's record. It is a hash, because a credential id may be too long."""
     return hashlib.sha256(credential).hexdigest()
 
 

@@ -109,10 +109,11 @@ class SignInMails:
             await settings.forget_mails(member.organizer, [member.address])
 
     async def _send_link(self, email: str, language: str) -> None:
-        """Mail a sign-in link that is valid for all teams of an address.
+        """Mail a sign-in link that is valid for every team in which the address is a member.
 
-        That link is sent only through the deployment's mail server. If the server is not working, each
-        organizer's mail account sends a link for its own team, which that team's owners could create anyway.
+        Because this link spans organizers, it is sent only through the deployment's own mail server. If that
+        server is not working, each organizer's mail account also sends a link that is valid only for its
+        team. This grants nothing new, because a team's owners can create such a link anyway.
         """
         try:
             members = await self._sign_ins.of_mailbox(email)

@@ -1,4 +1,7 @@
-"""The pages to sign in and out."""
+"""Console pages for signing in, by single-use link or passkey, and for signing out.
+
+A sign-in link that names no member is a setup link: its form creates an organizer's first owner.
+"""
 
 from __future__ import annotations
 
@@ -102,7 +105,7 @@ class SignInPages:
 
     @open_page("POST", "/sign-in/{token}", "signInForm", Audience.INVITED)
     async def sign_in(self, request: HttpRequest) -> HttpResponse:
-        """Sign the member in, and make the first owner if there is none."""
+        """Consume a sign-in link and start a session. A setup link first creates the owner."""
         sign_ins, token = self.console.sign_ins, request.params["token"]
         fields = await self._fields(request)
         link = await sign_ins.find_valid_link(token)
@@ -128,7 +131,10 @@ class SignInPages:
         return response
 
     async def _member(self, link: SignIn, fields: Fields) -> Member | None:
-        """The member to sign in. The first owner names their organization. Raises `Problem`."""
+        """Return the member to sign in, or None if the link and the form do not identify exactly one.
+
+        For a setup link, create the first owner from the form. Raises `Problem` if the form is invalid.
+        """
         sign_ins = self.console.sign_ins
         if link.member:
             members = await sign_ins.of_link(link)

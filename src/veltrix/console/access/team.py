@@ -1,4 +1,4 @@
-"""The pages of the team: its members, and API keys for programs."""
+"""Console pages that manage an organizer's team members, API keys and check-in links (`doors` in the API)."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ class TeamPages:
         member, action = await visitor.api.read(MemberOut, path), fields.get("action")
         if action == "remove" and not confirmed(fields):
             return ask_confirmation(
-                visitor, None, fields, "remove_member", 0, who=member.name or member.email
+                visitor, None, fields, "remove_member", people=0, who=member.name or member.email
             )
         try:
             if action == "link":
@@ -109,7 +109,7 @@ class TeamPages:
         """Create or revoke a key."""
         if fields.get("action") == "revoke":
             if not confirmed(fields):
-                return ask_confirmation(visitor, None, fields, "revoke_key", 0)
+                return ask_confirmation(visitor, None, fields, "revoke_key", people=0)
             await visitor.api.delete(f"/v1/keys/{fields.get('key', '')}")
             return visitor.redirect("/console/keys", "key_revoked")
         body = {
@@ -144,8 +144,11 @@ async def _access_form(
 
 
 async def _event_choices(visitor: Visitor, chosen: list[str]) -> dict[str, str]:
-    """The names of series and events by id. Every chosen one is among them, even an occurrence or a deleted
-    event: without its checkbox, the member would get all events."""
+    """Return the names of the series and events to which a member can be restricted, by id.
+
+    Every id in `chosen` is included, even an occurrence of a series or a deleted event. Otherwise its
+    checkbox would be missing, and saving an empty selection would grant access to all events.
+    """
 
     events: list[EventOut] = []
     cursor: str | None = ""

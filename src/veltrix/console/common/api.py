@@ -1,4 +1,6 @@
-"""Calls operations of the API inside the process, as a member of an organizer."""
+"""The client through which console pages call the HTTP API, in-process and with the signed-in member's
+permissions.
+"""
 
 from __future__ import annotations
 
@@ -106,14 +108,18 @@ class MemberApi:
         query: Mapping[str, str] | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Any:
-        """Send a request and return the decoded JSON. Raises `Problem`, also if the decision times out."""
+        """Send a request and return the decoded JSON.
+
+        The request is retried while the API responds with 202 (queued but undecided). Raises `Problem` for an
+        error response, or when the retry budget is used up.
+        """
         if faults := list(_parse_faults(body)):
             raise invalid_body(*faults)
         encoded_body = b"" if body is None else msgspec.json.encode(body)
-        patience = self._request.patience
-        key = key or patience.new_key()
+        retry_budget = self._request.patience
+        key = key or retry_budget.new_key()
         attempt = partial(self.send, method, path, encoded_body, key=key, query=query, headers=headers)
-        response = await patience.retry(attempt, lambda response: response.status == 202)
+        response = await retry_budget.retry(attempt, lambda response: response.status == 202)
         if not isinstance(response, HttpResponse):
             raise TypeError(f"{method} {path} streams its answer; use `send`")
         if response.status == 202:

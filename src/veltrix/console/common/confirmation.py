@@ -19,6 +19,7 @@ from veltrix.schemas.events import EventOut
 from veltrix.web.requests import HttpResponse
 
 ANNOUNCED_FIELDS: Final = ("starts_at", "ends_at", "time_zone", "venue", "days")
+"""The event fields whose changes are mailed to attendees."""
 _CONTROL_FIELDS: Final = ("csrf", "lang", "sure")
 _ACTIVE: Final = ("confirmed", "held", "waitlisted", "applied", "entered")
 _HARMLESS: Final = (
@@ -34,6 +35,7 @@ _HARMLESS: Final = (
     "move_event",
     "move_slots",
 )
+"""The names of the confirmations that are not shown as destructive."""
 
 
 def confirmed(fields: Fields) -> bool:
@@ -62,12 +64,16 @@ def ask_confirmation(  # noqa: PLR0913 - one parameter per optional part of the 
 ) -> HttpResponse:
     """Render the confirmation page whose texts are stored under `name`.
 
-    `people` is the number of mail recipients; `who` and `money` are inserted into the texts. `choice` names
-    an optional extra field and its text, `options` are its (value, label) pairs with the default first, and
-    `note` appears below it. `later` offers to apply the action to later occurrences, and `preview` lists the
-    changes (`new`) and affected `dates`. `seats` are tickets (number, name, price), of which one must be
-    selected. `back` is the previous page, if its URL differs from the form's. `announced` lists changes
-    (field, old, new) that can be announced with a note or made silently.
+    - `people`: the number of mail recipients.
+    - `who`, `money`: values that are inserted into the texts.
+    - `choice`: the name of an optional extra field and of its label.
+    - `options`: the (value, label) pairs of the extra field, with the default first.
+    - `note`: a text below the extra field.
+    - `later`: whether to offer applying the action to later occurrences of the series.
+    - `preview`: the changes (`new`) and the affected occurrences (`dates`).
+    - `seats`: tickets as (number, name, price), of which one must be selected.
+    - `back`: the URL of the previous page, if it differs from the form's URL.
+    - `announced`: changes as (field, old, new), which can be announced with a note or made silently.
     """
     words = visitor.text["questions"]
     custom_notice = words[name].get("mailed")
@@ -130,17 +136,19 @@ async def settings_question(
     closes = _open_at(current["windows"], now_ms) and not _open_at(windows, now_ms)
     existing_ids = {code.id for code in event.access_codes or ()}
     new_codes = [code for code in changes.get("access_codes", ()) if code.get("id") not in existing_ids]
-    moves = any(name in changes and changes[name] != current[name] for name in ANNOUNCED_FIELDS)
-    if moves:
+    changes_time_or_place = any(
+        name in changes and changes[name] != current[name] for name in ANNOUNCED_FIELDS
+    )
+    if changes_time_or_place:
         people += await unanswered_invitations(visitor, event)
     questions = {
-        "move_event": bool(people) and moves,
+        "move_event": bool(people) and changes_time_or_place,
         "lock_event": any(code.get("locks", True) for code in new_codes),
         "close_event": closes and event.status == "open",
     }
     answered = sure.split()
     has_new_link = "join_url" in changes and changes["join_url"] != current.get("join_url")
-    if has_new_link and not moves and "new_join_url" not in answered:
+    if has_new_link and not changes_time_or_place and "new_join_url" not in answered:
         holders = await count_recipients(visitor, event, ["confirmed"])
         if holders:
             return "new_join_url", holders

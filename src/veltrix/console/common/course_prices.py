@@ -1,6 +1,7 @@
-"""Total prices of a course: a series whose occurrences are sold only together.
+"""Describes the total prices of a course, a series whose occurrences (`dates`) are sold only together.
 
-Prices are set per occurrence, and are easily mistaken for the total.
+Organizers enter prices per occurrence and easily mistake them for the total, so the console also shows the
+sum. In the API, `categories` are ticket types, and `card` is set on a multi-visit pass.
 """
 
 from __future__ import annotations

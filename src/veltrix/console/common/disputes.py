@@ -1,4 +1,6 @@
-"""The state of a dispute, in words."""
+"""Describes a payment dispute (chargeback) for the console: its status, the response deadline and the
+amount already refunded.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The days of an event, for the console's pages."""
+"""Formats the schedule of a multi-day event, and splits an event's time span into days."""
 
 from __future__ import annotations
 

@@ -19,6 +19,8 @@ _NAMED_MAX: Final = 3
 
 
 class EventSentences:
+    """Describes an event's settings in the member's language, with one method per setting."""
+
     def __init__(self, visitor: Visitor, event: EventOut) -> None:
         self._event = event
         self._fmt = visitor.fmt
@@ -30,13 +32,14 @@ class EventSentences:
 
     @property
     def tax_rates_bp(self) -> list[int]:
-        """The rates above zero that prices include."""
+        """The distinct non-zero tax rates of the paid ticket types, in basis points."""
         paid = [ticket_type for ticket_type in self._event.categories if ticket_type.price.amount_minor]
         rates = [ticket_type.tax_percent for ticket_type in paid]
         rates += [part.tax_percent for ticket_type in paid for part in ticket_type.tax_parts]
         return sorted({round(rate * 100) for rate in rates} - {0})
 
     def say(self, name: str, /, **values: object) -> str:
+        """Format the translated sentence with the key `name`."""
         return str(self._words[name].format(**values))
 
     def translated(self, text: TextOut) -> str:
@@ -102,7 +105,7 @@ class EventSentences:
         payment = self._event.payment
         if payment is None:
             return ""
-        transfer = "by_transfer" if self._event.draw else "transfer"  # winners have the draw's days to pay
+        transfer = "by_transfer" if self._event.draw else "transfer"  # a draw sets its own deadline
         methods = (
             self.say("online") if payment.online else "",
             self.say(transfer, count=payment.transfer.days) if payment.transfer else "",

@@ -1,4 +1,7 @@
-"""Helpers that read events and related data from the API for console pages."""
+"""Helpers that read events and related data from the API for console pages.
+
+In the API, `categories` are ticket types, and the payment provider `practice` stands for test mode.
+"""
 
 from __future__ import annotations
 
@@ -68,14 +71,19 @@ def is_paid(event: EventOut) -> bool:
 
 
 def languages_of(visitor: Visitor, event: EventOut) -> list[str]:
-    """The languages to write in: the event's. If it has not chosen any, also the organizer's."""
+    """Return the languages in which the event's texts are edited.
+
+    These are the languages of its title, plus the event's chosen languages or, by default, the organizer's.
+    """
     offered = event.languages or visitor.offered_languages
     return list(dict.fromkeys((event.title.default, *event.title.values, *offered)))
 
 
 async def payment_account(visitor: Visitor, event: EventOut) -> AccountOut | None:
-    """The account at a payment provider to which people pay for an event. None if there is none, or if the
-    member may not see it."""
+    """Return the organizer's payment provider account, if the event takes online payments.
+
+    Return None if there is no account, or if the member is restricted to certain events (`member.events`).
+    """
     if visitor.member.events or event.payment is None or event.payment.online is None:
         return None
     return await visitor.api.find(AccountOut, "/v1/payment-account", "no_payment_account")
@@ -112,7 +120,9 @@ def takes_applications(event: EventOut) -> bool:
 
 
 def entered_tickets(event: EventOut, totals: EventSummary) -> int:
-    """The tickets that the undecided entries of a draw ask for, without extras."""
+    """Count the tickets, excluding add-ons, that are requested in the event's pending draw (ticket
+    lottery).
+    """
     requested = totals.draw.requested if totals.draw else {}
     return sum(
         requested.get(ticket_type.key, 0) for ticket_type in event.categories if ticket_type.addon_to is None

@@ -1,4 +1,4 @@
-"""Why a refund failed, in words."""
+"""Translates the error of a failed online refund into an explanation for the organizer."""
 
 from __future__ import annotations
 

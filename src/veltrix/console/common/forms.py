@@ -1,4 +1,8 @@
-"""Parsing helpers shared by the event forms."""
+"""Parsing helpers shared by the console's event forms.
+
+A refund step is the percentage of the price that is refunded for a cancellation up to some hours before the
+event. Its form fields are `back.ROW.hours` and `back.ROW.percent`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Access to the organizer's invoice and receipt settings for console pages."""
+"""Reads and updates the organizer's invoice settings for console pages.
+
+An organizer issues either invoices or plain receipts. Members who are restricted to certain events
+(`member.events` is not empty) cannot read these settings.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ async def save_exemption_reason(visitor: Visitor, details: InvoiceDetails, reaso
 
 
 def lacks_exemption_reason(visitor: Visitor, details: InvoiceDetails | None) -> bool:
-    """Whether invoices do not say why tickets have no VAT, and the member may change that."""
+    """Return whether the invoice settings lack a VAT exemption reason and the member may add it."""
     return details is not None and not (details.exempt or details.receipts) and visitor.api.may(Scope.ADMIN)
 
 
@@ -39,5 +43,5 @@ async def receipts_hint(visitor: Visitor) -> str:
 
 
 def document_words(visitor: Visitor, *, receipts: bool) -> dict[str, Any]:
-    """The texts about invoices, or about receipts."""
+    """Return the translated texts of the invoice pages, worded for receipts if `receipts` is true."""
     return {**visitor.text["invoices"], **(visitor.text["receipts"] if receipts else {})}

@@ -1,4 +1,4 @@
-"""Says when bulk mail will be finished."""
+"""Tells organizers when their queued mails will have been sent, given the mail provider's rate limits."""
 
 from __future__ import annotations
 

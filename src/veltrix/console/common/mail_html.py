@@ -33,6 +33,7 @@ class _Simplifier(HTMLParser):
 
 
 def _name(tag: str) -> str:
+    """Return the tag to write in place of `tag`, or an empty string to drop the tag."""
     return tag if tag in _KEPT else _RENAMED.get(tag, "")
 
 

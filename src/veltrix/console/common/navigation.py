@@ -1,4 +1,9 @@
-"""The console's header: which sections, tabs and actions a member sees, and where they are."""
+"""Builds the console's navigation: the sections, tabs and actions that a member sees on a page.
+
+The links depend on the member's role, and on whether the member is restricted to certain events
+(`member.events`). In the API, a `date` is one occurrence of a series, `categories` are ticket types, and
+`card` is set on the ticket types of the event that sells a series' multi-visit passes.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +58,7 @@ _TAB_OF_PAGE: Final = {
     "opening": "",
     "programme": "settings",
 }
-"""The tab of an event's pages whose path does not begin with that of a tab."""
+"""The tab to highlight for event pages that are not tabs themselves. "" is the overview tab."""
 _TABS: Final = ("slots", "seating", "people", "tickets", "payments", "messages", "door", "settings")
 """The tabs after an event's overview, or after the dates of a series."""
 _SERIES_PAGE_OF_TAB: Final = {"people": "attendees", "payments": "money"}
@@ -81,25 +86,32 @@ class Header:
 
 def public_url(event: EventOut) -> str:
     """Return the event page's URL with the slug instead of the id."""
-    if event.series:  # the readable address may lead to all dates
+    if event.series:  # the slug may resolve to the whole series
         return event.url
     return f"{event.url.removesuffix(event.id)}{event.organizer}/{event.slug}"
 
 
 def _unused_tabs(event: EventOut) -> set[str]:
-    """The tabs for which the event has no content. The only ticket of free appointments needs no page."""
-    timed = {key for item in event.programme if item.slots for key in item.slots.categories}
-    untimed = [
+    """Return the tabs to hide because the event has no content for them.
+
+    The Tickets tab is hidden if the event offers only free appointments with a single ticket type.
+    """
+    slot_type_keys = {key for item in event.programme if item.slots for key in item.slots.categories}
+    types_without_slots = [
         ticket_type
         for ticket_type in event.categories
-        if ticket_type.key not in timed and ticket_type.days != []
+        if ticket_type.key not in slot_type_keys and ticket_type.days != []
     ]
-    tickets = sum(ticket_type.addon_to is None for ticket_type in event.categories)
+    ticket_type_count = sum(ticket_type.addon_to is None for ticket_type in event.categories)
     has_money = event.payment or any(ticket_type.price.amount_minor for ticket_type in event.categories)
     content = {
-        "slots": timed,
+        "slots": slot_type_keys,
         "seating": event.hall,
-        "tickets": has_money or untimed or tickets > 1 or event.access_codes or event.code_batches,
+        "tickets": has_money
+        or types_without_slots
+        or ticket_type_count > 1
+        or event.access_codes
+        or event.code_batches,
         "payments": has_money,
     }
     return {tab for tab, has_content in content.items() if not has_content}
@@ -122,7 +134,7 @@ class Navigation:
 
     @property
     def edits_event(self) -> bool:
-        """Whether what is saved on this page can be applied to later occurrences."""
+        """Whether this page edits event settings that can be copied to later occurrences of the series."""
         return self._page in ("", "tickets", "settings", "programme", "slots", "seating")
 
     def sections(self) -> list[Link]:
@@ -138,7 +150,10 @@ class Navigation:
         return links
 
     def header(self, event: EventOut | None) -> Header | None:
-        """The header of the event, or else of the path's section, if that has tabs."""
+        """Return the event's header or, without an event, the section's header.
+
+        None if the section has no tabs.
+        """
         if event is not None:
             return self._event_header(event)
         if self._section in _TEAM_PAGES:
@@ -271,7 +286,7 @@ class Navigation:
             return None
         if event.status == "draft":
             opening = Link(self._text["event"][label], f"{base}/opening", "check", dialog=True)
-            return opening if self._page else None  # the overview's checklist ends with it
+            return opening if self._page else None  # the overview has this button in its checklist
         return Link(self._text["event"][label], base, "check", dialog=True, action="open")
 
     def _event_menu(self, event: EventOut, base: str) -> Iterator[Link]:

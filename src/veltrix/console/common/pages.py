@@ -1,4 +1,8 @@
-"""What all console pages share: sign-in, forms, texts and rendering."""
+"""The framework of the console pages: route decorators, authentication, form parsing and rendering.
+
+A handler decorated with `console_page` or `console_form` receives a `Visitor`, through which it calls the API
+as the signed-in team member and renders its response.
+"""
 
 from __future__ import annotations
 
@@ -54,6 +58,7 @@ from veltrix.web.url_repair import lenient_query
 
 HTML: Final = b"text/html; charset=utf-8"
 _MAILED: Final = ("invited", "invited_reminded", "sent", "message_sent", "link_mailed")
+"""The success messages that report a sent mail. A warning replaces them while mail is not working."""
 _RETURN_TO_COOKIE: Final = "veltrix_wanted"
 """Cookie with the page that somebody asked for before they signed in."""
 _CONSOLE_PATH: Final = re.compile(r"/console/[\w/?=&%.~+-]*", re.ASCII)
@@ -63,7 +68,11 @@ Fields = dict[str, str]
 
 
 class Visitor:
-    """The context of a signed-in request: the member, their API client and response helpers."""
+    """The context of a signed-in request, with helpers that build the response.
+
+    `call` is the HTTP request, `visit` the session, and `api` an API client with the member's permissions.
+    `text` holds the translated console texts, and `fmt` formats dates and amounts.
+    """
 
     def __init__(
         self, console: ConsolePages, request: HttpRequest, visit: Visit, router: InProcessRouter
@@ -96,7 +105,10 @@ class Visitor:
         return self.console.random_bytes.token(18).hex()
 
     async def enter_series(self) -> WholeSeries:
-        """Load the series in the path, and give pages its header. Raises `Problem` unknown_series."""
+        """Load the series named in the URL, and use its header for the pages rendered from now on.
+
+        Raises `Problem` unknown_series.
+        """
         series_id = self.call.params.get("series") or self.call.params["event"]
         source = await running_update(self.console.jobs, self.member.organizer, series_id)
         whole = await load_series(self.api, series_id, self.fmt.now_ms, source)
@@ -119,9 +131,12 @@ class Visitor:
             raise Problem("forbidden", params={"scope": scope.value})
 
     def page(self, template: str, problem: Problem | None = None, **values: Any) -> HttpResponse:
-        """Render a page, with a problem if there was one. Its header is `header` if given, else that of
-        `event`, else that of the path. By default its form gets a new `key`, and the `field_faults` as
-        `faults`."""
+        """Render a template with `values`, and show `problem` if there is one.
+
+        The header is `values["header"]` if given, else the header of `values["event"]`, else the section's
+        header. Unless `values` overrides them, the template gets a new Idempotency-Key as `key` and the
+        validation messages as `faults`.
+        """
         values = {"key": self.new_key(), "faults": self.field_faults(problem), **values}
         if problem is not None and problem.status >= 500 and self._submitted_key:
             values["key"] = self._submitted_key  # the form may still take effect
@@ -152,6 +167,9 @@ class Visitor:
         return body
 
     def promise(self, text: str) -> str:
+        """Return `text`, which says that a mail will be sent, or a warning if mail delivery is not
+        working.
+        """
         return _mail_notice(self.text, self.call.mail_state, text)
 
     def redirect(self, path: str, done: str = "") -> HttpResponse:
@@ -168,7 +186,7 @@ class Visitor:
         fields = await form_of(self.call, max(max_bytes, encoded_max_bytes))
         is_same_origin = (
             self.call.headers.get(b"sec-fetch-site") == b"same-origin"
-        )  # maybe from an earlier session
+        )  # then the CSRF token is not needed, and may be from an earlier session
         if not is_same_origin and not self.visit.is_valid_csrf(fields.get("csrf", "")):
             raise Problem("form_expired")
         self._submitted_key = fields.get("key", "")
@@ -252,7 +270,10 @@ def _signed_in(method: TypedHandler, form_max_bytes: int | None = None) -> Handl
 
 
 async def _act_on_series(visitor: Visitor) -> bool:
-    """Make an event's page work on the whole series that its path names; False if it cannot."""
+    """Prepare an event page whose URL has a series id in place of the event id, so that it edits the series.
+
+    Return False if the page does not support this, or if the series has no editable occurrence.
+    """
     console, page = visitor.console, [*str(visitor.call.scope["path"]).split("/"), ""][4]
     if page not in SERIES_WIDE_PAGES:
         return page == "cover"  # it needs only the id
@@ -306,7 +327,11 @@ class ConsolePages:
         jobs: JobRunner,
         has_rules: Callable[[str, int], Awaitable[bool]],
     ) -> None:
-        """Create the renderer. `has_rules(event_id, version)` checks for at least that rules version."""
+        """Create the renderer.
+
+        `has_rules(event_id, version)` tells whether the event's commands are decided under at least that
+        version of the business rules, which may not yet be so during an upgrade.
+        """
         self.has_rules = has_rules
         self.settings = settings
         self.clock = clock
@@ -346,12 +371,14 @@ class ConsolePages:
         return HttpResponse(303, b"", [*headers, *SECURITY_HEADERS], HTML)
 
     async def sign_in_first(self, request: HttpRequest) -> HttpResponse:
-        """Lead to the sign-in page, and from there back to this page. A form is shown again to be sent after
-        signing in, so that nobody loses what they typed."""
+        """Redirect an anonymous user to the sign-in page, and remember the requested page in a cookie.
+
+        A submitted form is instead shown again, so that the user can resubmit it after signing in.
+        """
         if request.scope["method"] == "POST":
             try:
                 submitted = await form_of(request, self.settings.current.body_max_bytes)
-            except Problem:  # a file
+            except Problem:  # a file upload cannot be preserved
                 submitted = {}
             if submitted and request.headers.get(b"sec-fetch-site") == b"same-origin":
                 kept_fields = [(name, value) for name, value in submitted.items() if name != "csrf"]
@@ -363,10 +390,11 @@ class ConsolePages:
         return HttpResponse(303, b"", [cookie, (b"location", b"/console/sign-in"), *SECURITY_HEADERS], HTML)
 
     async def is_upgraded(self, event_id: str) -> bool:
+        """Return whether the event's rules version supports the journal of money movements."""
         return await self.has_rules(event_id, Since.JOURNAL)
 
     def cookie(self, name: str, value: str, seconds: int, *, path: str = "/console") -> tuple[bytes, bytes]:
-        """A header that sets a cookie for pages of the console, or deletes it after 0 seconds."""
+        """Return a Set-Cookie header. With `seconds` = 0, it deletes the cookie."""
         secure = "; Secure" if self.settings.current.base_url.startswith("https://") else ""
         text = f"{name}={value}; Path={path}; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"
         return b"set-cookie", text.encode()
@@ -432,7 +460,6 @@ def _mail_notice(words: Mapping[str, Any], mail_state: MailState, text: str) -> 
 
 
 def _address(request: HttpRequest) -> str:
-    """The path and query of a request."""
     query = request.scope["query_string"].decode("ascii", "ignore")
     return str(request.scope["path"]) + (f"?{query}" if query else "")
 

@@ -1,4 +1,7 @@
-"""Computes an event's sale state and occupancy."""
+"""Computes an event's sale state and occupancy.
+
+A pool is a capacity that ticket types (`categories`) share.
+"""
 
 from __future__ import annotations
 
@@ -11,12 +14,12 @@ from veltrix.schemas.events import CategoryOut, EventOut, Seats, WindowOut
 
 
 class Sale(NamedTuple):
-    """The state of an event, as its badge says it: its status, or else `planned` if the sale of an open event
-    begins at `opens_ms`, or `over` if it has ended.
-    """
+    """The state of an event's ticket sale, as shown on its status badge."""
 
     state: str
+    """The event's status, except that an open event is `planned` before its sale and `over` after it."""
     opens_ms: int = 0
+    """When a `planned` sale begins; otherwise 0."""
 
 
 class Occupancy(NamedTuple):

@@ -56,7 +56,9 @@ class SavedHall(NamedTuple):
 
 
 async def saved_halls(visitor: Visitor) -> list[SavedHall]:
-    """Each different seating plan of the organizer's events, named after the last event that has it."""
+    """Return the organizer's distinct seating plans, each labelled with the last listed event that uses
+    it.
+    """
     halls, cursor = dict[str, SavedHall](), ""
     while True:
         page = await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS, cursor=cursor)

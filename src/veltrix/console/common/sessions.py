@@ -62,7 +62,7 @@ class Profile(msgspec.Struct, omit_defaults=True):
     name: str = ""
     email: str = ""
     notifications: Notifications | None = None
-    """None until they are chosen, except for new owners."""
+    """The member's mail preferences; None if never set. New owners start with all mails enabled."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,14 +141,16 @@ class SignIns:
         )
 
     def address(self, email: str) -> str:
-        """The keyed hash of an address; empty without one."""
+        """Return the keyed hash under which an e-mail address is looked up; empty for a missing or invalid
+        address.
+        """
         canonical = canonical_email(email) if email else None
         return "" if canonical is None else self._addresses.of("", canonical)
 
     async def link(self, member: str, lasts_s: int = limits.SIGN_IN_LINK_S, token: str = "") -> str:
-        """Create a sign-in link and return its token.
+        """Create a sign-in link for the member with this id, and return its token.
 
-        If `member` is empty, its user becomes the first owner.
+        If `member` is empty, the person who uses the link becomes the first owner.
         """
         token = token or self._token()
         await self.members.add_sign_in(SignIn(_hash(token), member, self._clock.now_ms() + lasts_s * 1000))

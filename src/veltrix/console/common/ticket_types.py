@@ -94,16 +94,19 @@ def _types(event: EventOut, *, extras: bool) -> list[SteppedTicketType]:
 
 
 def vat_rate(event: EventOut) -> float:
-    """The event's rate in percent: the most common one of its paid tickets, or else of its extras."""
+    """Return the event's VAT rate in percent: the most common rate among its paid ticket types.
+
+    If there are none, the paid extras count, and then all types.
+    """
     types = ticket_types(event)
     paid = [ticket for ticket in types if ticket.may_cost]
-    deciding = [ticket for ticket in paid if ticket.last.is_for_people] or paid or types
-    counts = Counter(ticket.last.tax_percent for ticket in deciding)
+    candidates = [ticket for ticket in paid if ticket.last.is_for_people] or paid or types
+    counts = Counter(ticket.last.tax_percent for ticket in candidates)
     return max(counts, key=lambda rate: (counts[rate], rate))
 
 
 def with_own_vat(event: EventOut) -> list[SteppedTicketType]:
-    """The paid tickets and extras whose rate is not the event's."""
+    """Return the paid ticket types and extras whose VAT rate differs from the event's rate."""
     rate = vat_rate(event)
     return [ticket for ticket in ticket_types(event) if ticket.may_cost and ticket.last.tax_percent != rate]
 
@@ -114,13 +117,15 @@ def currency_of(event: EventOut) -> str:
 
 
 def house_pool(event: EventOut) -> str:
-    """The pool that all tickets share, such as the hall; empty if there is none."""
+    """Return the key of the pool that all admission tickets share (the venue's capacity), or an empty
+    string.
+    """
     tickets = [ticket_type for ticket_type in event.categories if ticket_type.is_for_people]
     return next((pool.key for pool in event.pools if all(pool.key in ticket.pools for ticket in tickets)), "")
 
 
 def price_areas(event: EventOut) -> Mapping[str, int]:
-    """The pools of the seating plan, with the capacities that it gives them."""
+    """Return the number of seats in each price area of the seating plan, by pool key."""
     return parse_hall(event.hall).capacities if event.hall else {}
 
 
@@ -140,7 +145,7 @@ def area_of(event: EventOut, ticket: SteppedTicketType) -> str:
 
 
 def seats_pool(event: EventOut, ticket: SteppedTicketType) -> str:
-    """The pool that limits a ticket which has no limit of its own; empty if there is none."""
+    """Return the key of the shared pool that the ticket type's seats come from, or an empty string."""
     return "" if not ticket.last.is_for_people else area_of(event, ticket) or house_pool(event)
 
 
@@ -159,7 +164,9 @@ def step_pool(step: CategoryOut, last: CategoryOut) -> str:
 
 
 def codes_of(event: EventOut) -> dict[str, list[Code]]:
-    """The single codes and the batches, by the letter of their rows in the form."""
+    """Return the access codes under "c" and the batches of single-use codes under "b", as the form names
+    them.
+    """
     return {"c": [*(event.access_codes or ())], "b": [*(event.code_batches or ())]}
 
 

@@ -1,4 +1,4 @@
-"""Files that are sent with forms."""
+"""Reads files that are uploaded through console forms, and forwards them to the API."""
 
 from __future__ import annotations
 
@@ -23,8 +23,10 @@ class Upload(NamedTuple):
 
 
 async def read_upload(visitor: Visitor, max_bytes: int = 0) -> Upload:
-    """The fields and the file of a form (multipart/form-data), by default as large as an import may be.
-    Raises `Problem`."""
+    """Parse a multipart form with one file, and check its CSRF token. Raises `Problem`.
+
+    `max_bytes` defaults to the size limit of imports.
+    """
     max_bytes = max_bytes or visitor.console.settings.current.import_max_bytes
     fields, files = await read_multipart(visitor.call, max_bytes)
     name, content = next(reversed(files.values()), ("", b""))
@@ -44,7 +46,10 @@ async def post_file(
 
 
 async def upload_image(visitor: Visitor, content: bytes, use: str) -> str:
-    """The id of an uploaded `logo` or `picture`. Raises `Problem` with the field of that name."""
+    """Upload an image and return its id.
+
+    `use` is "logo" or "picture". Raises `Problem`, with the errors attached to the form field named `use`.
+    """
     headers = {"content-type": "application/octet-stream"}
     try:
         response = await visitor.api.send("POST", "/v1/images", content, query={"use": use}, headers=headers)

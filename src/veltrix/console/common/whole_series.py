@@ -1,7 +1,8 @@
-"""Lets an event's ticket and settings pages edit a whole series.
+"""Lets an event's ticket and settings pages edit a whole series of recurring events.
 
 The URL then contains the series id in place of an event id. The pages show the next regular occurrence (the
-model), and changes apply to it and to all later occurrences.
+`model`), and changes apply to it and to all later occurrences. The API calls an occurrence a `date`, and sets
+`by_hand` if it was edited individually.
 """
 
 from __future__ import annotations
@@ -42,17 +43,16 @@ _EDITABLE: Final = ("draft", "open", "closed")
 
 @dataclass(frozen=True, slots=True)
 class WholeSeries:
-    """A series with its first `upcoming` occurrences.
-
-    `model` is the occurrence that represents them, if any, and `now` is the local time. `is_updating` is true
-    while a job creates or changes occurrences.
-    """
+    """A series with the first page of its upcoming occurrences."""
 
     series: SeriesOut
     upcoming: Sequence[SeriesDateOut]
     model: EventOut | None
+    """The occurrence whose settings are shown for the whole series; None if no occurrence is editable."""
     now: str
+    """The current local time in the series' time zone."""
     is_updating: bool
+    """Whether a background job is creating or changing occurrences."""
 
     @property
     def path(self) -> str:
@@ -92,6 +92,7 @@ async def load_series(api: MemberApi, series_id: str, now_ms: int, source: str) 
 
 
 def are_being_created(series: SeriesOut, dates: Sequence[SeriesDateOut]) -> bool:
+    """Return whether the events of some planned occurrences have yet to be created."""
     return series.unmade > 0 and any(date.status == "planned" and not date.problem for date in dates)
 
 
@@ -158,8 +159,10 @@ class SeriesAsEventApi(MemberApi):
         await self.post(f"{self._whole.api_path}/changes", body, key=key)
 
     async def _totals(self) -> dict[str, Any]:
-        """Sum the registrations of all upcoming occurrences, and take each ticket type's totals from its
-        fullest occurrence, which limits changes to it.
+        """Return the summary fields for the whole series.
+
+        Registrations are summed over the upcoming occurrences. A ticket type's totals come from the
+        occurrence where it sold best, because that number limits how the ticket type can be changed.
         """
         registrations, tickets = Counter[str](), list[TicketTotals]()
         for date in self._whole.upcoming:

@@ -1,7 +1,8 @@
 """Converts the forms for appointments, performances, tours and courses into ordinary event settings.
 
 An event's kind is not stored. The function for each kind extends the common request body, and raises
-`Problem` for invalid fields.
+`Problem` for invalid fields. In that body, `categories` are ticket types, `pools` are the capacities they
+share, and `hall` is the seating plan.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ _COURSE_RULES: Final = {
     "weekly": "FREQ=WEEKLY",
 }
 _DATE_CHANGE_H: Final = 24
-"""Guests of a tour can choose another date until so many hours before the start."""
+"""The deadline for rebooking a tour to another date, in hours before its start."""
 _Body = dict[str, Any]
 
 
@@ -100,11 +101,15 @@ def _appointments(form: KindForm, event: _Body) -> Blueprint:
     """Set up appointments: one time slot per ticket or, if there are hosts, one slot with each host."""
     opens, closes = (_clock(name, form.text(name)) for name in ("time", "until"))
     period = resolve_period(form.first_day, opens, closes, form.text("time_zone"))
-    minutes, places = form.count("minutes", period.minutes), form.count("seats", limits.CAPACITY_MAX)
-    times, ticket, language = period.minutes // minutes, event["categories"][0], event["title"]["default"]
-    row: _Body = {"minutes": minutes, "count": times, "capacity": places}
+    minutes, slot_capacity = form.count("minutes", period.minutes), form.count("seats", limits.CAPACITY_MAX)
+    slot_count, ticket, language = (
+        period.minutes // minutes,
+        event["categories"][0],
+        event["title"]["default"],
+    )
+    row: _Body = {"minutes": minutes, "count": slot_count, "capacity": slot_capacity}
     hosts = named_rows(form.text("titles"), set())
-    total = (len(hosts) or 1) * times * places
+    total = (len(hosts) or 1) * slot_count * slot_capacity
     event |= {"starts_at": period.starts_at, "ends_at": period.ends_at, "seats_per_registration": 1}
     event["pools"][0]["capacity"] = total
     if hosts:
@@ -127,10 +132,11 @@ def _appointments(form: KindForm, event: _Body) -> Blueprint:
         ]
     else:
         event["programme"] = [_entry_item(event, opens, **row)]
-    factors = ("{hosts}" if hosts else "", "{times}", "{places}" if places > 1 else "")
+    factors = ("{hosts}" if hosts else "", "{times}", "{places}" if slot_capacity > 1 else "")
     pattern = " × ".join(filter(None, factors)) + " = {appointments}"
     return Blueprint(
-        event, form.summary(pattern, hosts=len(hosts), times=times, places=places, appointments=total)
+        event,
+        form.summary(pattern, hosts=len(hosts), times=slot_count, places=slot_capacity, appointments=total),
     )
 
 
@@ -163,7 +169,10 @@ def _performances(form: KindForm, event: _Body) -> Blueprint:
 
 
 def _sale_by_area(tickets: list[_Body], areas: Mapping[str, int]) -> _Body:
-    """A pool and these ticket types for each price area. If there are several areas, the titles name them."""
+    """Return the settings that give each price area its own pool and its own copy of the ticket types.
+
+    If there are several areas, each ticket title is prefixed with the area's name.
+    """
     ticket_types = []
     for number, area in enumerate(areas, 1):
         for ticket in tickets:
@@ -219,6 +228,7 @@ def _course(form: KindForm, event: _Body) -> Blueprint:
 
 
 def _for_children(form: KindForm, languages: list[str]) -> _Body:
+    """Return the settings of a children's course: questions for parents, and an optional sibling discount."""
     kinds: dict[str, _Body] = {
         "born": {"kind": "date", "scope": "seat", "max_age": limits.ADULT_MIN_AGE - 1},
         "phone": {"kind": "phone"},
@@ -246,6 +256,7 @@ def _item(start: time, title: object, **row: object) -> _Body:
 
 
 def _entry_item(event: _Body, start: time, **row: object) -> _Body:
+    """Return a programme item whose time slots are entry times for all of the event's ticket types."""
     tickets = [ticket["key"] for ticket in event["categories"]]
     return _item(start, event["title"], key=f"at-{start:%H%M}", categories=tickets, **row)
 

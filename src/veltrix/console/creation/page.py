@@ -1,4 +1,8 @@
-"""The page for a new event: a short form for each kind, and a preview beside it."""
+"""The page that creates an event: a short form for each kind of event, with a preview beside it.
+
+The unfinished form is autosaved through `/v1/drafts`. Submitting it creates an event in the status `draft`,
+which is not yet on sale.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +49,7 @@ _NEWEST_DEFAULTS: Final = {
     "transfers_in_time": True,
     "transfer_grace_days": limits.TRANSFER_GRACE_DAYS,
 }
+"""Default event settings that older versions of the business rules do not support."""
 _DRAFT: Final = r"[0-9a-f]{16,64}"
 _NOT_KEPT: Final = frozenset({"csrf", "key", "later", "lang"})
 _SOON: Final = timedelta(days=30)
@@ -63,7 +68,7 @@ _FIELD_OF: Final = {
     "payment": "pay",
     **{f"payment/transfer/{name}": name for name in ACCOUNT_FIELDS},
 }
-"""The fields of the form by the part of the request that they fill."""
+"""The form field that shows the errors of each JSON pointer in the request body."""
 
 
 class NewEventPages:
@@ -103,7 +108,7 @@ class NewEventPages:
 
     @console_form("/events/new", "createEvent", Scope.WRITE)
     async def create(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Create a draft, and show it."""
+        """Create the draft event. The `look` (preview) and `add_date` buttons only redisplay the form."""
         fields = _with_ways_to_pay(from_earlier_form(fields))
         if "look" in fields:
             return await self._form(visitor, fields)
@@ -252,7 +257,11 @@ def _card(visitor: Visitor, fields: Fields, event: dict[str, Any]) -> PreviewCar
 
 
 def _unpaid_limit(body: dict[str, Any], fields: Fields) -> dict[str, int]:
-    """Return limits on unpaid tickets that allow ordering for a class, if payment is only at the door."""
+    """Return relaxed limits on unpaid tickets if payment is only possible at the door.
+
+    All tickets are then unpaid until the event, and one person must still be able to order for a school
+    class.
+    """
     seats = body["pools"][0]["capacity"]
     if [way for way in WAYS_TO_PAY if fields.get(way)] != ["at_door"] or not isinstance(seats, int):
         return {}
@@ -264,7 +273,11 @@ def _unpaid_limit(body: dict[str, Any], fields: Fields) -> dict[str, int]:
 
 
 async def _create_with_newest_rules(visitor: Visitor, body: dict[str, Any], fields: Fields) -> str:
-    """Create the event with the console's defaults, dropping those that the active rules version lacks."""
+    """Create the event with the console's defaults, and return its id.
+
+    During an upgrade, the server may still decide by older rules and reject newer settings. The request is
+    then retried with fewer defaults.
+    """
     key, newer = fields.get("key", ""), dict[str, Any](unpaid_limit=_unpaid_limit(body, fields))
     if _kind_of(fields) == ONE_EVENT:
         newer["days"] = split_into_days(body["starts_at"], body["ends_at"])
@@ -278,7 +291,7 @@ async def _create_with_newest_rules(visitor: Visitor, body: dict[str, Any], fiel
 
 
 def _ways_to_pay(words: Mapping[str, Any]) -> list[tuple[str, str]]:
-    """The options of the field `pay`: each way, then their combinations."""
+    """Return the options of the `pay` field: each payment method, followed by their combinations."""
     choices = (ways for count in range(len(WAYS_TO_PAY)) for ways in combinations(WAYS_TO_PAY, count + 1))
     return [(" ".join(ways), " + ".join(words[way] for way in ways)) for ways in choices]
 
@@ -304,7 +317,10 @@ def by_field(faults: Mapping[str, str], fields: Fields) -> dict[str, str]:
 
 
 async def _default_fields(visitor: Visitor) -> Fields:
-    """The fields of an empty form. Currency, VAT and payment are those of the newest event that has some."""
+    """Return the initial form values.
+
+    Currency, VAT and payment methods are copied from the newest event that sets them.
+    """
     events = (await visitor.api.read(EventPage, "/v1/events", limit=200)).items[::-1]
     fields = {"time_zone": "Europe/Berlin", "currency": "EUR"}
     fields["account_holder"] = visitor.call.branding.name

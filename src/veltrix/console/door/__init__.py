@@ -1,1 +1,3 @@
-"""Check-in: the page of helpers at the door, and what organizers set up for them."""
+"""Check-in: the pages that door staff ("helpers") use on their phones, and the organizer's pages to manage
+them.
+"""

@@ -37,6 +37,12 @@ class Offer(NamedTuple):
 
 
 class Basket:
+    """The state of the box office form.
+
+    `offers` are the ticket types on sale, `seats` the selected tickets, and `quote` their price. On a ticket,
+    `category` is the key of the ticket type, and `spot` is the reserved seat.
+    """
+
     def __init__(
         self, view: EventView, fields: Mapping[str, str], rights: DoorRights, list_key: str, now_ms: int
     ) -> None:
@@ -48,7 +54,8 @@ class Basket:
         self._fields, self._spec = fields, spec
         self.offers: list[Offer] = []
         for ticket_type in spec.categories:
-            # A stale page's choice stays, so that the rules refuse the basket instead of selling a part.
+            # Keep a selected ticket type that is no longer on sale, so that the whole order is refused
+            # instead of being sold in part.
             if ticket_type.hidden or not (
                 is_sold_now(spec, ticket_type, now_ms, free) or self._count(ticket_type)
             ):
@@ -93,7 +100,7 @@ class Basket:
         return self._fields.get("quoted") == self.selection
 
     def suggest_seats(self, occupancy: Occupancy) -> None:
-        """Give the tickets the seats that the rules would choose now."""
+        """Fill in the seats that automatic seat assignment would give the tickets now."""
         hall = occupancy.hall
         numbered = [(line.ticket, pool) for line in self.quote.lines if (pool := hall.pool_of(line.category))]
         pools = [pool for _, pool in numbered]
@@ -128,7 +135,10 @@ class Basket:
         return min(count or 0, limits.SEATS_PER_REGISTRATION_MAX + 1)
 
     def _selected_tickets(self) -> list[DoorSeatIn]:
-        """Build the selected tickets and distribute add-ons among them. The rules validate the result."""
+        """Build the selected tickets and distribute the add-ons among them.
+
+        The API validates the result later.
+        """
         tickets: list[DoorSeatIn] = []
         for ticket_type, _, _ in sorted(self.offers, key=lambda offer: offer.category.addon_to is not None):
             count, slot = self._count(ticket_type), self._fields.get(f"slot.{ticket_type.key}") or None
@@ -137,8 +147,10 @@ class Basket:
                     self._spec, [DoorSeatIn(ticket_type.key, slot) for _ in range(count)]
                 )
                 continue
-            people = [ticket for ticket in tickets if not self._spec.is_donation(ticket.category)]
-            eligible = [ticket for ticket in people if ticket.category in ticket_type.addon_to] or people
+            admission_tickets = [ticket for ticket in tickets if not self._spec.is_donation(ticket.category)]
+            eligible = [
+                ticket for ticket in admission_tickets if ticket.category in ticket_type.addon_to
+            ] or admission_tickets
             for ticket in islice(cycle(sorted(eligible, key=lambda ticket: len(ticket.addons))), count):
                 ticket.addons.append(DoorAddOnIn(ticket_type.key, slot))
         return tickets
@@ -151,7 +163,10 @@ def is_sold_now(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: Map
 
 
 def _admitted(spec: EventSpec, offers: list[Offer], rights: DoorRights) -> list[Offer]:
-    """The add-ons, and the tickets and entry times that the lists admit, alone or with an add-on."""
+    """Filter the offers and their time slots to what the check-in lists in `rights` admit.
+
+    A ticket also qualifies if it is admitted together with an add-on. Add-ons are always kept.
+    """
 
     def admits(ticket_type: TicketType, slot: str | None) -> bool:
         ticket = DoorSeatIn(ticket_type.key, slot)

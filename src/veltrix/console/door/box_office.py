@@ -1,6 +1,8 @@
-"""The box office of a door device: the basket, a sale with its tickets, refunds and the summary.
+"""The box office pages, on which door staff ("helpers") sell and refund tickets and see their takings.
 
-The parameter `list` is the check-in list that the device has chosen. It is passed from page to page.
+The query parameter `list` is the check-in list that the helper has chosen, and is passed from page to page.
+In API bodies, `seats` are tickets and `scan_id` makes a request idempotent. A `date` is one occurrence of a
+series.
 """
 
 from __future__ import annotations
@@ -199,7 +201,7 @@ class BoxOfficePages:
         return await self._render(request, helper, "box_office_reservations.html", {}, summary=summary)
 
     async def _date_tabs(self, helper: Helper) -> list[Occurrence]:
-        """The dates that are not over, and then the cancelled ones, whose buyers come for refunds."""
+        """Return the occurrences to offer as tabs: those not yet over, then cancelled ones, for refunds."""
         spec, dates = helper.entry.event.spec, await self._devices.dates(helper)
         since_ms = self.console.clock.now_ms() - (spec.ends_ms() - spec.starts_ms())
         shown = (

@@ -1,4 +1,8 @@
-"""Authenticates door devices (helpers' phones used for check-in), and calls the API on their behalf."""
+"""Authenticates door devices, the phones of check-in staff ("helpers"), and calls the API on their behalf.
+
+A phone becomes a door device by opening a link from the organizer. A link for a series is valid for all its
+occurrences (`dates`), and the phone is registered as a separate device for each.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +33,10 @@ class Helper:
     """The context of an authenticated request from a door device."""
 
     entry: CachedEvent
+    """The event at which the device checks people in."""
     device: Record[DoorDevice]
     secret: str
+    """The device's secret, from its cookie."""
     api: MemberApi
     language: str
 
@@ -57,15 +63,15 @@ class Devices:
 
     async def helper(self, request: HttpRequest, event: str) -> Helper | None:
         """Return the request's helper, or None if the browser is not a door device of the event."""
-        entry = await self._event_cache.find(event)
+        cached_event = await self._event_cache.find(event)
         secret = cookies_of(request).get(_cookie_name(event), "")
-        device = await self.access.authenticate_device(entry, secret)
+        device = await self.access.authenticate_device(cached_event, secret)
         if device is None:
             return None
-        organizer, created_ms = entry.event.organizer, device.document.created_ms
+        organizer, created_ms = cached_event.event.organizer, device.document.created_ms
         member = Member(device.id, organizer, Role.DOOR, created_ms, events=(event,))
         api = MemberApi(self._console.router, member, request)
-        return Helper(entry, device, secret, api, self._console.language(request))
+        return Helper(cached_event, device, secret, api, self._console.language(request))
 
     async def required(self, request: HttpRequest) -> Helper:
         """Return the request's helper. Raises `Problem` if authentication or the CSRF check fails."""
@@ -79,7 +85,7 @@ class Devices:
         return helper
 
     async def dates(self, helper: Helper) -> list[Occurrence]:
-        """The dates that the helper's link opens; empty unless the link is for a series."""
+        """Return the occurrences that the helper's link covers; empty unless it is for a series."""
         event = helper.entry.event
         series = event.spec.series.id if helper.device.value.of_series and event.spec.series else ""
         return await self.access.dates_of(event.organizer, series)
@@ -90,16 +96,23 @@ class Devices:
         return other if other and other.device.value.name == helper.device.value.name else None
 
     async def open_date(self, request: HttpRequest, helper: Helper, event: str) -> tuple[bytes, bytes]:
-        """The cookie for another date of the helper's link. Raises `Problem`."""
+        """Return the Set-Cookie header for another occurrence, registering the phone if necessary.
+
+        Raises `Problem` if the helper's link does not cover that occurrence.
+        """
         if existing := await self.at_date(request, helper, event):
             return self.cookie(event, existing.secret, existing.device.value.until_ms)
-        device, entry = helper.device.value, await self._event_cache.find(event)
-        link = await self.access.links.get(entry.event.organizer, device.link) if device.of_series else None
-        if link is None or not await self.access.find_link(entry, link.value.secret):
+        device, cached_event = helper.device.value, await self._event_cache.find(event)
+        link = (
+            await self.access.links.get(cached_event.event.organizer, device.link)
+            if device.of_series
+            else None
+        )
+        if link is None or not await self.access.find_link(cached_event, link.value.secret):
             raise Problem("unknown_event")
         user_agent = request.headers.get(b"user-agent", b"").decode("latin-1")
         return self.cookie(
-            event, await self.access.join(entry, link, device.name, user_agent), device.until_ms
+            event, await self.access.join(cached_event, link, device.name, user_agent), device.until_ms
         )
 
     def reader(self, helper: Helper, request: HttpRequest) -> MemberApi:

@@ -1,4 +1,9 @@
-"""The page with which helpers check people in on their phones, and the requests that it makes."""
+"""The check-in page that door staff ("helpers") use on their phones, and the JSON endpoints that it calls.
+
+A helper opens a link from the organizer, which registers the phone as a door device. The page keeps a copy of
+the ticket list, so that it also works offline. In the JSON, `seats` are tickets, `categories` are ticket
+types, and a `date` is one occurrence of a series.
+"""
 
 from __future__ import annotations
 
@@ -116,8 +121,8 @@ class HelperPages:
         raw = await request.body(self.console.settings.current.body_max_bytes)
         fields = dict(parse_qsl(raw.decode("latin-1"), max_num_fields=_FIELDS_MAX))
         name, event = fields.get("name", "").strip(), fields.get("date", event)
-        entry = await self._event_cache.find(event)
-        link = await access.find_link(entry, request.params["secret"])
+        cached_event = await self._event_cache.find(event)
+        link = await access.find_link(cached_event, request.params["secret"])
         if link is None:
             return await self._join(request)
         existing = await self._devices.helper(request, event) if link.value.series else None
@@ -125,7 +130,7 @@ class HelperPages:
             return self.redirect_to_check_in(event, existing.secret, link.value.until_ms)
         user_agent = request.headers.get(b"user-agent", b"").decode("latin-1")
         try:
-            secret = await access.join(entry, link, name, user_agent)
+            secret = await access.join(cached_event, link, name, user_agent)
         except Problem as problem:
             return await self._join(request, name, problem)
         return self.redirect_to_check_in(event, secret, link.value.until_ms)
@@ -140,14 +145,15 @@ class HelperPages:
     async def _join(
         self, request: HttpRequest, name: str = "", problem: Problem | None = None
     ) -> HttpResponse:
-        entry = await self._event_cache.find(request.params["event"])
-        link = await self._devices.access.find_link(entry, request.params["secret"])
+        """Render the form that asks for the helper's name and, for a series, the occurrence."""
+        cached_event = await self._event_cache.find(request.params["event"])
+        link = await self._devices.access.find_link(cached_event, request.params["secret"])
         language = self.console.language(request)
-        title = entry.event.spec.title.best(language)
-        spec, fmt = entry.event.spec, Formatter(language, self.console.clock.now_ms())
+        title = cached_event.event.spec.title.best(language)
+        spec, fmt = cached_event.event.spec, Formatter(language, self.console.clock.now_ms())
         running_since_ms = fmt.now_ms - (spec.ends_ms() - spec.starts_ms())
         all_dates = await self._devices.access.dates_of(
-            entry.event.organizer, link.value.series if link else ""
+            cached_event.event.organizer, link.value.series if link else ""
         )
         upcoming = [
             date
@@ -158,7 +164,7 @@ class HelperPages:
             (date.event, fmt.when(date.starts, spec.time_zone, short=True))
             for date in upcoming or all_dates[-1:]
         ]
-        if dates and (existing := await self._devices.helper(request, entry.event.id)):
+        if dates and (existing := await self._devices.helper(request, cached_event.event.id)):
             name = name or existing.device.value.name
         faults = {} if problem is None else faults_of(problem, language)
         response = self.console.render(
@@ -269,7 +275,7 @@ class HelperPages:
 
     @_request("GET", "payers/{registration}", "payers")
     async def payer(self, request: HttpRequest) -> HttpResponse:
-        """The QR code with which somebody pays by phone, as a picture."""
+        """Return an SVG QR code that opens the registration's payment page on the guest's phone."""
         helper = await self._devices.required(request)
         registration_id = request.params["registration"]
         registration = (
@@ -285,7 +291,10 @@ class HelperPages:
 
     @_request("POST", "sales", "sales")
     async def sell(self, request: HttpRequest) -> HttpResponse:
-        """Sell to a walk-in or undo that, for pages that were opened before an update."""
+        """Make or undo a walk-in sale.
+
+        Only cached pages of older releases call this (see `legacy_sales.py`).
+        """
         helper = await self._devices.required(request)
         sale = await request.json(_sale, self.console.settings.current.body_max_bytes)
         if not helper.may_use(sale.list):
@@ -301,7 +310,10 @@ class HelperPages:
 
     @_page("GET", "/t/{code}/{ticket}", "ticket", Audience.FINDER)
     async def ticket(self, request: HttpRequest) -> HttpResponse:
-        """The page of a ticket's QR code: for helpers the check-in page, for others only event and code."""
+        """Handle the URL in a ticket's QR code.
+
+        Helpers are redirected to the check-in page. Other visitors see only the event and the ticket code.
+        """
         ticket = request.params["ticket"].upper()
         event = read_short_event(request.params["code"].upper())
         if event is None:
@@ -310,11 +322,11 @@ class HelperPages:
             return HttpResponse(
                 303, b"", [(b"location", f"/door/{event}#{ticket}".encode()), *SECURITY_HEADERS], HTML
             )
-        entry = await self._event_cache.find(event)
+        cached_event = await self._event_cache.find(event)
         claim = await verify_ticket(self._links, self._queries, event, ticket)
-        if claim is None or entry.event.status is EventStatus.DRAFT:
+        if claim is None or cached_event.event.status is EventStatus.DRAFT:
             raise Problem("invalid_ticket")
-        spec, language = entry.event.spec, self.console.language(request)
+        spec, language = cached_event.event.spec, self.console.language(request)
         title, venue = spec.title.best(language), "" if spec.venue is None else spec.venue.best(language)
         return self.console.render(
             request, "ticket_link.html", ticket=ticket, spec=spec, title=title, venue=venue
@@ -327,20 +339,20 @@ class HelperPages:
         view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
         fmt = Formatter(language, now_ms)
-        dates = _day_titles(spec, fmt) | row_titles(spec, fmt)
+        list_titles = _day_titles(spec, fmt) | row_titles(spec, fmt)
         lists = [
             {
-                "key": entry.key,
-                "title": dates.get(entry.key) or entry.title.best(language),
-                "is_day": spec.day(entry.key) is not None,
-                "categories": list(entry.categories),
-                "times": entry.times,
-                **schedule_rule(spec, entry.key),
-                "opens_at": None if entry.window is None else _iso(entry.window.opens_ms),
-                "closes_at": None if entry.window is None else _iso(entry.window.closes_ms),
+                "key": check_in_list.key,
+                "title": list_titles.get(check_in_list.key) or check_in_list.title.best(language),
+                "is_day": spec.day(check_in_list.key) is not None,
+                "categories": list(check_in_list.categories),
+                "times": check_in_list.times,
+                **schedule_rule(spec, check_in_list.key),
+                "opens_at": None if check_in_list.window is None else _iso(check_in_list.window.opens_ms),
+                "closes_at": None if check_in_list.window is None else _iso(check_in_list.window.closes_ms),
             }
-            for entry in spanning(spec).all_check_in_lists()
-            if helper.may_use(entry.key)
+            for check_in_list in spanning(spec).all_check_in_lists()
+            if helper.may_use(check_in_list.key)
         ]
         return {
             "event": event.id,
@@ -385,7 +397,7 @@ def _title_with_date(spec: EventSpec, fmt: Formatter) -> str:
 
 def _day_titles(spec: EventSpec, fmt: Formatter) -> dict[str, str]:
     """Return titles for the days whose check-in list the organizer has not named."""
-    named = {entry.key for entry in spec.check_in_lists}
+    named = {check_in_list.key for check_in_list in spec.check_in_lists}
     return {
         day.key: fmt.when(day.starts_local, spec.time_zone, short=True)
         for day in spec.days
@@ -394,8 +406,10 @@ def _day_titles(spec: EventSpec, fmt: Formatter) -> dict[str, str]:
 
 
 def _without_ticket(registration: RegistrationOut, words: list[str]) -> str:
-    """The contact's name, if that or their address has all these words, and their tickets are all cancelled
-    or passed on."""
+    """Return the contact's name if the contact matches the search words but no longer has a valid ticket.
+
+    This is so when all tickets in their name were cancelled or transferred. Otherwise return an empty string.
+    """
     contact, tickets = registration.contact, registration.seats
     if not contact or not matches_search(f"{contact.name} {contact.email}", " ".join(words)):
         return ""

@@ -19,15 +19,21 @@ class Sale(msgspec.Struct):
 
     scan_id: Annotated[str, Meta(min_length=1, max_length=200)]
     category: Annotated[str, Meta(max_length=64)]
+    """The key of the ticket type."""
     paid: bool = False
     name: Annotated[str, Meta(max_length=limits.NAME_MAX_CHARS)] = ""
     list: Annotated[str, Meta(max_length=64)] | None = None
+    """The key of the check-in list."""
     undo: bool = False
     count: Annotated[int, Meta(ge=1, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
     steps: Annotated[tuple[str, ...], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] | UnsetType = UNSET
 
 
 def sale_settings(spec: EventSpec, now_ms: int, free: dict[str, int]) -> dict[str, Any]:
+    """Return the ticket types on sale and the maximum order size.
+
+    `free` is the remaining capacity by pool key.
+    """
     offers = [
         _offer(spec, ticket_type, now_ms, free)
         for ticket_type in spec.categories
@@ -41,10 +47,10 @@ def sale_settings(spec: EventSpec, now_ms: int, free: dict[str, int]) -> dict[st
 
 def _offer(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: dict[str, int]) -> dict[str, Any]:
     """Describe a ticket type on sale. `seats` lists each ticket's price for the largest possible order."""
-    party = [ticket_type.key] * spec.seats_per_registration
-    steps = ticket_types_across_steps(spec, party, now_ms, free)
+    requested_keys = [ticket_type.key] * spec.seats_per_registration
+    steps = ticket_types_across_steps(spec, requested_keys, now_ms, free)
     remaining, tickets = Counter(free), []
-    keys = steps if steps[0] == party[0] else party
+    keys = steps if steps[0] == requested_keys[0] else requested_keys
     for key, price_minor in zip(keys, marginal_prices(spec, keys, None, now_ms), strict=True):
         pools = (spec.category(key) or ticket_type).pools
         remaining.subtract(pools)

@@ -1,4 +1,9 @@
-"""The check-in tab of an event: links for helpers, their devices, check-in lists, and a field for codes."""
+"""The organizer's check-in tab of an event.
+
+It manages the links that give door staff ("helpers") access, their phones (door devices), and the check-in
+lists, which define which tickets are admitted, when and how often. Members can also check a ticket in by
+typing its code.
+"""
 
 from __future__ import annotations
 
@@ -52,9 +57,9 @@ class DoorPages:
         if dialog == "ticket":
             day = (await self._event_cache.latest(event.id)).event.spec.current_day(visitor.fmt.now_ms)
             current = (
-                entry.key
-                for entry in event.check_in_lists
-                if not is_over(entry.closes_at, visitor.fmt.now_ms)
+                check_in_list.key
+                for check_in_list in event.check_in_lists
+                if not is_over(check_in_list.closes_at, visitor.fmt.now_ms)
             )
             fields = {"list": day.key if day else next(current, "")}
             return _render(visitor, "check_ticket.html", event, seat=None, fields=fields)
@@ -77,7 +82,10 @@ class DoorPages:
 
     @console_page("GET", "/series/{series}/door", "seriesDoor", Scope.WRITE)
     async def series_page(self, visitor: Visitor) -> HttpResponse:
-        """The check-in of the next date, where new links are for all dates."""
+        """Show the check-in tab of a series' next occurrence.
+
+        Links created there are valid for all occurrences.
+        """
         whole = await visitor.enter_series()
         if not whole.next_event:
             return visitor.redirect(whole.path)
@@ -85,7 +93,7 @@ class DoorPages:
 
     @console_form("/events/{event}/door", "checkTicket", Scope.CHECK_IN)
     async def check(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Check a ticket in, or undo that. Sending the same form again is the same scan."""
+        """Check a ticket in, or undo its check-in. Resubmitting the form has no further effect."""
         event = await read_event(visitor)
         scan = {"ticket": fields.get("ticket", "").strip(), "undo": bool(fields.get("undo"))}
         scan["scan_id"] = fields.get("key") or visitor.new_key()
@@ -129,18 +137,20 @@ class DoorPages:
         if existing is not None:
             await self._devices.access.bind_to_session(existing.device, visitor.visit.session)
             return visitor.redirect(f"/door/{event.id}")
-        entry = await self._event_cache.find(event.id)
+        cached_event = await self._event_cache.find(event.id)
         name = self.console.sign_ins.profile(visitor.member).name or visitor.member.organizer
         until_ms = self.console.clock.now_ms() + _MEMBER_DEVICE_LIFETIME_MS
         user_agent = visitor.call.headers.get(b"user-agent", b"").decode("latin-1")
         secret = await self._devices.access.create_device(
-            entry, name, user_agent, until_ms, [], session=visitor.visit.session
+            cached_event, name, user_agent, until_ms, [], session=visitor.visit.session
         )
         return self._helpers.redirect_to_check_in(event.id, secret, until_ms)
 
     @console_form("/events/{event}/doors", "manageDoors", Scope.WRITE)
     async def manage(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Make or end a link, lock out a device, or change the check-in lists."""
+        """Create or revoke a helper link, revoke a device, split the event into days, or edit the check-in
+        lists.
+        """
         event = await read_event(visitor)
         path, action = f"/v1/events/{event.id}", fields.get("action", "")
         try:
@@ -171,9 +181,9 @@ class DoorPages:
         except Problem as problem:
             if action not in _FORMS or fields.get("remove"):
                 return await self._page(visitor, event, problem)
-            first = "label" if action == "link" else "title"
+            default_field = "label" if action == "link" else "title"
             faults = {
-                _LIST_FIELDS.get(pointer.rpartition("/")[2], first): text
+                _LIST_FIELDS.get(pointer.rpartition("/")[2], default_field): text
                 for pointer, text in visitor.faults(problem).items()
             }
             return _render(visitor, _FORMS[action], event, problem, fields=fields, faults=faults)
@@ -194,7 +204,10 @@ class DoorPages:
             problem,
             doors=doors,
             reasons=RESULTS,
-            rules={entry.key: " · ".join(_rules(visitor, event, entry)) for entry in event.check_in_lists},
+            rules={
+                check_in_list.key: " · ".join(_rules(visitor, event, check_in_list))
+                for check_in_list in event.check_in_lists
+            },
             offers_days=bool(_possible_days(event)),
             secure=_can_scan(self.console.settings.current.base_url),
         )
@@ -215,7 +228,9 @@ def _render(
 
 
 def _slots_at_door(spec: EventSpec, ticket: CheckedIn, list_key: str) -> list[Slot]:
-    """The ticket's slots in the row of this check-in list, or else its entry time."""
+    """Return the ticket's time slots that belong to this check-in list or, if there are none, its entry
+    slots.
+    """
     slots = [slot for key in ticket.slots or () if (slot := find_slot(spec, key))]
     in_row = [slot for slot in slots if slot.row.key == list_key]
     return in_row or [slot for slot in slots if ticket.category in slot.row.categories]
@@ -231,10 +246,14 @@ def _time_warning(visitor: Visitor, slots: list[Slot]) -> str:
 
 
 def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
-    """The lists of the days, then the organizer's own."""
+    """Return the titles of all check-in lists by key: event days, custom lists, and add-ons with time
+    slots.
+    """
     fmt, cancelled = visitor.fmt, {day.key for day in event.days if day.cancelled}
     titles = {day.key: fmt.when(day.starts_at, event.time_zone, short=True) for day in event.days}
-    titles |= {entry.key: text_of(entry.title, visitor) for entry in event.check_in_lists}
+    titles |= {
+        check_in_list.key: text_of(check_in_list.title, visitor) for check_in_list in event.check_in_lists
+    }
     extras = {ticket_type.key for ticket_type in event.categories if not ticket_type.is_for_people}
     for item in event.programme:
         if item.slots and item.slots.categories[0] in extras:
@@ -253,27 +272,28 @@ def _can_scan(base_url: str) -> bool:
     return base_url.startswith(("https://", "http://localhost", "http://127.0.0.1"))
 
 
-def _rules(visitor: Visitor, event: EventOut, entry: CheckInListOut) -> Iterator[str]:
+def _rules(visitor: Visitor, event: EventOut, check_in_list: CheckInListOut) -> Iterator[str]:
     """Yield descriptions of whom a list admits, how often and when."""
     words, fmt, zone = visitor.text["door"], visitor.fmt, event.time_zone
-    titles = ticket_type_titles(visitor, event) if entry.categories else {}
-    yield ", ".join(titles[key] for key in entry.categories) or words["everybody"]
-    yield words["often"].format(count=entry.times) if entry.times else words["any_times"]
-    if entry.opens_at:
-        yield words["from"].format(time=fmt.when(entry.opens_at, zone, short=True))
-    if entry.closes_at:
-        yield fmt.deadline(entry.closes_at, zone)
+    titles = ticket_type_titles(visitor, event) if check_in_list.categories else {}
+    yield ", ".join(titles[key] for key in check_in_list.categories) or words["everybody"]
+    yield words["often"].format(count=check_in_list.times) if check_in_list.times else words["any_times"]
+    if check_in_list.opens_at:
+        yield words["from"].format(time=fmt.when(check_in_list.opens_at, zone, short=True))
+    if check_in_list.closes_at:
+        yield fmt.deadline(check_in_list.closes_at, zone)
 
 
 def _changed_lists(event: EventOut, fields: Fields) -> list[Any]:
-    """The event's check-in lists without the one to remove, or with new ones."""
+    """Return the event's check-in lists after the removal or addition that the form requests."""
     lists = event.check_in_lists
     if removed := fields.get("remove"):
-        return [entry for entry in lists if entry.key != removed]
+        return [check_in_list for check_in_list in lists if check_in_list.key != removed]
     title, times = fields.get("title", "").strip(), fields.get("times", "").strip()
     added = {
         "key": unique_key(
-            short_name(title) or "list", {*(entry.key for entry in lists), *(day.key for day in event.days)}
+            short_name(title) or "list",
+            {*(check_in_list.key for check_in_list in lists), *(day.key for day in event.days)},
         ),
         "title": title,
         "categories": [

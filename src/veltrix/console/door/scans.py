@@ -1,6 +1,6 @@
-"""Processes ticket scans from a helper's phone, including batches made offline.
+"""Processes ticket scans from the phones of door staff ("helpers"), including batches made offline.
 
-`seat` is a ticket's number.
+In the JSON, `seat` is a ticket's number, `category` its ticket type, and `spot` its reserved seat.
 """
 
 from __future__ import annotations
@@ -48,24 +48,25 @@ _TOO_MANY_REQUESTS: Final = 429
 
 
 class Scan(msgspec.Struct):
-    """A scan, or a cash payment, sent by the check-in page.
-
-    `ticket` is the scanned text; a check-in by name has `seat` and `holder` instead. `offline` means that the
-    person was already admitted. `cash_minor` records cash for the registration or, with `all_dates`, for all
-    occurrences booked with it.
-    """
+    """A ticket scan or a cash payment, sent by the check-in page."""
 
     scan_id: Annotated[str, Meta(min_length=1, max_length=200)]
     scanned_at: Annotated[str, Meta(max_length=40)]
     list: Annotated[str, Meta(max_length=64)] | None = None
+    """The key of the check-in list."""
     undo: bool = False
     ticket: Annotated[str, Meta(max_length=500)] = ""
+    """The scanned text. A check-in by name sends `seat` and `holder` instead."""
     seat: int = 0
     holder: int = 0
+    """The ticket's holder version, which rises with each transfer to another person."""
     registration: Annotated[str, Meta(max_length=64)] = ""
     offline: bool = False
+    """Whether the phone was offline and has already admitted the person."""
     cash_minor: int = 0
+    """The cash received for the registration, in minor currency units."""
     all_dates: bool = False
+    """Whether the cash is for all occurrences of a series that were booked together."""
 
 
 class Scans(msgspec.Struct):
@@ -81,8 +82,11 @@ class Result(msgspec.Struct, omit_defaults=True):
     result: str
     ticket: dict[str, Any] = {}
     time: str = ""
+    """When the ticket was first checked in, if it is already used."""
     by: str = ""
+    """The name of the device that first checked the ticket in."""
     event: str = ""
+    """The title of the ticket's event, if the ticket is for another event."""
 
 
 class Scanner:
@@ -93,8 +97,11 @@ class Scanner:
         self._devices = devices
 
     async def scan_all(self, helper: Helper, scans: list[Scan]) -> list[Result]:
-        """The results of scans, in their order. Those of one registration are decided one after the other:
-        cash may confirm the ticket that is scanned next."""
+        """Process the scans, and return their results in the same order.
+
+        Scans of the same registration run sequentially, because a cash payment may confirm the ticket that is
+        scanned next.
+        """
         by_registration: dict[int | str, list[Scan]] = {}
         for scan in scans:
             by_registration.setdefault(scan.registration or scan.seat or scan.scan_id, []).append(scan)
@@ -126,7 +133,7 @@ class Scanner:
         return Result(scan.scan_id, "out" if scan.undo else "in", ticket_of(checked_in))
 
     async def _pay(self, helper: Helper, scan: Scan) -> Result:
-        """Record cash. `ticket` of the result has what is still owed."""
+        """Record a cash payment. The result's `ticket` field contains the amount that is still owed."""
         body = {"registration": scan.registration, "amount_minor": scan.cash_minor, "scan_id": scan.scan_id}
         body |= {"undo": scan.undo, "offline": scan.offline, "all_dates": scan.all_dates}
         try:
@@ -180,7 +187,7 @@ class Scanner:
                 first_check_in.device,
                 parse_instant(first_check_in.time) or 0,
             )
-            if conflict.scanned_ms < conflict.first_ms:  # this phone was first, but came back later
+            if conflict.scanned_ms < conflict.first_ms:  # this phone scanned first, but synced later
                 conflict.device, conflict.first_device = conflict.first_device, conflict.device
                 conflict.scanned_ms, conflict.first_ms = conflict.first_ms, conflict.scanned_ms
         await self._devices.access.record_conflict(helper.entry, scan.scan_id, conflict)

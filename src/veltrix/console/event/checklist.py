@@ -1,4 +1,9 @@
-"""What a draft needs before its sale opens: the view model of checklist.html."""
+"""Builds the checklist of what a draft event needs before its sale opens, for `checklist.html`.
+
+A draw is a ticket lottery, and its beacon is a public source of randomness. The payment provider `practice`
+stands for test mode. Members who are restricted to certain events (`member.events`) get no links to
+organizer-wide settings.
+"""
 
 from __future__ import annotations
 
@@ -42,17 +47,16 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Checklist:
-    """The steps before a sale opens.
-
-    `opens` is the start of the sale, if that is in the future. `is_test` means that the provider's test key
-    is in use, so tickets would be valid without real payment.
-    """
+    """The steps to complete before a sale opens."""
 
     event: EventOut
     steps: Sequence[Step]
     opens: str
+    """The formatted start of the sale, if it is in the future."""
     is_test: bool
+    """Whether the provider's test key is in use, so that tickets would be valid without real payment."""
     key: str
+    """The Idempotency-Key of the form that opens the sale."""
 
     @property
     def to_do(self) -> int:

@@ -1,4 +1,6 @@
-"""The days of an event: their list, the dialogs that add, move and cancel one, and who came when."""
+"""Console pages for the days of a multi-day event: the list, the dialogs that add, move or cancel a day,
+and the attendance per day.
+"""
 
 from __future__ import annotations
 

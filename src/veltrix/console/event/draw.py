@@ -28,17 +28,16 @@ class DrawCounts(NamedTuple):
 
 
 class DrawCard(NamedTuple):
-    """The draw panel of the overview.
-
-    `counts` is None after the draw and while totals are being computed. `is_running` means that the next
-    phase is imminent.
-    """
+    """The draw panel of the event's overview page."""
 
     sentences: list[str]
     counts: DrawCounts | None
+    """The entry counts; None after the draw, and while the totals are being computed."""
     proof_path: str
+    """The path of the public page on which the draw can be verified."""
     is_done: bool
     is_running: bool
+    """Whether entries have closed and the result is expected shortly."""
 
 
 def draw_card(
@@ -61,7 +60,7 @@ def draw_card(
 
 
 def requested_by_type(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[tuple[str, int]]:
-    """The title of each ticket type or extra that undecided entries ask for, and how often they do."""
+    """Return the title and the requested quantity of each ticket type or add-on in the pending draw."""
     requested, titles = totals.draw.requested if totals.draw else {}, ticket_type_titles(visitor, event)
     counts = ((ticket, sum(requested.get(key, 0) for key in ticket.keys)) for ticket in ticket_types(event))
     return [(titles[ticket.key], count) for ticket, count in counts if count]

@@ -1,4 +1,4 @@
-"""The start page of the console: the organizer's tasks, and their events with what was sold."""
+"""The console's start page: the organizer's open tasks, and their events and series with sales figures."""
 
 from __future__ import annotations
 
@@ -33,6 +33,7 @@ from veltrix.web.requests import HttpResponse
 
 _FILTERS: Final = ("coming", "drafts", "past", "archived")
 _IN_STANDING_NOTICE: Final = (TaskKind.MAIL_NOT_SET_UP, TaskKind.MAIL_FAILING)
+"""The tasks that the list omits, because every page already shows a warning about them."""
 _EARLIER_DAYS: Final = 100
 _NEXT_DATES: Final = 5
 _COUNTING_S: Final = 0.5
@@ -54,10 +55,7 @@ Listed = EventOut | ListedSeries
 
 @dataclass(frozen=True, slots=True)
 class EventListCard:
-    """A list entry for an event or series.
-
-    `room` is the occupancy, of the next occurrence for a series; `figure` is the text beside it.
-    """
+    """A list entry for an event or series."""
 
     id: str
     href: str
@@ -65,7 +63,9 @@ class EventListCard:
     status: Badge
     when: str
     room: Occupancy | None
+    """The occupancy of the event, or of a series' next occurrence."""
     figure: str
+    """The text beside the occupancy: the revenue, the waitlist length or the number of occurrences."""
 
 
 class EventListPages:
@@ -121,14 +121,14 @@ class EventListPages:
         )
 
     async def _cards(self, visitor: Visitor, events: list[Listed]) -> tuple[list[EventListCard], bool]:
-        """The events with their figures, and whether all money is counted."""
+        """Return the list entries, and whether their revenue was computed within the time budget."""
         now_s, fmt, cards, is_complete = (
             self.console.clock.monotonic_s,
             visitor.fmt,
             list[EventListCard](),
             True,
         )
-        until_s, sums_left = now_s() + _COUNTING_S, limits.SEARCHED_EVENTS_MAX
+        until_s, summaries_left = now_s() + _COUNTING_S, limits.SEARCHED_EVENTS_MAX
         for event in events:
             if isinstance(event, ListedSeries):
                 cards.append(await _series_card(visitor, event.series))
@@ -136,8 +136,8 @@ class EventListPages:
             seats = await visitor.api.read(Seats, f"/v1/events/{event.id}/seats")
             occupancy = occupancy_of(event, seats)
             figure = visitor.text["event"]["waiting"].format(count=seats.waiting) if seats.waiting else ""
-            if is_paid(event) and occupancy.taken and sums_left:
-                sums_left -= 1
+            if is_paid(event) and occupancy.taken and summaries_left:
+                summaries_left -= 1
                 path = f"/v1/events/{event.id}/summary"
                 totals = None if now_s() > until_s else await visitor.api.read(EventSummary, path)
                 if not (totals and totals.complete):
@@ -208,7 +208,10 @@ async def all_events(visitor: Visitor) -> list[EventOut]:
 
 
 async def earlier_dates(visitor: Visitor, event: EventOut) -> list[EventOut]:
-    """The last dates of an event's series before it, if it belongs to one that the member sees."""
+    """Return the most recent occurrences of the event's series that precede the event.
+
+    The list is empty if the event has no series, or if the member may not access the series.
+    """
     if not event.series:
         return []
     starts = datetime.fromisoformat(event.starts_at)

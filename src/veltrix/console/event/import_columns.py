@@ -24,6 +24,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
 _KEEP: Final = "metadata"
+"""The option that imports a column as free-form metadata."""
 _KEY_MAX_CHARS: Final = 64
 _LEAVE_OUT: Final = "-"
 
@@ -46,7 +47,7 @@ class ImportPages:
 
     @console_form("/events/{event}/lists/{upload}", "chooseColumns", Scope.WRITE)
     async def choose(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Make a preview with the chosen columns."""
+        """Create a preview of the import with the submitted column mapping, and redirect to it."""
         event = visitor.event_id
         upload = quote(visitor.call.params["upload"])
         mapping = {name.removeprefix("column."): field for name, field in fields.items()
@@ -118,6 +119,7 @@ async def _upload(visitor: Visitor) -> UploadOut:
 
 
 def _column(upload: UploadOut, fields: Fields, name: str) -> SeenColumn | None:
+    """Return the column that the form maps to the registration field `name`, if any."""
     chosen = (column for column in upload.columns if fields.get(f"column.{column.column}") == name)
     return next(chosen, None)
 

@@ -1,4 +1,8 @@
-"""View models for the pages of background jobs. `job.order` holds a job's parameters."""
+"""View models for the pages of background jobs, such as bulk actions, imports and exports.
+
+A job that changes data starts as a preview, whose report has a result code for each row. The code `meant`
+says that a bulk action would apply to the row. `job.order` holds the job's parameters.
+"""
 
 from __future__ import annotations
 
@@ -29,14 +33,12 @@ _TONES: Final[dict[str, Tone]] = {"done": "good", "failed": "bad", "waiting": "w
 
 @dataclass(frozen=True, slots=True)
 class JobKind:
-    """How a kind of job is displayed.
-
-    `planned` is the result code of preview rows that need no attention; empty if there is no report.
-    `reads_file` means that the rows come from a file, and mailing the people in it is optional.
-    """
+    """How a kind of job is displayed."""
 
     planned: str = ""
+    """The result code of preview rows that need no attention; empty if there is no report."""
     reads_file: bool = False
+    """Whether the rows come from a file, in which case mailing the people is optional."""
 
 
 JOB_KINDS: Final = {
@@ -45,16 +47,12 @@ JOB_KINDS: Final = {
     "export": JobKind(),
     "invoice_books": JobKind(),
 }
-"""The jobs that members start themselves, and find again among the recent ones."""
+"""The kinds of jobs that members start themselves. Only these appear in the list of recent jobs."""
 
 
 @dataclass(frozen=True, slots=True)
 class JobView:
-    """The content of a job's page.
-
-    `notable` rows need attention; `planned` are the remaining rows of a preview. `begin` is the start
-    button's label, empty if the job would change nothing.
-    """
+    """The content of a job's page."""
 
     kind: JobKind
     title: str
@@ -62,10 +60,14 @@ class JobView:
     has_ended: bool
     consequences: Sequence[str]
     hold_warning: str
+    """A warning that imported orders are reserved only until their payment deadline."""
     notable: Sequence[ReportRow]
+    """The report rows that need attention."""
     planned: Sequence[ReportRow]
+    """The remaining rows of a preview."""
     has_more: bool
     begin: str
+    """The label of the start button; empty if the job would change nothing."""
     is_dangerous: bool
 
 

@@ -43,7 +43,7 @@ class JobPages:
 
     @console_form("/events/{event}/actions", "previewBulkAction", Scope.WRITE)
     async def preview(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Make a preview, and show it."""
+        """Create a preview job for the bulk action, and redirect to it."""
         event = visitor.event_id
         action = fields.get("action", "")
         body: dict[str, Any] = {"action": action, "people": selection_of(visitor)}
@@ -62,7 +62,7 @@ class JobPages:
         return visitor.redirect(f"/console/events/{event}/jobs/{job.id}")
 
     async def _choose(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        event, people = await read_event(visitor), selection_of(visitor)
+        event, selection = await read_event(visitor), selection_of(visitor)
         if fields.get("action") == "end_tickets":
             return visitor.page(
                 "choose_ticket_type.html", event=event, titles=ticket_type_titles(visitor, event)
@@ -70,13 +70,13 @@ class JobPages:
         offered = sorted(Action, key=lambda action: action is Action.CANCEL)  # the dangerous one last
         left_out = (*DISCONTINUATIONS, Action.ASK_TO_CONFIRM, *(() if event.payment else _MONEY_ACTIONS))
         left_out += tuple(
-            action for action, pending in TASK_ACTIONS.items() if people.get("pending") != pending
+            action for action, pending in TASK_ACTIONS.items() if selection.get("pending") != pending
         )
         from_day = None
         if event.status == "cancelled" and event.days:
             path = f"/v1/events/{event.id}/cancellation-impact"
             from_day = (await visitor.api.read(CancellationImpact, path)).from_day
-        if people.get("status") == "applied":
+        if selection.get("status") == "applied":
             offered = [
                 action
                 for action in offered
@@ -88,9 +88,9 @@ class JobPages:
             "bulk_action.html",
             problem,
             event=event,
-            group=await describe(visitor, event, people),
-            orders=(await search(visitor, people, 1)).total,
-            selection=urlencode(people),
+            group=await describe(visitor, event, selection),
+            orders=(await search(visitor, selection, 1)).total,
+            selection=urlencode(selection),
             from_day=from_day,
             actions=[action.value for action in offered if action not in left_out],
             fields=fields,
@@ -107,7 +107,8 @@ class JobPages:
             "by": fields.get("by") or "registration",
             "format": fields.get("format") or "readable",
         }
-        # Without the form's key: after a download the page stays, and the next file must be a new one.
+        # Do not send the form's Idempotency-Key: the page stays open after a download, and submitting it
+        # again must create a new file.
         job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/exports", body)
         path = f"/console/events/{event}/jobs/{job.id}"
         return visitor.redirect(f"{path}/file" if job.file else path)

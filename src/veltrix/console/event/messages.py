@@ -77,7 +77,10 @@ class MessagePages:
 
     @console_page("GET", "/series/{series}/messages", "seriesMessages", Scope.READ)
     async def of_series(self, visitor: Visitor) -> HttpResponse:
-        """The messages of recent and upcoming dates. A new message goes to all upcoming dates."""
+        """List the messages of a series' recent and upcoming occurrences.
+
+        A new message goes to all upcoming ones.
+        """
         whole, api, rows = await visitor.enter_series(), visitor.api, []
         since = datetime.fromisoformat(whole.now).date() - timedelta(days=limits.SERIES_MESSAGES_PAST_DAYS)
         query = {"from": since, "limit": limits.SERIES_MESSAGES_DATES_MAX}
@@ -139,8 +142,8 @@ class MessagePages:
             return await _act(visitor, fields, message)
         stopping = fields["action"] == "stop"
         if not stopping and not confirmed(fields):
-            return ask_confirmation(visitor, await read_event(visitor), fields, "delete_message", 0)
-        if stopping == (message.status in ("sending", "sent")):  # else it was done before
+            return ask_confirmation(visitor, await read_event(visitor), fields, "delete_message", people=0)
+        if stopping == (message.status in ("sending", "sent")):  # otherwise the form is stale
             await visitor.api.delete(_path(visitor))
         base = f"/console/events/{visitor.event_id}/messages"
         return (
@@ -151,6 +154,11 @@ class MessagePages:
 
 
 async def _act(visitor: Visitor, fields: Fields, message: MessageOut | None) -> HttpResponse:
+    """Handle the message form according to its `action`.
+
+    "test" sends a test mail, "draft" saves the message, "send" asks for confirmation, and "sure" (confirmed)
+    sends or schedules it. Any other action refreshes the preview.
+    """
     event = await read_event(visitor)
     action, body, base = fields.get("action", ""), body_of(visitor, fields, event), f"/v1/events/{event.id}"
     try:
@@ -196,19 +204,19 @@ async def _form(
     faults = _by_field(visitor.faults(problem))
     if "texts" in faults:
         faults[f"subject.{languages[0]}"] = visitor.text["messages"]["no_text"]
-    earlier, sizes, count = await reach(visitor, event, fields), visitor.text["messages"], people.total
+    earlier, count_texts, count = await reach(visitor, event, fields), visitor.text["messages"], people.total
     if fields.get("audience") == EARLIER:
-        sizes, count = (
+        count_texts, count = (
             visitor.text["news"] if earlier.complete else visitor.text["news"]["about"],
             earlier.people,
         )
     elif "dates" in body and not problem:
-        sizes, count = visitor.text["news"]["about"], await _count_in_series(visitor, event, body)
+        count_texts, count = visitor.text["news"]["about"], await _count_in_series(visitor, event, body)
     fields.setdefault("when", "now")
     fields["key"] = fields.get("key") or visitor.new_key()
-    done = "" if problem else fields.get("action", "")
-    if done == "send":
-        return await _confirmation_page(visitor, event, fields, sizes, count or 0)
+    action = "" if problem else fields.get("action", "")
+    if action == "send":
+        return await _confirmation_page(visitor, event, fields, count_texts, count or 0)
     fields["email"] = fields.get("email") or visitor.console.sign_ins.profile(visitor.member).email
     totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
     filters = await filter_fields(visitor, event, totals.tags, fields)
@@ -225,13 +233,13 @@ async def _form(
         selection=body["to"],
         carried={name: body["to"][name] for name in sorted(without_field)},
         group=await _recipients(visitor, event, body["to"], people),
-        size=sizes["size"].format(count=count),
+        size=count_texts["size"].format(count=count),
         is_loading=not people.complete,
         readers=[(order.id, order.contact.name) for order in people.items if order.contact],
         earlier=earlier.events,
         preview=preview,
         body=preview and mail_body(preview.html),
-        is_tested=done == "test",
+        is_tested=action == "test",
     )
 
 
@@ -327,7 +335,10 @@ def _locale(visitor: Visitor, event: EventOut, message: MessageOut) -> str:
 
 
 async def _sample_body(visitor: Visitor, event: EventOut, message: MessageOut) -> Markup:
-    """The mail as a sample person gets it; the text as typed, if only an earlier release accepted it."""
+    """Render the message for a sample recipient.
+
+    Fall back to the text as typed if the API rejects it, as it may for a message saved by an earlier release.
+    """
     locale = _locale(visitor, event, message)
     path, body = f"/v1/events/{event.id}/message-preview", {"texts": {locale: message.texts[locale]}}
     try:
@@ -357,7 +368,7 @@ def _greeting(locale: str) -> str:
 
 
 def _by_field(faults: dict[str, str]) -> dict[str, str]:
-    """Faults by the fields of the form."""
+    """Map validation messages from JSON pointers to form field names."""
     by_field = {}
     for pointer, text in faults.items():
         parts = pointer.removeprefix("query:").strip("/").split("/")

@@ -56,18 +56,19 @@ _SUMMARY_TIMEOUT_S: Final = 0.7
 
 
 class SalesRow(NamedTuple):
-    """The sales of one ticket type.
-
-    `most` is its `seat_limit`, or 0. `category` is the filter for the People tab; it is empty if there are
-    price steps, because the filter takes only one key.
-    """
+    """The sales of one ticket type."""
 
     category: str
+    """The ticket type's key, to filter the People tab.
+
+    Empty if there are price steps, because each step has its own key and the filter takes only one.
+    """
     title: str
     price: str
     taken: int
     waiting: int
     most: int
+    """The ticket type's capacity, or 0 if no capacity is shown (see `seat_limit`)."""
 
 
 class OverviewPages:
@@ -83,7 +84,7 @@ class OverviewPages:
 
     @console_page("GET", "/events/{event}/live", "liveView", Scope.READ)
     async def live(self, visitor: Visitor) -> HttpResponse:
-        """Large numbers for the minutes after the sale opens."""
+        """Show the live sales counters, for watching the first minutes of a sale."""
         event = await read_event(visitor)
         seats, occupancy = await _seats(visitor, event)
         return visitor.page("live.html", event=event, seats=seats, room=occupancy)
@@ -205,7 +206,7 @@ async def _seats(visitor: Visitor, event: EventOut) -> tuple[Seats, Occupancy]:
 
 
 def _sales_rows(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[SalesRow]:
-    """Tickets and extras with all their prices, except those whose sale ended without a ticket."""
+    """Return a row for each ticket type and add-on, omitting types whose sale ended with nothing sold."""
     titles, lines = ticket_type_titles(visitor, event), []
     types = ticket_types(event)
     for ticket in types:
@@ -233,7 +234,7 @@ def _programme_titles(visitor: Visitor, event: EventOut, ticket: SteppedTicketTy
 
 
 def _waiting(event: EventOut, totals: EventSummary) -> int:
-    """The people on the waitlist. An order may have several."""
+    """Count the people on the waitlist. One order may be for several people."""
     tickets = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
     return sum(row.waiting for row in totals.tickets if row.category in tickets)
 
@@ -250,7 +251,7 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     """Ask to confirm a cancellation, showing the refunds and any amount that is not sent automatically."""
     path, question = f"/v1/events/{event.id}", _CANCEL_DATE if _is_occurrence(event) else "cancel_event"
     people = await count_recipients(visitor, event)
-    sums = (await visitor.api.read(EventSummary, f"{path}/summary")).payments
+    payment_totals = (await visitor.api.read(EventSummary, f"{path}/summary")).payments
     invited = (await visitor.api.read(InvitationPage, f"{path}/invitations", limit=1)).counts
     people += invited.none - invited.unsent
     impact = await visitor.api.read(CancellationImpact, f"{path}/cancellation-impact")
@@ -259,24 +260,24 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     if impact.paid_elsewhere:
         amount = visitor.fmt.money(impact.elsewhere_minor, event.categories[0].price.currency)
         note = f"{words['paid_elsewhere'].format(count=impact.paid_elsewhere, money=amount)} {note}".strip()
-    if sums is not None and impact.written_off_minor:
-        amount = visitor.fmt.money(impact.written_off_minor, sums.currency)
+    if payment_totals is not None and impact.written_off_minor:
+        amount = visitor.fmt.money(impact.written_off_minor, payment_totals.currency)
         note = f"{words['written_off'].format(money=amount)} {note}".strip()
-    if sums is None or not sums.payers:
+    if payment_totals is None or not payment_totals.payers:
         return ask_confirmation(visitor, event, fields, question, people, note=note)
     unsent = await visitor.api.read(UnsentRefunds, f"{path}/unsent-refunds")
-    money, rest = (
-        visitor.fmt.money(minor, sums.currency)
-        for minor in (sums.returnable_minor - unsent.unsent_minor, unsent.unsent_minor)
+    money, unsent_amount = (
+        visitor.fmt.money(minor, payment_totals.currency)
+        for minor in (payment_totals.returnable_minor - unsent.unsent_minor, unsent.unsent_minor)
     )
-    payers, choice = sums.payers - unsent.registrations, "return_money"
+    payers, choice = payment_totals.payers - unsent.registrations, "return_money"
     options = []
     if (
         impact.used_tickets
         and not impact.from_day
         and await visitor.console.has_rules(event.id, Fix.RESCHEDULING.since)
     ):
-        amount = visitor.fmt.money(impact.unused_refund_minor, sums.currency)
+        amount = visitor.fmt.money(impact.unused_refund_minor, payment_totals.currency)
         options = [
             ("unused", words["return_unused"].format(money=amount)),
             ("1", words["return_used_too"].format(money=money, count=impact.used_tickets)),
@@ -286,15 +287,15 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     elif _is_full_refund_promised(event, now_ms):
         fields, choice = fields | {"return_money": "1"}, "return_promised"
     elif impact.from_day and await visitor.console.has_rules(event.id, Fix.EXACT_PARTIAL_REFUND.since):
-        amount = visitor.fmt.money(impact.refund_minor, sums.currency)
+        amount = visitor.fmt.money(impact.refund_minor, payment_totals.currency)
         options = [
             ("remaining", words["return_remaining"].format(money=amount, who=impact.refunded_registrations)),
             ("1", words["return_all_days"].format(money=money, who=payers)),
             ("", words["return_later"]),
         ]
         if unsent.unsent_minor:
-            part = visitor.fmt.money(impact.unsent_minor, sums.currency)
-            note = f"{words['unsent_days'].format(remaining=part, all=rest)} {note}".strip()
+            part = visitor.fmt.money(impact.unsent_minor, payment_totals.currency)
+            note = f"{words['unsent_days'].format(remaining=part, all=unsent_amount)} {note}".strip()
         fields = fields | {"from_day": impact.from_day}
         return ask_confirmation(
             visitor, event, fields, question, people, choice=choice, note=note, options=options
@@ -302,7 +303,7 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
     elif _is_occurrence(event):
         note = f"{words['date_choice']} {note}".strip()
     if unsent.unsent_minor:
-        note = f"{visitor.text['bulk']['unsent'].format(amount=rest)} {note}".strip()
+        note = f"{visitor.text['bulk']['unsent'].format(amount=unsent_amount)} {note}".strip()
     return ask_confirmation(
         visitor, event, fields, question, people, str(payers), money, choice, note=note, options=options
     )
@@ -320,7 +321,11 @@ def _is_occurrence(event: EventOut) -> bool:
 
 
 def _comparison_event(visitor: Visitor, event: EventOut, choices: list[EventOut]) -> EventOut | None:
-    """The earlier event to compare with: the chosen one, else the last one of the same name."""
+    """Return the earlier event to compare sales with.
+
+    This is the event in the `beside` parameter or the cookie or, by default, the latest event of the same
+    name.
+    """
     chosen = visitor.query.get("beside") or cookies_of(visitor.call).get(_COMPARISON_COOKIE, "")
     if chosen == _NONE:
         return None

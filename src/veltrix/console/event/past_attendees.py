@@ -42,7 +42,7 @@ def asks_for_news(event: EventOut) -> bool:
 
 
 def earlier_in(fields: Fields) -> list[str]:
-    """The earlier events that a message goes to, if it goes to any."""
+    """Return the ids of the earlier events whose attendees the message form selects as recipients."""
     if fields.get("audience") != EARLIER:
         return []
     return [
@@ -53,23 +53,25 @@ def earlier_in(fields: Fields) -> list[str]:
 
 
 def fields_of_earlier(events: list[str]) -> Fields:
-    """The form's fields for these events."""
+    """Return the form fields that select the attendees of `events` as recipients."""
     return (
         {"audience": EARLIER, **{f"{_EVENT_FIELD_PREFIX}{event}": "1" for event in events}} if events else {}
     )
 
 
 async def reach(visitor: Visitor, event: EventOut, fields: Fields) -> EarlierReach:
-    """The events to choose from, and how many people the chosen ones reach."""
+    """Return the earlier events that can be selected, and the number of recipients in the current
+    selection.
+    """
     path = f"/v1/events/{event.id}/earlier-people"
     try:
         return await visitor.api.read(EarlierReach, path, events=",".join(earlier_in(fields)))
-    except Problem:  # an event was deleted or does not ask any more; sending the message says so
+    except Problem:  # a selected event or its consent question is gone; sending reports the error
         return await visitor.api.read(EarlierReach, path)
 
 
 def _question(visitor: Visitor, event: EventOut) -> dict[str, Any]:
-    """The question in the offered languages, the event's first."""
+    """Build the consent question, translated into the offered languages."""
     languages = written_languages(visitor.offered_languages, event.languages)
     default = event.title.default
     values = {language: texts(language, "console")["news"]["question"] for language in languages}

@@ -61,12 +61,16 @@ class PlanPages:
 
     @console_form("/events/{event}/plan", "measure", Scope.WRITE)
     async def measure(self, visitor: Visitor, _fields: Fields) -> HttpResponse:
+        """Start a measurement of the server's speed, on which the prediction is based."""
         event = await read_event(visitor)
         await visitor.api.call(MeasurementOut, "POST", "/v1/measurement")
         return visitor.redirect(f"/console/events/{event.id}/plan")
 
 
 async def _arrivals(visitor: Visitor, event: EventOut) -> list[tuple[str, str]]:
+    """Return the options for how buyers arrive: all at once, within some minutes, or as at an earlier
+    event.
+    """
     words, others = visitor.text["plan"], [*await all_events(visitor), *await earlier_dates(visitor, event)]
     arrivals = [("0", words["at_once"])]
     arrivals += [(str(minutes * 60), words["within"].format(count=minutes)) for minutes in _WITHIN_MINUTES]

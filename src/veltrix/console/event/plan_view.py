@@ -1,4 +1,8 @@
-"""Presents the load prediction for an on-sale rush as sentences, a table and a chart."""
+"""Presents the prediction of server load at the start of a ticket sale as sentences, a table and a chart.
+
+A `change` is a suggested improvement, such as more memory. A `draw` is a ticket lottery, which can be
+suggested in order to avoid the rush.
+"""
 
 from __future__ import annotations
 
@@ -28,13 +32,15 @@ _UNITS_UP_TO_S: Final = {"seconds": 300, "minutes": 5 * 3_600}
 _MIB: Final = 2**20
 _GIB: Final = 2**30
 _WITH_SAME_QUEUE: Final = (ChangeKind.MEMORY, ChangeKind.MAIL_LIMIT, ChangeKind.PAY_LATER)
+"""The suggested changes that do not shorten the queue."""
 
 
 class QueueChart(NamedTuple):
-    """Paths in a box of 100 by 100. `faster` is the queue after the best change, which `legend` names."""
+    """A chart of the queue length over time, as SVG paths in a box of 100 by 100."""
 
     line: str
     faster: str
+    """The path of the queue after the best suggested change, which `legend` names."""
     legend: str
     counts: list[int]
     times: list[str]
@@ -43,10 +49,13 @@ class QueueChart(NamedTuple):
 
 class PlanView(NamedTuple):
     answer: str
+    """The headline, which says whether the server will cope."""
     detail: str
     rows: list[tuple[str, str]]
     failure: str
+    """A sentence about the effect of a process or machine failure."""
     changes: list[tuple[str, str]]
+    """The title and the effect of each suggested change."""
     chart: QueueChart | None
     draw: str
 

@@ -1,4 +1,4 @@
-"""The editor for badges, certificates and lists."""
+"""The console's editor for printable name badges, certificates and attendance lists."""
 
 from __future__ import annotations
 
@@ -34,6 +34,7 @@ _FILES: Final = {
     "certificates": ("paper", *SELECTION),
     "attendance-list": ("paper", *SELECTION),
 }
+"""The query parameters that each PDF endpoint accepts."""
 _FILE_OF: Final = {"badges": "badges", "certificates": "certificates", "lists": "attendance-list"}
 _SWITCHES: Final = {
     "badges": ("title", "logo", "ticket", "addons", "codes"),
@@ -65,7 +66,7 @@ class PrintPages:
 
     @console_form("/events/{event}/print", "printForm", Scope.WRITE)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Save the design, and perhaps open the file; or only show a preview."""
+        """Preview or save the design. The action "print" saves it and then redirects to the PDF."""
         event = await read_event(visitor)
         kind, action = _kind(fields), fields.get("action", "")
         if action == "preview":
@@ -161,7 +162,7 @@ def _default_texts(visitor: Visitor, event: EventOut) -> Fields:
 
 
 def _fields(visitor: Visitor, event: EventOut, kind: str, design: PrintDesign) -> Fields:
-    """The form's fields for one kind of a design."""
+    """Convert the saved design for `kind` (badges, certificates or lists) to form fields."""
     part = msgspec.structs.asdict(getattr(design, kind))
     fields = {name: str(part.get(name, "")) for name in _TEXTS[kind]}
     fields |= {name: "1" for name in _SWITCHES[kind] if part.get(name)}

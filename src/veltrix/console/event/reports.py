@@ -1,4 +1,6 @@
-"""The page of an event's reports: counted answers, and sales by ticket and by day."""
+"""An event's report page: the answers to the registration form's questions, and sales by ticket type and
+day.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +47,11 @@ class ReportPages:
 
     @console_page("GET", "/events/{event}/reports", "reports", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """All counts, or those of people with one ticket or add-on. `question` and `print` open dialogs."""
+        """Show the report, optionally filtered by ticket type (`category`).
+
+        The query parameter `question` opens a dialog with all answers to one question, and `print` opens the
+        print dialog.
+        """
         event, query = await read_event(visitor), visitor.query
         path, ticket_type, problem = f"/v1/events/{event.id}/report", query.get("category", ""), None
         try:
@@ -93,7 +99,9 @@ class ReportPages:
 
 
 async def short_answers(visitor: Visitor, event: EventOut) -> Answers | None:
-    """The answers to the first question with choices that has any, for the overview."""
+    """Return answer counts for the overview page, from the first choice question that somebody has
+    answered.
+    """
     if not any(question.kind in _CHOICE_KINDS for question in event.form.questions):
         return None
     for question in (await visitor.api.read(Report, f"/v1/events/{event.id}/report")).questions:

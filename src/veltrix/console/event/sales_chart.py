@@ -16,7 +16,7 @@ _DAY_H: Final = 24
 _PARTS: Final = 3
 """The number of intervals between labels on the time axis."""
 _SHORT_H: Final = 3 * _DAY_H
-"""Up to this length the axis has times of day."""
+"""The longest time axis, in hours, that is labelled with times of day instead of dates."""
 _WIDTH: Final = 600
 _HEIGHT: Final = 200
 _STEPS: Final = (1, 2, 5)
@@ -31,16 +31,14 @@ class Curve(NamedTuple):
 
 
 class Chart(NamedTuple):
-    """SVG paths and axis labels for a box of `width` by `height`.
-
-    `beside` is the earlier event's line, and `then` its ticket count at the same time before its start. Both
-    are empty without an earlier event.
-    """
+    """SVG paths and axis labels for a box of `width` by `height`."""
 
     line: str
     area: str
     beside: str
+    """The path of the earlier event's line; empty without a comparison."""
     then: int
+    """The tickets that the earlier event had sold equally long before its start."""
     counts: list[int]
     times: list[str]
     width: int = _WIDTH
@@ -52,7 +50,10 @@ def curve_of(event: EventOut, hours: Sequence[HourTotal]) -> Curve:
 
 
 def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -> Chart | None:
-    """The chart until now or, beside an earlier event, until the start; None before the first ticket."""
+    """Build the chart, or return None if no ticket has been sold.
+
+    The time axis ends now or, when comparing with an earlier event, at the event's start.
+    """
     if not any(current.hours.values()):
         return None
     now, starts = fmt.now_ms // HOUR_MS, current.starts_ms // HOUR_MS
@@ -65,7 +66,7 @@ def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -
     counts = round_scale(max(sum(current.hours.values()), sum(shifted.values())))
 
     def line(tickets_by_hour: dict[int, int], until: int) -> str:
-        """A step for each hour with tickets."""
+        """Return the SVG path of the cumulative sales, as a step line."""
         steps, total = [f"M0 {_HEIGHT}"], 0
         for hour in sorted(tickets_by_hour):
             total += tickets_by_hour[hour]
@@ -86,7 +87,10 @@ def chart_of(current: Curve, earlier: Curve | None, zone: str, fmt: Formatter) -
 
 
 def _span(first: int, end: int, zone: str) -> tuple[int, int]:
-    """The first hour of the axis, and its length: whole days from midnight if it is longer than some days."""
+    """Return the first hour of the time axis and its length in hours.
+
+    A long axis spans whole days from midnight.
+    """
     if end - first <= _SHORT_H:
         return first, -(-max(end - first, 1) // _PARTS) * _PARTS
     moment = datetime.fromtimestamp(first * HOUR_MS / 1000, ZoneInfo(zone))
@@ -106,7 +110,7 @@ def _times(first: int, hours: int, zone: str, fmt: Formatter) -> Iterator[str]:
 
 
 def round_scale(highest: int) -> list[int]:
-    """Round numbers from above the highest count down to 0."""
+    """Return evenly spaced round axis labels, descending from at least `highest` to 0."""
     step, power = 1, 0
     while -(-highest // step) > _LINES_MAX:
         power += 1

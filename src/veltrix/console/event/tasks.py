@@ -29,7 +29,7 @@ def task_line(visitor: Visitor, task: PublicTask) -> TaskLine:
 
 
 async def event_task_lines(visitor: Visitor, event: EventOut) -> list[TaskLine]:
-    """The tasks, and the start of a planned sale."""
+    """Return the lines for an event's open tasks, plus a line that announces a scheduled sale."""
     tasks = (await visitor.api.read(OpenTasks, "/v1/tasks", event=event.id)).tasks
     lines = [task_line(visitor, task) for task in tasks]
     if (sale := sale_of(event, visitor.fmt.now_ms)).state == "planned":

@@ -41,10 +41,11 @@ class BookPages:
 
     @console_form("/events/{event}/payments/online", "markTestPayment", Scope.ADMIN)
     async def mark_as_test(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        """Mark an online payment as a test payment, after confirmation."""
         event = await read_event(visitor)
         if not confirmed(fields):
             return ask_confirmation(
-                visitor, event, fields, "mark_test_payment", 0, money=fields.get("amount", "")
+                visitor, event, fields, "mark_test_payment", people=0, money=fields.get("amount", "")
             )
         payment = quote(fields.get("payment", ""), safe="")
         await visitor.api.post(f"/v1/events/{event.id}/online-payments/{payment}/mark-as-test")
@@ -58,7 +59,7 @@ class BookPages:
 
     @console_page("GET", "/payment-account/payouts", "payouts", Scope.READ)
     async def payouts(self, visitor: Visitor) -> HttpResponse:
-        """The payouts, if the provider shows them."""
+        """List the payment provider's payouts to the organizer."""
         cursor = visitor.query.get("cursor", "")
         try:
             return visitor.page(
@@ -86,6 +87,7 @@ def _path(visitor: Visitor) -> str:
 
 
 def _format(visitor: Visitor) -> dict[str, str]:
+    """Return the API parameters for a CSV download in the member's locale; empty for the default format."""
     if visitor.query.get("format") != "csv":
         return {}
     has_decimal_comma = decimal_point(visitor.language) == ","

@@ -1,4 +1,9 @@
-"""The page for refunds by bank transfer: who is owed one, and the files for the bank."""
+"""The page for refunds by bank transfer.
+
+It lists the refunds that are owed. The organizer collects them in a transfer file, uploads the file to their
+bank, and then marks it as sent. After a restore from backup, a refund is `unconfirmed` until the organizer
+says whether it had already been sent.
+"""
 
 from __future__ import annotations
 
@@ -95,7 +100,9 @@ async def _confirmation_details(visitor: Visitor, fields: Fields) -> tuple[str, 
 
 
 async def _without_account(visitor: Visitor) -> list[str]:
-    """The first registrations whose holder can be asked for an account."""
+    """Return the ids of the registrations, on the first page of refunds, whose holder can be asked for
+    bank details.
+    """
     refunds = (await _refunds(visitor)).items
     return list(dict.fromkeys(refund.registration for refund in refunds if _can_be_asked(refund)))
 
@@ -150,7 +157,7 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
 
 
 def _selection(fields: Fields) -> dict[str, Any]:
-    """The refunds that the page showed: others may have become owed since."""
+    """Return the request fields that select only the refunds the page showed, as more may be owed by now."""
     order = {"order": fields["order"]} if fields.get("order") else {}
     return {"registrations": fields.get("registrations", "").split(), **order}
 
@@ -186,5 +193,4 @@ def _event_path(visitor: Visitor) -> str:
 
 
 def _path(visitor: Visitor) -> str:
-    """The path of the files in the API."""
     return f"{_event_path(visitor)}/refund-files"

@@ -1,4 +1,4 @@
-"""The page of a month's books: the file for the accountant, its VAT, and the open invoices."""
+"""The monthly accounting page: the export for the accountant, its VAT totals, and the unpaid invoices."""
 
 from __future__ import annotations
 
@@ -45,22 +45,31 @@ class MonthlyBookPages:
 
 
 async def make_books(visitor: Visitor, fields: Fields) -> HttpResponse:
-    """Start a month's export, after confirmation if transfers are unmatched or the provider's statement is
-    unavailable.
+    """Start the job that exports a month's accounts.
+
+    Ask for confirmation first if the month has unmatched bank transfers, or if the payment provider's
+    statement cannot be read.
     """
     month = fields.get("month", "")
     try:
-        questions = [] if confirmed(fields) else (await read_questions(visitor)).items
-        if count := sum(is_of_month(question.day, question.created_at, month) for question in questions):
+        unmatched_payments = [] if confirmed(fields) else (await read_questions(visitor)).items
+        if count := sum(
+            is_of_month(payment.day, payment.created_at, month) for payment in unmatched_payments
+        ):
             waiting = visitor.text["invoices"]["open_questions"].format(count=count)
-            return ask_confirmation(visitor, None, fields, "books_with_questions", 0, who=waiting)
+            return ask_confirmation(visitor, None, fields, "books_with_questions", people=0, who=waiting)
         if month < f"{present_month(visitor):%Y-%m}" and "books_without_statement" not in fields.get(
             "sure", ""
         ):
             account = await visitor.api.find(AccountOut, "/v1/payment-account", "no_payment_account")
             if account and not (account.test or account.reads_balance):
                 return ask_confirmation(
-                    visitor, None, fields, "books_without_statement", 0, who=account.provider.capitalize()
+                    visitor,
+                    None,
+                    fields,
+                    "books_without_statement",
+                    people=0,
+                    who=account.provider.capitalize(),
                 )
         await visitor.api.post(
             "/v1/invoice-books", {"month": month, "files": fields.get("action") == "archive"}
@@ -96,7 +105,7 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
 
 
 def _tax_groups(job: JobOut) -> list[tuple[str, list[TaxSum]]]:
-    """Sales with and without an invoice, and their sum if there are both."""
+    """Return the VAT totals of invoiced sales, of uninvoiced sales and, if both exist, of all sales."""
     groups = [
         (name, sums) for name, sums in (("invoiced", job.taxes), ("uninvoiced", job.taxes_uninvoiced)) if sums
     ]

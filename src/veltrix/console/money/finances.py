@@ -1,4 +1,8 @@
-"""Finances: the money of all events that a member sees."""
+"""The Finances page: monthly totals and payments across all events that the member may access.
+
+The figures come from the journal, which records every movement of money. The page also imports bank
+statements, and lists the transfers that could not be matched to an order (`questions` in the API).
+"""
 
 from __future__ import annotations
 
@@ -52,7 +56,7 @@ class FinancePages:
 
 
 def chosen_month(visitor: Visitor) -> date:
-    """The first day of the month in the query, or else of the present one."""
+    """Return the first day of the month in the query string, by default of the current month."""
     month = visitor.query.get("month", "")
     if MONTH.fullmatch(month):
         return date.fromisoformat(f"{month}-01")

@@ -47,6 +47,8 @@ _ADDRESS: Final = re.compile(r"(?P<street>.+)[,\n]\s*(?P<postal_code>\d{4,5}) (?
 
 
 class Setting(NamedTuple):
+    """A row of the summary: the name of the dialog that edits it, and a description of its current value."""
+
     part: str
     sentence: str
 
@@ -187,7 +189,7 @@ def _profile(details: InvoiceDetails) -> Profile | None:
 
 
 def _missing(visitor: Visitor, details: InvoiceDetails) -> str:
-    """The labels of what the profile of the seller's country still needs."""
+    """Return the labels of the missing fields that the e-invoice profile of the seller's country requires."""
     profile = _profile(details)
     names = missing_for(profile, details.seller) if profile else []
     return ", ".join(visitor.text["invoices"][name] for name in names)
@@ -234,7 +236,11 @@ def _has_foreign_vat(ticket_type: CategoryOut) -> bool:
 async def _find_ticket_type(
     visitor: Visitor, predicate: Callable[[CategoryOut], bool], *statuses: str
 ) -> str:
-    """Name the first matching paid ticket type and its event, among events with these statuses; or empty."""
+    """Return "TICKET TYPE, EVENT" for the first paid ticket type that matches `predicate`, or an empty
+    string.
+
+    Only events with one of the given statuses are searched.
+    """
     for event in (await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS)).items:
         for ticket_type in event.categories if event.status in statuses else ():
             if ticket_type.price.amount_minor and predicate(ticket_type):

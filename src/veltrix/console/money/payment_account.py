@@ -71,7 +71,7 @@ class PaymentAccountPages:
                 and not (account and account.test)
             ):
                 selling = _titles(visitor, await _sold_online(visitor, "open"))
-                if selling:  # a confirmation page would contain the secret key
+                if selling:  # ask in the dialog, because a confirmation page would embed the secret key
                     return _dialog(visitor, account, fields, invalid_body(), selling)
             secrets = {name: fields.get(name, "") for name in ("secret", "notice_secret", "books_secret")}
             methods = [method for method in METHODS.get(provider, ()) if fields.get(f"{provider}.{method}")]
@@ -161,17 +161,28 @@ def _dialog(
 
 
 async def _ask_before_removing(visitor: Visitor, account: AccountOut) -> HttpResponse:
-    stopped = [
+    """Ask to confirm removing the account, naming the open events that have no other payment method."""
+    online_only_events = [
         event
         for event in await _sold_online(visitor, "open")
         if event.payment and not event.payment.transfer and not event.payment.at_door
     ]
     name = ("end_practice" if account.provider == "practice" else "remove_account") + "_selling" * bool(
-        stopped
+        online_only_events
     )
     words = visitor.text["payment_account"]
-    lost = words["practised" if account.practised else "practised_zero"].format(count=account.practised)
-    return ask_confirmation(visitor, None, {"action": "remove"}, name, 0, lost, _titles(visitor, stopped))
+    test_orders_note = words["practised" if account.practised else "practised_zero"].format(
+        count=account.practised
+    )
+    return ask_confirmation(
+        visitor,
+        None,
+        {"action": "remove"},
+        name,
+        people=0,
+        who=test_orders_note,
+        money=_titles(visitor, online_only_events),  # these texts use the placeholder for event titles
+    )
 
 
 async def _refused_prices(visitor: Visitor, provider: str) -> list[Notice]:

@@ -40,6 +40,8 @@ _PAGE_SIZE: Final = 50
 
 
 class Figure(NamedTuple):
+    """A labelled total at the top of the tab, such as the amount received."""
+
     label: str
     value: str
     detail: str = ""
@@ -47,7 +49,10 @@ class Figure(NamedTuple):
 
 
 class ListedPayment(NamedTuple):
-    """A row of the payment list. `reference` is set only for manual payments; others have just ids."""
+    """A row of the payment list.
+
+    `reference` is shown only for manual payments, as it is otherwise just an id.
+    """
 
     payment: PaymentRow
     when: str

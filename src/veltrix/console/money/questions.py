@@ -1,4 +1,8 @@
-"""View models for `money_parts.html`: questions about payments that need the organizer's decision."""
+"""View models for payments that need the organizer's decision, rendered by `money_parts.html`.
+
+Each is shown as a "question" with buttons as answers. It is either a bank transfer that could not be matched
+to an order, or an online payment with a dispute or a failed refund.
+"""
 
 from __future__ import annotations
 
@@ -24,17 +28,17 @@ class PersonLink(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A payment that needs a decision, and the possible answers.
-
-    `people` are listed after `explanation`. An answer with an action posts it with the `payment` id.
-    """
+    """A payment that needs a decision, and the possible answers."""
 
     payment: str
+    """The payment's id, which is posted together with the chosen answer's action."""
     amount: str
     payer: str
     source: str = ""
+    """Text that identifies the payment, such as the transfer's reference and date."""
     explanation: str = ""
     people: Sequence[PersonLink] = ()
+    """The people to whom the payment may belong, listed after `explanation`."""
     answers: Sequence[Link] = ()
     menu: Sequence[Link] = ()
     payer_href: str = ""
@@ -42,7 +46,7 @@ class Question:
 
 
 def transfer_question(visitor: Visitor, question: PaymentQuestion) -> Question:
-    """A bank transfer that could not be matched."""
+    """Build the question for a bank transfer that could not be matched to an order."""
     words = visitor.text["payments"]
     explanation, parts = words["reasons"][question.reason], question.suggestion
     if parts:
@@ -111,12 +115,13 @@ def owed_refunds(payment: PaymentShown) -> list[RefundOut]:
 
 
 def concerned_registration(payment: PaymentShown) -> str:
+    """Return the id of the registration whose refund failed last, or else of the payment's registration."""
     failed = failed_refunds(payment)
     return failed[-1].registration if failed else payment.registration
 
 
 def online_question(visitor: Visitor, event: EventOut, payment: PaymentShown, name: str | None) -> Question:
-    """An online payment that is disputed, or whose refund failed."""
+    """Build the question for an online payment that is disputed or whose refund failed."""
     words, failed = visitor.text["payments"], failed_refunds(payment)
     amount_minor = (
         payment.withdrawn_minor or payment.amount_minor

@@ -1,5 +1,8 @@
-"""Imports a bank statement, for the event in the page's path or for all. If its columns are not recognized, a
-page asks for them."""
+"""Pages that import a bank statement and match its transfers to orders.
+
+The import covers the event in the URL or, without one, all events. If the file's columns are not recognized,
+the member maps them by hand. Transfers that match no order are called `questions` in the API.
+"""
 
 from __future__ import annotations
 
@@ -102,7 +105,7 @@ async def _dialog(
 
 
 def _outcome(visitor: Visitor, report: BankReport) -> Iterator[str]:
-    """A sentence about the recorded payments, then one for each other result that occurs."""
+    """Yield sentences that summarize the import, starting with the recorded payments."""
     words, sums = visitor.text["bank_report"]["outcome"], report.summary
     if sums.recorded:
         money = visitor.fmt.money(sums.recorded_minor, sums.currency)

@@ -1,4 +1,7 @@
-"""The page on which the organizer settles online money that is unaccounted for."""
+"""The page for unaccounted payments: money at the payment provider that the orders do not account for.
+
+The organizer assigns such a payment to an order, refunds it, or marks it as handled.
+"""
 
 from __future__ import annotations
 
@@ -56,9 +59,10 @@ async def count_unaccounted(visitor: Visitor) -> int:
 
 
 async def _ask_before_refund(visitor: Visitor, fields: Fields, excess_minor: int = 0) -> HttpResponse:
-    """Ask to confirm refunding an assignment's excess, or else the whole payment.
+    """Ask to confirm a refund of `excess_minor` or, if that is 0, of the whole payment.
 
-    The field `sure` carries the excess that the member accepts.
+    An excess arises when a payment is assigned to an order that owes less. The confirmation field `sure`
+    sends the confirmed excess back.
     """
     payments = await visitor.api.read(UnaccountedList, _API)
     payment = next((payment for payment in payments.items if payment.id == fields.get("payment")), None)
@@ -79,7 +83,7 @@ async def _ask_before_refund(visitor: Visitor, fields: Fields, excess_minor: int
         fields | {"sure": str(excess_minor)},
     )
     return ask_confirmation(
-        visitor, None, confirmed_fields, "refund_unaccounted", 0, payer, refund, note=note
+        visitor, None, confirmed_fields, "refund_unaccounted", people=0, who=payer, money=refund, note=note
     )
 
 
@@ -95,7 +99,7 @@ async def _page(visitor: Visitor, problem: Problem | None = None) -> HttpRespons
 
 
 async def _assign_dialog(visitor: Visitor, payment: UnaccountedOut, problem: Problem | None) -> HttpResponse:
-    """The search for the order that a payment is to be assigned to."""
+    """Render the dialog in which the member searches for the order to assign a payment to."""
     events, query = await paid_events(visitor), visitor.query
     search_text, ids = (
         query.get("find", payment.email or payment.name or "").strip(),

@@ -61,7 +61,10 @@ async def answer_question(visitor: Visitor, fields: Fields) -> None:
 async def question_dialog(
     visitor: Visitor, rejected_fields: Fields, problem: Problem | None
 ) -> HttpResponse | None:
-    """The dialog that the query asks for, or that of a refused answer. None if there is none."""
+    """Render the dialog that the query string requests, or redisplay the dialog whose form was rejected.
+
+    Return None if no dialog applies.
+    """
     params = rejected_fields | visitor.query
     if payment_id := params.get("payment"):
         for question in (await read_questions(visitor)).items:
@@ -115,7 +118,10 @@ def _api_path(visitor: Visitor) -> str:
 async def _candidates(
     visitor: Visitor, event: str, question: PaymentQuestion, params: Fields
 ) -> list[Candidate]:
-    """The suggested people, and those of the event that the search finds or for whom an amount was typed."""
+    """Return the registrations to offer for a transfer.
+
+    These are the API's suggestions, the search results, and the registrations already in the submitted form.
+    """
     candidates, search_text = {}, params.get("find", "").strip()
     for part in question.suggestion:
         view = await visitor.api.read(RegistrationView, f"/v1/registrations/{part.registration}")
@@ -134,7 +140,7 @@ async def _candidates(
                     name = match.contact.name if match.contact else None
                     candidates[match.id] = await _candidate(visitor, match, name, "")
     listed = list(candidates.values())
-    if search_text and len(listed) == len(question.suggestion) + 1:  # the only match gets all of it
+    if search_text and len(listed) == len(question.suggestion) + 1:  # exactly one new search result
         full_amount = format_amount_input(question.amount_minor, question.currency, visitor.language)
         listed[-1] = listed[-1]._replace(share=full_amount)
     return listed
@@ -150,6 +156,7 @@ async def _candidate(
 
 
 def _typed_parts(fields: Fields, language: str) -> list[dict[str, Any]]:
+    """Parse how the form divides a transfer among registrations."""
     currency = fields.get("currency", "EUR")
     return [
         {"registration": name.removeprefix(_AMOUNT), "amount_minor": parse_amount(text, currency, language)}

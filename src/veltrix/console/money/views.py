@@ -15,7 +15,7 @@ FINANCES_PAGE: Final = "/console/finances"
 
 
 def payments_page(visitor: Visitor) -> str:
-    """The Money tab of the event in the path, or else Finances."""
+    """Return the path of the current event's Money tab, or of the Finances page if the URL names no event."""
     event = visitor.call.params.get("event")
     return f"/console/events/{event}/payments" if event else FINANCES_PAGE
 

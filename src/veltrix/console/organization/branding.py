@@ -1,4 +1,8 @@
-"""The organization's settings, and the dialogs for its languages and for the look of all events or of one."""
+"""The organization's settings page, and the dialogs for its languages and its branding (name, logo and
+colour).
+
+The branding dialog edits the organization's defaults or, if the URL names an event, that event's overrides.
+"""
 
 from __future__ import annotations
 
@@ -100,7 +104,9 @@ class BrandingPages:
         return visitor.redirect(SETTINGS, "saved")
 
     async def _inherited_colour(self, visitor: Visitor) -> str:
-        """The colour if none is saved here."""
+        """Return the fallback colour: the organization's colour for an event, otherwise the default
+        colour.
+        """
         if "event" not in visitor.call.params:
             return _DEFAULT_COLOUR
         return (await self.console.brandings.find(visitor.member.organizer)).colour or _DEFAULT_COLOUR
@@ -110,7 +116,8 @@ class BrandingPages:
     ) -> HttpResponse:
         event = await read_event(visitor) if "event" in visitor.call.params else None
         fields = _fields(saved, await self._inherited_colour(visitor))
-        # Members of single events cannot enter these for the organization.
+        # Show the seller fields that the event overrides. Members who are restricted to certain events see
+        # all of them, because they cannot edit the organization's values.
         overrides = [name for name in _SELLER if event and (fields[name] or visitor.member.events)]
         return visitor.page(
             "look.html",

@@ -1,4 +1,6 @@
-"""The dialog that says whether mail works, and in which owners enter and test their mail account."""
+"""The dialog that shows the status of mail delivery, and in which owners set up and test their SMTP
+account.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +49,7 @@ class MailAccountPages:
         action = fields.get("action", "")
         if action == "remove":
             if not confirmed(fields):
-                return ask_confirmation(visitor, None, fields, "remove_mail_account", 0)
+                return ask_confirmation(visitor, None, fields, "remove_mail_account", people=0)
             if account is not None:
                 await visitor.api.delete(_ACCOUNT)
             return await _status(visitor)
@@ -64,6 +66,7 @@ class MailAccountPages:
 
     @console_form("/mail-account/catch-up", "catchUpMail", Scope.WRITE)
     async def catch_up(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        """After confirmation, mail current tickets to everybody whose mails were only written to files."""
         if not confirmed(fields):
             waiting = (await visitor.api.read(MailStatusOut, "/v1/mail-status")).waiting
             return ask_confirmation(visitor, None, fields, "catch_up", waiting, back="/console/mail-account")
@@ -126,7 +129,8 @@ def _body(fields: Fields, account: MailAccountOut | None) -> dict[str, object]:
     body |= _filled(fields, "", "username", "port", "security")
     typed_limits = _filled(fields, "sending_limits.", "per_minute", "per_hour", "per_day")
     if account is None or typed_limits != msgspec.to_builtins(account.sending_limits):
-        body["sending_limits"] = typed_limits  # unchanged limits do not move to another provider
+        # Send only edited limits, so that a new provider does not inherit the previous provider's limits.
+        body["sending_limits"] = typed_limits
     if app := _filled(fields, "microsoft.", "tenant", "client_id"):
         body["microsoft"] = {"tenant": "", "client_id": ""} | app
     if "host" in (imap := _filled(fields, "imap.", "host", "port", "security")):
@@ -137,6 +141,7 @@ def _body(fields: Fields, account: MailAccountOut | None) -> dict[str, object]:
 
 
 def _filled(fields: Fields, prefix: str, *names: str) -> dict[str, object]:
+    """Return the non-empty form fields among `names`, without their `prefix` and with numbers parsed."""
     return {
         name: parse_count(text) if name in _NUMBERS else text
         for name in names

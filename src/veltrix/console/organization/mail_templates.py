@@ -81,7 +81,7 @@ class MailTextPages:
         """Preview, test, save or delete the text."""
         action, path = fields.get("action", ""), _api_path(visitor)
         if action == "delete" and not confirmed(fields):
-            return ask_confirmation(visitor, None, {"action": action}, "delete_template", 0)
+            return ask_confirmation(visitor, None, {"action": action}, "delete_template", people=0)
         if fields.get("own_html") == "":
             fields["html"] = ""
         body = _body(fields)

@@ -1,4 +1,8 @@
-"""The page on which the organizer resumes what a restore has paused."""
+"""The page that organizers see after the server was restored from a backup.
+
+A restore pauses ticket sales and draws (ticket lotteries), because recent orders may be missing. On this page
+the organizer resumes them or keeps the sales closed.
+"""
 
 from __future__ import annotations
 

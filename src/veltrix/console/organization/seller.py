@@ -37,7 +37,7 @@ class Seller:
 
     @property
     def line(self) -> str:
-        """Name and address; empty while one is missing."""
+        """The seller's name and address on one line; empty if either is missing."""
         name = self.invoice_name or self.branding.name
         return (
             ", ".join([name, *self.branding.address.splitlines()]) if name and self.branding.address else ""

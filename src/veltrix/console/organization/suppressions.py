@@ -1,4 +1,4 @@
-"""The page of addresses that get no mail."""
+"""The page of the suppression list: e-mail addresses to which the organizer's mails are not sent."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class SuppressionPages:
 
     @console_page("GET", "/suppressions", "suppressions", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """Suppressed and bounced addresses, or the one that is searched for."""
+        """List the suppressed and bounced addresses, or look up the address in the `find` parameter."""
         query = visitor.query
         email, problem, page = query.get("find", ""), None, SuppressionPage([], None)
         try:

@@ -45,7 +45,7 @@ class WebhookPages:
             created = await visitor.api.call(
                 EndpointMade, "POST", _ENDPOINTS, _body(fields), key=fields.get("key", "")
             )
-        if created.endpoint.format is not WebhookFormat.CLOUDEVENTS:  # chats verify no signature
+        if created.endpoint.format is not WebhookFormat.CLOUDEVENTS:  # chat services need no secret
             return visitor.redirect(f"/console/webhooks/{created.endpoint.id}", "saved")
         return visitor.page("webhook_secret.html", created=created)
 
@@ -81,7 +81,7 @@ class WebhookPages:
             f"/console/webhooks/{endpoint.id}",
         )
         if action in ("delete", "rotate") and not confirmed(fields):
-            return ask_confirmation(visitor, None, fields, f"{action}_webhook", 0)
+            return ask_confirmation(visitor, None, fields, f"{action}_webhook", people=0)
         if action == "delete":
             await visitor.api.delete(path)
             return visitor.redirect("/console/webhooks", "deleted")
@@ -116,12 +116,12 @@ def _api_path(visitor: Visitor) -> str:
 
 def _body(fields: Fields) -> dict[str, object]:
     receives = fields.get("receives")
-    is_readable = receives in (WebhookFormat.SLACK, WebhookFormat.NTFY)
+    is_chat_format = receives in (WebhookFormat.SLACK, WebhookFormat.NTFY)
     return {
         "url": fields.get("url", "").strip(),
         "description": fields.get("description", "").strip(),
-        "format": receives if is_readable else WebhookFormat.CLOUDEVENTS,
+        "format": receives if is_chat_format else WebhookFormat.CLOUDEVENTS,
         "kinds": []
-        if is_readable or receives == "all"
+        if is_chat_format or receives == "all"
         else [kind for kind in KNOWN_KINDS if fields.get(kind)],
     }

@@ -1,4 +1,8 @@
-"""The dialog to add a guest by hand."""
+"""The dialog in which an organizer registers a guest manually.
+
+The `arrangement` says how a priced ticket is settled: free of charge, already paid, or to be paid later. In
+forms and the API, `seats` are tickets, `category` is a ticket type, and `spot` is a reserved seat.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +51,7 @@ class AddPersonPages:
 
     @console_form("/events/{event}/add", "addPersonForm", Scope.WRITE)
     async def register(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Register somebody. Windows, access codes and payment deadlines do not apply."""
+        """Register the guest. Sale periods, access codes and payment deadlines do not apply."""
         event = await read_event(visitor)
         type_key = fields.get("category", "")
         addons = [name.removeprefix(_ADDON) for name in fields if name.startswith(_ADDON)]

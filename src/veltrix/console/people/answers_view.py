@@ -1,4 +1,7 @@
-"""Formats an order's answers, pass and erasure details for the order page."""
+"""Helpers for the order page: form answers, multi-visit passes, and the effects of erasing personal data.
+
+In the API, `seats` are tickets, and `card` is a pass.
+"""
 
 from __future__ import annotations
 
@@ -86,7 +89,10 @@ def _texts(
     position: int,
     file_url: str,
 ) -> Answered:
-    """Answers as text, and files as links. A permission has the time at which it was given or withdrawn."""
+    """Return (question, answer) pairs for display, with uploaded files as links.
+
+    The answer to a consent question includes when the consent was given or withdrawn.
+    """
     questions = {question.key: question for question in event.form.questions}
     words, lines = visitor.text["people"], []
     for key, answer in answers.items():
@@ -112,13 +118,16 @@ def _texts(
 
 
 def unsent_refund_minor(payment: BalanceOut) -> int:
-    """The part of an order's refund that neither a bank nor a provider is sending."""
+    """Return the part of an order's refund that is not yet being paid out by a bank or payment provider."""
     return (payment.refund_minor or 0) - (payment.sending_minor or 0)
 
 
 async def erasure_preview(visitor: Visitor, event: EventOut, email: str) -> tuple[str, str]:
-    """A person's refunds that have not been sent, and what their erasure covers beyond their data in this
-    event. Each is empty if there is nothing."""
+    """Return two texts for the page that confirms erasing a person's data. Either may be empty.
+
+    The first is the amount of the refunds that the person is still owed. The second describes the erasure's
+    further effects, such as on other events.
+    """
     due = await visitor.api.read(RefundsDue, f"/v1/events/{event.id}/refunds-due", email=email)
     sums: dict[str, int] = {}
     for refund in due.items:

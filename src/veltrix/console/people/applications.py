@@ -24,7 +24,7 @@ APPLIED: Final = {"status": "applied"}
 _PER_PAGE: Final = 25
 
 Outlook = Literal["seats", "waitlist", "full"]
-"""The likely outcome of an approval, estimated from the free seats."""
+"""The likely outcome of an approval: the applicant gets seats, joins the waitlist, or does not fit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +48,7 @@ class Applications:
     next_page: str
     seats_left: str
     mailed: str
+    """The sentence that says that applicants are notified by mail."""
     may_answer: bool
 
 

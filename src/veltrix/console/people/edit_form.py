@@ -1,6 +1,7 @@
-"""The form to correct a registration: names and answers, of the contact and of each ticket.
+"""The form in which an organizer corrects the names and answers of a registration and its tickets.
 
-Its fields are `name`, `email` and `answer.KEY`, and for the ticket with number 3 `3.name` and `3.answer.KEY`.
+The registration's fields are `name`, `email` and `answer.KEY`. A ticket's fields are prefixed with its
+number, as in `3.name` and `3.answer.KEY`. The API calls a ticket a `seat`.
 """
 
 from __future__ import annotations
@@ -22,17 +23,18 @@ _PERSONAL: Final = (QuestionKind.CONSENT, QuestionKind.FILE)
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """A section of the form, for the registration or for one ticket (`seat`).
-
-    `pointer` is its JSON pointer in the request, and `given` holds the current answers.
-    """
+    """A section of the form, for the registration itself or for one ticket."""
 
     prefix: str
+    """The prefix of the section's field names."""
     pointer: str
+    """The section's JSON pointer in the request body."""
     questions: Sequence[QuestionOut]
     given: Mapping[str, Any]
+    """The current answers, by question key."""
     name: str
     seat: SeatOut | None = None
+    """The ticket; None in the registration's section."""
     email: str = ""
 
 
@@ -67,7 +69,7 @@ def _is_asked(question: QuestionOut, type_keys: Collection[str]) -> bool:
 
 
 def _with_former_choices(questions: Sequence[QuestionOut], answers: Mapping[str, Any]) -> list[QuestionOut]:
-    """The questions with the choices that this person made, also if they are not offered any more."""
+    """Return the questions, extended by any discontinued choices that `answers` still uses."""
     extended: list[QuestionOut] = []
     for question in questions:
         answer = answers.get(question.key)

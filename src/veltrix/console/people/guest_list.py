@@ -34,7 +34,11 @@ class GuestListPages:
 
     @console_form("/events/{event}/guests", "answerApplications", Scope.WRITE)
     async def answer(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Approve one application as displayed, or preview `action` for the ticked ones or for all."""
+        """Approve a single application, or start approving or declining several.
+
+        The `approve` field holds a registration's id and the version that was displayed. Without it, a bulk
+        action is prepared for the ticked applications, or for all if none is ticked.
+        """
         event = visitor.event_id
         base = f"/console/events/{event}"
         if "approve" in fields:
@@ -47,10 +51,10 @@ class GuestListPages:
                 )  # fmt: skip
             is_waitlisted = changed.registration.status == "waitlisted"
             return visitor.redirect(f"{base}/guests", "approved_waitlisted" if is_waitlisted else "approved")
-        people = APPLIED | ticked_orders(fields)
+        selection = APPLIED | ticked_orders(fields)
         if fields.get("action") == "decline":
-            return visitor.redirect(f"{base}/actions?{urlencode(people | {'action': 'decline'})}")
-        body = {"action": "approve", "people": people}
+            return visitor.redirect(f"{base}/actions?{urlencode(selection | {'action': 'decline'})}")
+        body = {"action": "approve", "people": selection}
         job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/actions", body)
         return visitor.redirect(f"{base}/jobs/{job.id}")
 

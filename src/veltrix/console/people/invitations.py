@@ -1,4 +1,4 @@
-"""Inviting people to an event, and the list of their answers."""
+"""Console pages that invite people to an event by mail and list their replies."""
 
 from __future__ import annotations
 
@@ -81,7 +81,10 @@ class InvitationPages:
 
     @console_form("/events/{event}/invite", "invitePeopleForm", Scope.WRITE, _FORM_MAX_BYTES)
     async def invite(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Show who would be invited; then invite them, or go back to the form."""
+        """Preview the recipients or, once confirmed, send the invitations.
+
+        The `change` button returns to the form.
+        """
         event = await read_event(visitor)
         if fields.pop("change", ""):
             return await _form(visitor, event, fields)
@@ -132,12 +135,16 @@ class InvitationPages:
 
     @console_form("/events/{event}/invitations", "changeInvitations", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Revoke an invitation, erase its person, or remind those without an answer."""
+        """Revoke an invitation, erase an invitee's personal data, or remind the invitees who have not
+        replied.
+        """
         event = await read_event(visitor)
         base, page_path = f"/v1/events/{event.id}", f"/console/events/{event.id}/invitations"
         if fields.get("revoke"):
             if not confirmed(fields):
-                return ask_confirmation(visitor, event, fields, "revoke_invitation", 0, fields.get("who", ""))
+                return ask_confirmation(
+                    visitor, event, fields, "revoke_invitation", people=0, who=fields.get("who", "")
+                )
             await visitor.api.delete(f"{base}/invitations/{quote(fields['revoke'], safe='')}")
             return visitor.redirect(page_path, "invitation_revoked")
         if email := fields.get("erase"):
@@ -148,7 +155,14 @@ class InvitationPages:
                     fields | {"key": visitor.new_key()},
                 )
                 return ask_confirmation(
-                    visitor, event, submitted, question, 0, fields.get("who", ""), money, note=note
+                    visitor,
+                    event,
+                    submitted,
+                    question,
+                    people=0,
+                    who=fields.get("who", ""),
+                    money=money,
+                    note=note,
                 )
             await visitor.api.post(f"{base}/erasures", {"email": email}, key=fields.get("key", ""))
             return visitor.redirect(page_path, "erased")

@@ -1,4 +1,9 @@
-"""View models for the payments, refunds and invoices on an order's page."""
+"""View models for the payments, refunds and invoices on an order's page.
+
+`payment` is the order's balance, `payment.money` lists the individual payments, and `order.online` has the
+provider's details of online payments. A previous holder is somebody who transferred the ticket to another
+person. Amounts named `*_minor` are in minor currency units.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +33,7 @@ class MoneyLine:
     amount: str
     details: Sequence[str] = ()
     is_open: bool = False
+    """Whether the amount is still to be paid, refunded or decided."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +64,7 @@ class DocumentsView:
     rows: Sequence[DocumentRow]
     latest: InvoiceOut | None
     write: Action | None
+    """The action that issues a new document, if that is possible."""
 
 
 async def money_view(visitor: Visitor, order: Order, payment: BalanceOut) -> MoneyView:
@@ -123,7 +130,8 @@ def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[Mone
     fee = [words["fee"].format(amount=visitor.fmt.money(payment.fee_minor or 0, payment.currency))]
     yield line("total", payment.total_minor, fee if payment.fee_minor else ())
     refunded_minor, payments = payment.returned_minor or 0, payment.money or []
-    with_amounts = len(payments) > 1 and not refunded_minor  # they are what is left after refunds
+    # Individual amounts are net of refunds, so after a refund they would not add up to the "paid" line.
+    with_amounts = len(payments) > 1 and not refunded_minor
     details = [
         (f"{visitor.fmt.money(money.amount_minor, payment.currency)} " if with_amounts else "")
         + _origin(visitor, order, money)

@@ -20,7 +20,10 @@ from veltrix.web.problems import Problem
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """A button or menu item. With `post`, it sends these fields to the order's page."""
+    """A button or menu item.
+
+    It opens `href` or, if `post` is set, submits those fields to the order's page.
+    """
 
     label: str
     href: str = ""
@@ -33,12 +36,14 @@ class Action:
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """A registration with its event and online payments. `booking` lists the occurrences booked with it."""
+    """A registration with the related data that its page shows."""
 
     event: EventOut
     view: RegistrationView
     online: list[PaymentShown]
+    """The registration's online payments."""
     booking: DatesTogetherOut
+    """The occurrences of a series that were booked together with this registration."""
     titles: dict[str, str]
     """Display names by the key of a ticket type, slot or seat."""
     slot_rows: Mapping[str, SlotRowView]
@@ -81,7 +86,7 @@ class Order:
         return f"{title} · {ticket.attendee.name}" if ticket.attendee else title
 
     def dialog(self, action: str, **fields: object) -> str:
-        """The address of an action's dialog, with some of its fields filled in."""
+        """Return the URL that opens an action's dialog with `fields` prefilled."""
         return f"{self.path}?{urlencode({'open': action, **fields})}"
 
 
@@ -90,7 +95,7 @@ def api_path(visitor: Visitor) -> str:
 
 
 async def read_order(visitor: Visitor) -> Order:
-    """The order in the page's address. Raises `Problem` if it belongs to another event."""
+    """Load the order named in the URL. Raises `Problem` if it belongs to another event."""
     event, path = await read_event(visitor), api_path(visitor)
     view = await visitor.api.read(RegistrationView, path)
     if view.registration.event != event.id:

@@ -1,4 +1,8 @@
-"""Reverses a payment that was recorded by mistake, with its shares at other occurrences of a booking."""
+"""Reverses a payment that was recorded by mistake.
+
+A booking consists of orders for several occurrences (`dates`) of a series, so one payment may be split among
+several orders. All its shares are then reversed together. The form field `mistake` is the payment's id.
+"""
 
 from __future__ import annotations
 
@@ -16,9 +20,11 @@ _ALL_DATES: Final = "dates"
 
 
 async def plan_reversal(visitor: Visitor, order: Order, fields: Fields) -> Fields:
-    """Add the reversal's `route` to the form and, if several occurrences share the payment, its full amount.
+    """Return the form fields with `route` added, which selects the API operation for the reversal.
 
-    The confirmation form carries both, so that resubmitting it repeats the same request.
+    `route` is "door" for the latest cash payment, "dates" for a payment that several orders share, and
+    otherwise empty. For "dates", `amount` is set to the whole payment. The confirmation form carries both
+    fields, so that resubmitting it repeats the same request.
     """
     balance, payment = order.payment, fields.get("mistake", "")
     if balance is None:

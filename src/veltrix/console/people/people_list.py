@@ -81,10 +81,10 @@ class PeoplePages:
     @console_form("/events/{event}/people", "chosenPeople", Scope.READ)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         """Start an action for the ticked orders, or else for all that match the query string."""
-        people = ticked_orders(fields) or selection_of(visitor) or everybody(await read_event(visitor))
+        selection = ticked_orders(fields) or selection_of(visitor) or everybody(await read_event(visitor))
         action, event = fields.get("action", ""), visitor.event_id
         if action in _PAGES:
-            return visitor.redirect(f"/console/events/{event}/{_PAGES[action]}?{urlencode(people)}")
+            return visitor.redirect(f"/console/events/{event}/{_PAGES[action]}?{urlencode(selection)}")
         if action == "download":
             kind, body = "exports", {"by": "registration"}
         elif action == "paid":
@@ -97,12 +97,14 @@ class PeoplePages:
             kind, body = "actions", {"action": "ask_to_confirm"}
         else:
             raise Problem("not_found")
-        job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/{kind}", {**body, "people": people})
+        job = await visitor.api.call(
+            JobOut, "POST", f"/v1/events/{event}/{kind}", {**body, "people": selection}
+        )
         return visitor.redirect(f"/console/events/{event}/jobs/{job.id}{'/file' if job.file else ''}")
 
 
 def ticked_orders(fields: Fields) -> Fields:
-    """The selection of the orders that are ticked in a form; empty if there are none."""
+    """Return a filter that selects the orders ticked in the form; empty if none is ticked."""
     ticked = [name.removeprefix(_CHOSEN) for name in fields if name.startswith(_CHOSEN)]
     return {"registrations": ",".join(ticked)} if ticked else {}
 

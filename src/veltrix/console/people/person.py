@@ -1,7 +1,15 @@
 """Handlers for an order's page and its actions.
 
+Every form posts an `action`. The less obvious actions are:
+
+- `paid`: record a payment or a manual refund; `take_back`: reverse a payment recorded by mistake.
+- `give_back`: refund an online payment; `enough`: waive the amount that is still due.
+- `return`, `keep`: grant or deny a refund that awaits the organizer's decision.
+- `move`: change a ticket's type; `seats`: add a ticket; `tickets`: mail the tickets again.
+- `*_all`: apply the action to all occurrences of a series that were booked together.
+
 In forms and the API, `seat` is a ticket's number, `category` a ticket type, `spot` a reserved seat and `card`
-a pass.
+a multi-visit pass.
 """
 
 from __future__ import annotations
@@ -52,7 +60,7 @@ _PLAIN_REQUESTS: Final[dict[str, tuple[str, dict[str, Any] | None]]] = {
     "keep_all": ("dates/money-returns", {"keep": True}),
     "return_all": ("dates/money-returns", {}),
 }
-"""The path below the registration and the body of actions that have no fields."""
+"""The API path (relative to the registration) and request body of each action without form fields."""
 _ACTIONS_TO_CONFIRM: Final = (
     "confirm", "cancel", "cancel_all", "release", "transfer", "move", "remind", "erase", "keep", "return",
     "take_back", "keep_all", "return_all", "enough", "approve",
@@ -66,7 +74,7 @@ _SUCCESS_TEXTS: Final = {
     "remind": "message_sent",
     "erase": "erased",
 }
-"""The text that confirms an action, where there is a better one than "saved"."""
+"""The key of each action's success message. The default is "saved"."""
 _RECIPIENT_COUNTS: Final = {
     "remind": 1,
     "keep": 1,
@@ -76,7 +84,7 @@ _RECIPIENT_COUNTS: Final = {
     "enough": 1,
     "erase": 0,
 }
-"""How many people get a mail, where that is not everybody with a ticket."""
+"""The number of mail recipients, for actions that do not notify every ticket holder."""
 _LINK_FIELDS: Final[tuple[str, ...]] = ("seat", "order", "payment", "refund", "list")
 
 
@@ -140,7 +148,9 @@ def _check_refund(visitor: Visitor, order: Order, fields: Fields) -> None:
 
 
 async def _refundable_tickets(visitor: Visitor, order: Order) -> list[tuple[int, str, str]]:
-    """The tickets and extras that a part refund can be for; none if there is no choice."""
+    """Return the tickets and add-ons to which a partial refund can be attributed; empty unless there are
+    several.
+    """
     tickets = [
         (
             ticket.number,
@@ -205,6 +215,7 @@ async def _confirmation(
 
 
 async def _is_removal_published(order: Order, queries: Queries) -> bool:
+    """Return whether the order is an entry in a draw (ticket lottery) that publishes removed entries."""
     view = await queries.event(order.event.id) if order.registration.status == "entered" else None
     return bool(view and view.event.spec.draw and view.event.spec.draw.publishes_removals)
 
@@ -281,7 +292,9 @@ async def _act(visitor: Visitor, order: Order, fields: Fields) -> None:
 
 
 def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[str, Any] | None] | None:
-    """The path below the registration and the body, if the action is one POST request."""
+    """Return the API path (relative to the registration) and the body, or None if the action is not a
+    single POST.
+    """
     action, ticket_number = fields["action"], whole_number(fields.get("seat", ""))
     for_ticket: dict[str, Any] = {} if ticket_number is None else {"seat": ticket_number}
     if action in ("paid", "paid_all"):
@@ -315,7 +328,9 @@ def _refunded_ticket(fields: Fields) -> dict[str, int]:
 
 
 def _payment_request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[str, Any]]:
-    """A payment or a refund, for this date or for all that were booked together."""
+    """Return the API path and body that record a payment or refund, for this order or for its whole
+    booking.
+    """
     amount = _amount(visitor, order, fields)
     if fields.get("refund") and isinstance(amount, int):
         amount = -abs(amount)
@@ -326,7 +341,7 @@ def _payment_request(visitor: Visitor, order: Order, fields: Fields) -> tuple[st
     }
     body |= {name: fields[name] for name in ("source", "day") if fields.get(name)}
     body |= _refunded_ticket(fields)
-    is_late = isinstance(amount, int) and amount > 0 and order.booking.given_up  # it is for all that expired
+    is_late = isinstance(amount, int) and amount > 0 and order.booking.given_up  # the booking has expired
     return "dates/payments" if fields["action"] == "paid_all" or is_late else "payments", body
 
 

@@ -1,4 +1,8 @@
-"""The dialogs of an order's page. Each has the name of the action that it submits."""
+"""The dialogs of an order's page, each named after the action that it submits (see `person.py`).
+
+In forms and the API, `seat` is a ticket, `category` a ticket type, `spot` a reserved seat and `card` a
+multi-visit pass.
+"""
 
 from __future__ import annotations
 
@@ -85,7 +89,9 @@ def note_fields(note: NoteOut) -> Fields:
 
 
 def holder_address(order: Order, former_order: str) -> str:
-    """The contact's address or, with an order, that of a previous holder."""
+    """Return the e-mail address of the previous holder identified by `former_order`, or the contact's if
+    it is empty.
+    """
     addresses = {former.order: former.email for former in order.view.former_holders or ()}
     if order.view.contact:
         addresses[""] = order.view.contact.email

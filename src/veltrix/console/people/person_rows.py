@@ -1,4 +1,7 @@
-"""The rows of the list of people: one for each person of an order."""
+"""Builds the rows of the attendee list, one for each person in an order.
+
+In the API, `seats` are tickets, `category` is a ticket type, and `spot` is a reserved seat.
+"""
 
 from __future__ import annotations
 
@@ -23,21 +26,21 @@ _ORDER_FILTERS: Final = frozenset({"payment", "mail", "twice", "suspicious", "pe
 
 @dataclass(frozen=True, slots=True)
 class PersonRow:
-    """One person's tickets in an order.
-
-    `buyer` is set if somebody else bought them, and `shares_order` if the order has other attendees.
-    """
+    """One person's tickets in an order."""
 
     order: str
+    """The id of the registration."""
     name: str
     email: str
     buyer: str
+    """The buyer's name if somebody else bought the tickets; otherwise empty."""
     tickets: str
     ticket_count: int
     badges: Sequence[Badge]
     amount: str
     tags: Sequence[str]
     shares_order: bool
+    """Whether the order has other attendees."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,9 +184,9 @@ def _is_named(holder: _Holder, query: str) -> bool:
     return matches_search(f"{holder.name} {holder.email}", query)
 
 
-def _has_answer(ticket: SeatOut, question: str, type_keys: str) -> bool:
+def _has_answer(ticket: SeatOut, question: str, expected_answer: str) -> bool:
     answer = (ticket.answers or {}).get(question, "")
     return any(
-        fold_name(str(part)) == fold_name(type_keys)
+        fold_name(str(part)) == fold_name(expected_answer)
         for part in (answer if isinstance(answer, list) else [answer])
     )

@@ -1,4 +1,8 @@
-"""Renders an order's page: alerts, tickets, payments and history."""
+"""Renders an order's page: alerts, tickets, payments and history.
+
+In the API, `seat` is a ticket, `category` a ticket type, `spot` a reserved seat and `card` a multi-visit
+pass.
+"""
 
 from __future__ import annotations
 
@@ -79,7 +83,7 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
 
 
 def _entry_text(visitor: Visitor, order: Order) -> str:
-    """The order's part in the draw; empty if it has none."""
+    """Describe the order's entry in the draw (ticket lottery); empty if it has no entry."""
     entry, status, words = order.registration.entry, order.registration.status, visitor.text["draw"]
     if entry and entry.listed:
         return str(

@@ -21,6 +21,7 @@ class EventData:
     """A person's data in one event. `answers` is keyed by order id, then ticket number."""
 
     kept: KeptEvent
+    """The stored data, as the API exports it."""
     time_zone: str
     titles: dict[str, str]
     answers: dict[str, dict[int, Answered]]

@@ -49,8 +49,10 @@ async def search(visitor: Visitor, selection: Fields, limit: int, cursor: str = 
 
 
 async def slot_options(visitor: Visitor, event: EventOut, chosen: str = "") -> dict[str, str]:
-    """The labels of the rows of slots, each followed by its times. A long list has only the times of the
-    `chosen` row."""
+    """Return the options of the time slot filter: each programme item, followed by its individual slots.
+
+    If there are too many slots, only the slots of the item that `chosen` refers to are listed.
+    """
     rows, options, fmt, zone = await read_slot_rows(visitor, event), {}, visitor.fmt, event.time_zone
     is_short = sum(len(row.slots) for row in rows.values()) <= limits.SLOT_FILTER_TIMES_MAX
     for key, (item, _, slots) in rows.items():
@@ -66,7 +68,7 @@ async def slot_options(visitor: Visitor, event: EventOut, chosen: str = "") -> d
 async def filter_fields(
     visitor: Visitor, event: EventOut, tags: Iterable[str], chosen: Fields
 ) -> list[FilterField]:
-    """The filters that can make a difference in this event. Each also offers its `chosen` value."""
+    """Return the filters that are relevant to this event. A value in `chosen` is always among the options."""
     text, words, titles = visitor.text, visitor.text["people"], ticket_type_titles(visitor, event)
     extras = {
         ticket_type.key: titles[ticket_type.key]
@@ -100,7 +102,7 @@ async def filter_fields(
 
 
 async def describe(visitor: Visitor, event: EventOut, selection: Fields) -> str:
-    """A selection in words."""
+    """Describe the selection in the member's language."""
     titles = ticket_type_titles(visitor, event) | dict(_answers(visitor, event))
     slots = await slot_options(visitor, event, selection["slot"]) if "slot" in selection else {}
     parts = [

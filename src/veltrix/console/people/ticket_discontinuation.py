@@ -29,7 +29,7 @@ class TicketEndingPages:
 
     @console_form("/events/{event}/tickets/{category}/end", "previewEndOfTickets", Scope.WRITE)
     async def preview(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Make a preview, and show it."""
+        """Create a preview job that cancels or converts the tickets, and redirect to it."""
         event = await read_event(visitor)
         words = {
             language: {name: fields.get(f"{name}.{language}", "") for name in ("subject", "text")}

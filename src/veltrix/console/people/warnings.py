@@ -1,4 +1,8 @@
-"""Builds the alerts on an order's page, each with the actions that resolve it."""
+"""Builds the alerts on an order's page, each with the actions that resolve it (see `person.py`).
+
+A booking consists of orders for several occurrences (`dates`) of a series that are paid together. A refund is
+`undecided` until the organizer grants it or keeps the money; its `promised` part cannot be kept.
+"""
 
 from __future__ import annotations
 
@@ -126,7 +130,7 @@ class _MoneyAlerts:
         return Alert(title, words["charged_back_text"], (cancel, waive, *self._reminder()), "bad")
 
     def _booking_due(self) -> Alert | None:
-        """The bank transfer that is due for several dates."""
+        """Return the alert for an outstanding bank transfer that covers a whole booking, if any."""
         booking, payment, words = self._order.booking, self._payment, self._words
         if (
             len(booking.dates) <= 1
@@ -166,7 +170,10 @@ class _MoneyAlerts:
         return Alert(self._format_text("due", payment.due_minor), text, actions)
 
     def _booking_refund(self) -> Alert | None:
-        """One decision or refund for all cancelled dates of a booking. Automatic refunds need neither."""
+        """Return a single refund alert for all cancelled occurrences of a booking.
+
+        Return None if nothing is owed, or if the refund is automatic and needs no decision.
+        """
         refund, words = self._order.booking.refund, self._words
         if not refund or (refund.online and not refund.undecided):
             return None
@@ -188,7 +195,9 @@ class _MoneyAlerts:
         return Alert(title, " ".join(sentences), actions)
 
     def _refund_due(self) -> Alert | None:
-        """The refund that is not on its way yet, and the decision about its undecided part."""
+        """Return the alert for a refund that has not been sent yet, with actions to decide its undecided
+        part.
+        """
         payment, words = self._payment, self._words
         if not (refund_minor := unsent_refund_minor(payment)):
             return None
@@ -219,7 +228,11 @@ class _MoneyAlerts:
         return Alert(title, " ".join(sentences), [*decisions, record, *to_file])
 
     def _previous_holders(self) -> Iterator[str]:
-        """Describe refunds owed to previous holders. Before the journal, only online payers were recorded."""
+        """Describe the refunds owed to people who paid and then transferred their ticket.
+
+        Older payments have no `paid_by`, so their payer is taken from the failed online refund, if there is
+        one.
+        """
         payers = {
             online.id: refund.owed_to for online in self._order.online for refund in self._failed([online])
         }
@@ -253,7 +266,9 @@ class _MoneyAlerts:
         return payment.method == "transfer" or (payment.method == "online" and is_pending)
 
     def _is_automatic(self) -> bool:
-        """Whether the payment provider can make the whole refund. A failed one may need another way."""
+        """Return whether the payment provider can make the whole refund, and no failed refund is
+        outstanding.
+        """
         sources = {money.source for money in self._payment.money or () if money.give_back_minor}
         return sources == {"provider"} and not self._failed(self._order.online)
 

@@ -1,1 +1,3 @@
-"""A series in the console: its dates, recurrence, people, money and passes."""
+"""Console pages for a series (a recurring event): its occurrences, recurrence, attendees, money and
+passes.
+"""

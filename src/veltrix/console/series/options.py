@@ -1,4 +1,9 @@
-"""Summary rows and dialogs for series-only settings, passes (`cards` in the API) and the series URL."""
+"""Summary rows and dialogs for the settings that only a series (a recurring event) has.
+
+In the API, `cards` are multi-visit passes, `only_together` sells all occurrences as one course,
+`changeable_until` is the rebooking deadline in hours, and `warn` configures the warning about too few
+bookings.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +68,7 @@ class SeriesOptionPages:
 
     @console_form("/series/{series}", "seriesAction", Scope.WRITE)
     async def act(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Dissolve the series, or offer a pass for it."""
+        """Dissolve the series into independent events, or put a multi-visit pass on sale."""
         whole = await visitor.enter_series()
         if fields.get("action") == "dissolve":
             await visitor.api.delete(whole.api_path)
@@ -222,7 +227,7 @@ async def _dialog(
         series=series,
         sale=sale,
         offers=list(zip(_pass_offers(visitor, whole, sale), sale.offers, strict=True)),
-        # A pass would buy a part of a course.
+        # A course has no passes, because its occurrences cannot be booked separately.
         tickets=[(ticket.key, _title(visitor, ticket)) for ticket in tickets if not series.only_together],
         currency=tickets[0].price.currency if tickets else "",
         deadlines=[(number, _deadline(visitor, number)) for number in hours],

@@ -1,7 +1,9 @@
-"""The form that says when a series takes place: how it repeats, until when, and a checkbox for each
-occurrence. Saving it changes only what the organizer changed.
+"""Converts between a series' recurrence and its form: how it repeats, until when, and a checkbox per
+occurrence.
 
-Rules are written as in the API here, where COUNT includes the first occurrence.
+A recurrence consists of an iCalendar RRULE, additional dates (`further`) and excluded dates (`without`). As
+in the API, the rule's COUNT includes the first occurrence. Saving the form changes only what the organizer
+edited.
 """
 
 from __future__ import annotations
@@ -35,6 +37,7 @@ from veltrix.series.recurrence_text import describe_recurrence, name_position
 
 _BOX: Final = "on."
 _KEPT: Final = "kept"
+"""The choice that keeps a stored rule which no other choice can express."""
 _POSITIONS: Final = (1, 2, 3, 4, 5, -2, -1)
 _WORKDAYS: Final = ",".join(DAYS[:5])
 _LONGEST_MONTH_DAYS: Final = 31
@@ -50,7 +53,9 @@ class RecurrencePlan(NamedTuple):
 
 
 def _choices(fields: Fields, starts: datetime) -> dict[str, str]:
-    """The rule of each choice for a series with this first occurrence, without interval and end."""
+    """Return the RRULE, without interval and end, of each repeat choice for a series that begins at
+    `starts`.
+    """
     weekday, nth = DAYS[starts.weekday()], (starts.day - 1) // len(DAYS) + 1
     days_left = monthrange(starts.year, starts.month)[1] - starts.day
     is_fifth, is_last = starts.day > SHORTEST_MONTH_DAYS, days_left < len(DAYS)
@@ -99,7 +104,9 @@ def choice_labels(calendar: Recurrence, zone: str, words: Mapping[str, str], lan
 def choice_groups(
     calendar: Recurrence, zone: str, words: Mapping[str, str], language: str
 ) -> list[list[tuple[str, str]]]:
-    """The choices by period. The first of a group is the usual one, and the others are its variants."""
+    """Group the repeat choices by period (day, week, month, year), with the most common choice first in
+    each.
+    """
     groups: dict[str, list[tuple[str, str]]] = {}
     for name, label in choice_labels(calendar, zone, words, language).items():
         groups.setdefault("day" if name == "workdays" else name.partition("_")[0], []).append((name, label))
@@ -113,7 +120,7 @@ def position_labels(language: str) -> dict[str, str]:
 
 
 def fields_of(calendar: Recurrence, zone: str) -> Fields:
-    """The form for a recurrence."""
+    """Convert a recurrence to form fields."""
     starts, parts = datetime.fromisoformat(calendar.starts), split_rule(calendar.rule)
     fields = {"repeat": "none", "every": parts.get("INTERVAL", "1"), "end": "never"}
     if "COUNT" in parts:
@@ -172,7 +179,9 @@ def plan_recurrence(
 ) -> RecurrencePlan:
     """Apply the form to the stored recurrence `calendar`. `now` is the local time.
 
-    New occurrences start `moved` later than planned, so an added date is planned that much earlier.
+    `moved` is the offset by which the whole series was rescheduled. It is added to each new occurrence, so it
+    is subtracted from a date that the organizer enters. The form field `for` holds the rule for which the
+    checkboxes were displayed.
     """
     rule = rule_of(fields, calendar, zone)
     by_rule = _upcoming(Recurrence(calendar.starts, rule), zone, now)

@@ -1,5 +1,9 @@
-"""The dialogs that make a series of an event, change its recurrence, and add an occurrence. The same form
-plans the days of a course."""
+"""The dialogs that turn an event into a recurring series, change its recurrence, and add an occurrence
+(`date`).
+
+The same form also plans the days of a single multi-day event. It always previews the resulting dates before
+it saves them.
+"""
 
 from __future__ import annotations
 
@@ -49,15 +53,17 @@ class DateChoice(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class _Subject:
-    """The `event` that is to repeat, or the `series` with its `known` occurrences by planned start."""
+    """The target of the recurrence form: either an `event` that is to repeat, or an existing `series`."""
 
     calendar: Recurrence
     zone: str
     now: datetime
     known: Mapping[str, SeriesDateOut]
+    """The series' upcoming occurrences, by planned start time."""
     event: EventOut | None = None
     series: SeriesOut | None = None
     is_for_days: bool = False
+    """Whether the form plans the days of one event instead of a series."""
 
     @property
     def moved_by(self) -> timedelta:
@@ -69,6 +75,7 @@ class _Subject:
         )
 
     def starts(self, at: str) -> str:
+        """Return the actual start time of the occurrence that was planned for `at`."""
         return self.known[at].starts_at if at in self.known else shift_local_time(at, self.moved_by)
 
     def is_cancelled(self, at: str) -> bool:
@@ -76,7 +83,7 @@ class _Subject:
 
     @property
     def booked(self) -> set[str]:
-        """The upcoming occurrences of the recurrence for which people have tickets."""
+        """The planned start times of the upcoming occurrences for which people have tickets."""
         now = f"{self.now:{LOCAL_TIME_FORMAT}}"
         return {
             at
@@ -125,7 +132,7 @@ class RecurrencePages:
             return await _form(visitor, subject, fields, fault=too_many if starts else words["no_dates"])
         first = event.days[0] if event.days else event
         length = datetime.fromisoformat(first.ends_at) - datetime.fromisoformat(first.starts_at)
-        length = length % _DAY or _DAY  # the end that was entered may be that of the whole course
+        length = length % _DAY or _DAY  # the entered end may be on the course's last day
         days = [DayIn(*existing_times(start, start + length, subject.zone)) for start in starts]
         try:
             await visitor.api.patch(f"/v1/events/{event.id}", {"days": days}, key=fields.get("key", ""))
@@ -136,7 +143,7 @@ class RecurrencePages:
 
     @console_form("/events/{event}/repeat", "makeSeries", Scope.WRITE)
     async def create(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Show the dates, or create the series once they have been seen."""
+        """Preview the dates or, once the member has confirmed them, create the series."""
         event = await read_event(visitor)
         subject = _event_subject(visitor, event)
         plan = subject.plan(visitor, fields)
@@ -159,7 +166,7 @@ class RecurrencePages:
 
     @console_form("/series/{series}/calendar", "changeSeriesCalendar", Scope.WRITE)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Show the dates, or save them once they have been seen."""
+        """Preview the dates or, once the member has confirmed them, save the recurrence."""
         whole = await visitor.enter_series()
         subject = _series_subject(whole)
         plan = subject.plan(visitor, fields)
@@ -208,7 +215,7 @@ def _series_subject(whole: WholeSeries) -> _Subject:
 
 
 def _is_confirmed(fields: Fields, plan: RecurrencePlan) -> bool:
-    """Whether the member has seen these dates and wants them."""
+    """Return whether the member pressed Save after previewing this same rule, which the field `for` holds."""
     is_seen = fields.get("for") == plan.body["rule"] and not fields.get("add")
     return fields.get("step") == "save" and is_seen and not plan.faults
 

@@ -1,6 +1,7 @@
-"""The series tabs for occurrences, attendees and money.
+"""The tabs of a series (a recurring event) that list its occurrences, attendees and money.
 
-The ticket and settings tabs reuse the event pages (see `common.whole_series`).
+The ticket and settings tabs reuse the event pages (see `common.whole_series`). In the API, `dates` are
+occurrences, `cards` are multi-visit passes, and `by_hand` marks an occurrence that was edited individually.
 """
 
 from __future__ import annotations
@@ -30,21 +31,20 @@ from veltrix.web.requests import HttpResponse, Sendable
 _FIRST_ROWS: Final = 10
 _ROWS: Final = 50
 _SUMMED_AT_ONCE_MAX: Final = 50
-"""The money of more occurrences is added up only on request."""
+"""For a series with more occurrences than this, the money totals are computed only on request."""
 _ACTIVE: Final = "confirmed,held,waitlisted"
 
 
 class DateRow(NamedTuple):
-    """A row for an occurrence.
-
-    `time` is empty if it is the usual one; `check_in` is a link on the day itself.
-    """
+    """A row in the list of occurrences."""
 
     date: SeriesDateOut
     day: str
     time: str
+    """The start time; empty if it is the series' usual time and the occurrence is not today."""
     href: str
     check_in: str
+    """The URL of the check-in tab; set only on the day of the occurrence."""
     badges: list[Badge]
     menu: list[Link]
 

@@ -1,4 +1,4 @@
-"""The dialog that attaches a blank form to a file question."""
+"""The dialog that attaches a blank form to a file-upload question, for attendees to download and fill in."""
 
 from __future__ import annotations
 

@@ -89,7 +89,9 @@ class CopyPages:
 
 
 def next_times(starts_at: str, ends_at: str, now_ms: int) -> tuple[datetime, datetime]:
-    """Start and end of an event; if it is over, on the same weekday of a later year."""
+    """Return the suggested start and end of a copy, advanced in steps of 52 weeks until it ends at least a
+    day from now.
+    """
     starts, ends = datetime.fromisoformat(starts_at), datetime.fromisoformat(ends_at)
     while ends.timestamp() * 1000 < now_ms + limits.DAY_MS:
         starts, ends = starts + _YEAR, ends + _YEAR
@@ -97,7 +99,11 @@ def next_times(starts_at: str, ends_at: str, now_ms: int) -> tuple[datetime, dat
 
 
 def copy_of(event: EventOut, fields: Fields) -> dict[str, Any]:
-    """The request body for the copy. Old codes that cannot be read are left out unless they were typed."""
+    """Build the request body for the copy.
+
+    An access code whose text cannot be read back from the API is omitted, unless the member retyped it in the
+    form.
+    """
     codes = {code.id: fields.get(f"code.{code.id}", "") for code in event.access_codes or ()}
     original = event_json(event)
     body: dict[str, Any] = shift_instants(copy_request_body(original, codes), _time_shifter(event, fields))

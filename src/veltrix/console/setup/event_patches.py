@@ -29,7 +29,7 @@ _HOLDS: Final = {
     "minutes": limits.ONLINE_HOLD_MINUTES,
     "waitlist_minutes": limits.ONLINE_WAITLIST_HOLD_MINUTES,
 }
-"""How long tickets are usually held for online payment."""
+"""The default times, in minutes, for which tickets are reserved during an online payment."""
 _DAYS: Final = {"days": 14, "ends_days": 0}
 """Default days to pay by bank transfer, and days before the event at which transfers end."""
 _UNPAID: Final = {
@@ -41,7 +41,7 @@ _KEPT_DAYS: Final = 30
 
 
 class Patch(NamedTuple):
-    """A merge patch for an event. `places` has the inputs of the form by JSON pointer."""
+    """A merge patch for an event. `places` maps JSON pointers to the names of form fields."""
 
     body: dict[str, Any]
     places: Mapping[str, str]
@@ -124,7 +124,10 @@ def _details(fields: Fields, event: _EVENT) -> Patch:
 
 
 def _times(fields: Fields, event: _EVENT) -> dict[str, str]:
-    """Start and end. If the start passes an unchanged end, the event keeps its duration."""
+    """Parse the start and end.
+
+    If only the start was edited and is now at or after the end, keep the duration.
+    """
     times = times_of(fields)
     with suppress(ValueError, OverflowError, TypeError):
         start, end = map(datetime.fromisoformat, (times["starts_at"], times["ends_at"]))
@@ -158,7 +161,9 @@ def _rules(fields: Fields, event: _EVENT) -> Patch:
 
 
 def _winners_days(event: _EVENT) -> int:
-    """The default time to pay after a draw: no less than the event allows for a bank transfer."""
+    """Return the default days that winners of a draw (ticket lottery) have to pay: at least the bank
+    transfer period.
+    """
     transfer = (event["payment"] or {}).get("transfer")
     return max(limits.DRAW_PAYMENT_DAYS, int(transfer["days"]) if transfer else 0)
 
@@ -219,7 +224,7 @@ def _check(value: bool) -> str:
 
 
 def _local(instant: str | None, zone: str) -> str:
-    """A time as `datetime-local` inputs have it, in the event's time zone."""
+    """Format an instant for a `datetime-local` input, in the event's time zone."""
     if instant is None:
         return ""
     return datetime.fromisoformat(instant).astimezone(ZoneInfo(zone)).strftime("%Y-%m-%dT%H:%M")

@@ -13,6 +13,7 @@ from veltrix.texts import texts
 _EARLY: Final = timedelta(days=60)
 """How long before the event the early price ends."""
 _EARLY_LEAST: Final = timedelta(days=14)
+"""The shortest period for which an early-bird price is offered."""
 _FULL_PERCENT: Final = 100
 
 
@@ -66,7 +67,10 @@ KINDS: Final[Mapping[str, Kind]] = {
     "tours": Kind(2, 15, rules=_WAITLIST),
 }
 OFFERED: Final = ("free", "other", "conference")
-"""The choices for one event. Only forms of earlier releases send `meetup`, `talk` and `concert`."""
+"""The presets offered for a single event.
+
+Only forms of earlier releases send `meetup`, `talk` or `concert`.
+"""
 FREE: Final = "free"
 USUAL: Final = "meetup"
 
@@ -119,7 +123,7 @@ def _preset_texts(language: str) -> frozenset[str]:
 def _tickets(
     kind: Kind, languages: Sequence[str], price: Mapping[str, Any], early_until: str | None
 ) -> list[dict[str, Any]]:
-    """The tickets with their prices. A free event has one kind of ticket."""
+    """Build the preset's ticket types with their prices. A free event gets a single ticket type."""
     minor, currency = price["amount_minor"], price["currency"]
     is_free = not isinstance(minor, int) or not minor
     ticket_types: list[dict[str, Any]] = []
@@ -139,13 +143,16 @@ def _tickets(
 
 
 def _price_share(minor: int, share: int, currency: str) -> int:
-    """A part of a price, without cents if possible."""
+    """Return `share` percent of a price.
+
+    A reduced price is rounded down to whole units, unless that gives 0.
+    """
     part, unit = minor * share // 100, 10 ** MINOR_DIGITS.get(currency, 2)
     return minor if share == _FULL_PERCENT else part // unit * unit or part
 
 
 def _question(question: Question, languages: Sequence[str]) -> dict[str, Any]:
-    """A question as the API has it."""
+    """Convert a preset question to the API's format."""
     return {
         "key": question.key,
         "label": standard_text(languages, "event_questions", question.key),
@@ -158,7 +165,7 @@ def _question(question: Question, languages: Sequence[str]) -> dict[str, Any]:
 
 
 def standard_text(languages: Sequence[str], *path: str) -> dict[str, Any]:
-    """A text in all languages of the event."""
+    """Return the built-in text at `path` in the translations, as a multilingual text for the API."""
     values = {}
     for language in languages:
         entry: Any = texts(language, "console")
