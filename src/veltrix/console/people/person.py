@@ -341,7 +341,8 @@ def _payment_request(visitor: Visitor, order: Order, fields: Fields) -> tuple[st
     }
     body |= {name: fields[name] for name in ("source", "day") if fields.get(name)}
     body |= _refunded_ticket(fields)
-    is_late = isinstance(amount, int) and amount > 0 and order.booking.given_up  # the booking has expired
+    # A payment that arrives after all dates of a booking were cancelled applies to the whole booking.
+    is_late = isinstance(amount, int) and amount > 0 and order.booking.given_up
     return "dates/payments" if fields["action"] == "paid_all" or is_late else "payments", body
 
 
