@@ -1,4 +1,7 @@
-"""Stores and serves the blank forms that organizers attach to file questions. They are public."""
+"""Stores and serves blank forms: public PDFs that registrants download, fill in and upload again.
+
+An organizer attaches a blank form to a question of the registration form that asks for a file.
+"""
 
 from __future__ import annotations
 
@@ -54,11 +57,11 @@ class BlankForms:
         token = upload_token(b"", query.get("name", ""), content) or ""
         if not token.endswith(".pdf"):
             raise invalid_body(FieldFault("", "no_pdf"))
-        form, now_ms = blake2b(token.encode(), digest_size=16).hexdigest(), self._ports.clock.now_ms()
-        if await self._files.get(organizer, form) is None:
+        form_id, now_ms = blake2b(token.encode(), digest_size=16).hexdigest(), self._ports.clock.now_ms()
+        if await self._files.get(organizer, form_id) is None:
             await self._make_room(organizer, now_ms)
-            await self._files.add(self._files.new(organizer, form, (file_name(token), content), now_ms))
-        return BlankForm(_path(organizer, form))
+            await self._files.add(self._files.new(organizer, form_id, (file_name(token), content), now_ms))
+        return BlankForm(_path(organizer, form_id))
 
     @Operation(
         "GET",
@@ -76,16 +79,22 @@ class BlankForms:
         return HttpResponse(200, content, download_headers(name), b"application/pdf")
 
     async def _make_room(self, organizer: str, now_ms: int) -> None:
-        """At the limit, delete the form that has been out of use for longest. Raises `Problem`."""
-        forms = [record.id async for page in self._files.pages(organizer, size=1) for record in page]
-        if len(forms) < limits.BLANK_FORMS_MAX:
+        """If the organizer has the maximum number of forms, delete the form that has been unused the longest.
+
+        A form is in use until the last event that refers to it ends. Raises `Problem` if all are in use.
+        """
+        form_ids = [record.id async for page in self._files.pages(organizer, size=1) for record in page]
+        if len(form_ids) < limits.BLANK_FORMS_MAX:
             return
-        needed_ms = Counter[str | None]()
+        needed_until_ms = Counter[str | None]()
         async for view in all_events(self._ports.queries, organizer):
             spec = view.event.spec
-            needed_ms |= Counter({question.blank_form: spec.ends_ms() for question in spec.form.questions})
-        oldest = min(reversed(forms), key=lambda form: needed_ms[_path(organizer, form)])
-        if needed_ms[_path(organizer, oldest)] > now_ms:
+            # The union of two counters keeps the larger value, here the later end.
+            needed_until_ms |= Counter(
+                {question.blank_form: spec.ends_ms() for question in spec.form.questions}
+            )
+        oldest = min(reversed(form_ids), key=lambda form: needed_until_ms[_path(organizer, form)])
+        if needed_until_ms[_path(organizer, oldest)] > now_ms:
             raise invalid_body(FieldFault("", "many_blank_forms", {"most": limits.BLANK_FORMS_MAX}))
         await self._files.remove(organizer, oldest)
 

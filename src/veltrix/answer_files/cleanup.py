@@ -19,13 +19,19 @@ from veltrix.schemas.personal_data import decrypt_registrations
 
 
 class AnswerFileCleanup:
+    """A background task that checks each uploaded file when its check is due."""
+
     def __init__(self, ports: Ports, files: AnswerFileStore, retries: Retries) -> None:
         self._ports = ports
         self._files = files
         self.work = DueWork(WorkKind.ANSWER_FILE, files.records, self._review, retries)
 
     async def _review(self, record: Record[AnswerFile]) -> Record[AnswerFile] | None:
-        """Delete the file if it is unreferenced and past its retention; otherwise schedule the next check."""
+        """Delete the file if it is unreferenced and past its retention period, counted from `wanted_ms`.
+
+        Return None after a deletion, and otherwise the record with its next check scheduled. A file is kept
+        longer while a command that refers to it has not been decided (accepted or refused) yet.
+        """
         file, now_ms = record.value, self._ports.clock.now_ms()
         retention_ms = 0 if file.was_used else limits.UNUSED_UPLOAD_KEPT_MS
         await self._ports.queries.barrier()
@@ -44,11 +50,11 @@ class AnswerFileCleanup:
         if file.wanted_ms + retention_ms <= now_ms:
             await self._files.delete(record)
             return None
-        pause_ms = min(max(now_ms - file.wanted_ms, limits.ANSWER_FILE_REVIEW_MS), limits.DAY_MS)
-        return await self._files.records.change(record, file, due_ms=now_ms + pause_ms)
+        delay_ms = min(max(now_ms - file.wanted_ms, limits.ANSWER_FILE_REVIEW_MS), limits.DAY_MS)
+        return await self._files.records.change(record, file, due_ms=now_ms + delay_ms)
 
-    async def _has_file(self, registration_id: str, file: str) -> bool:
+    async def _has_file(self, registration_id: str, file_id: str) -> bool:
         if (registration := await self._ports.queries.registration(registration_id)) is None:
             return False
-        (data,) = await decrypt_registrations(self._ports.vault, [registration])
-        return file in files_by_id(registration, data)
+        (personal_data,) = await decrypt_registrations(self._ports.vault, [registration])
+        return file_id in files_by_id(registration, personal_data)

@@ -1,6 +1,7 @@
-"""Endpoints that download the files uploaded as form answers, and list the missing ones.
+"""Endpoints that download the files uploaded as form answers, and list the missing files.
 
-The field `seat` holds a ticket's number.
+A file's `answer` is the token of its upload, and is empty if nothing was uploaded. `seat` is a ticket's
+number, or None if the question is about the whole registration.
 """
 
 from __future__ import annotations
@@ -77,8 +78,10 @@ class AnswerDownloads:
         if "question" not in query:
             raise invalid_query("question", "missing")
         event, wanted = access.entry.event, (query["question"], query.get("seat", ""))
-        (data,) = await decrypt_registrations(self._ports.vault, [access.registration])
-        for file in filter(access.may_read, requested_files(event.spec.form, access.registration, data)):
+        (personal_data,) = await decrypt_registrations(self._ports.vault, [access.registration])
+        for file in filter(
+            access.may_read, requested_files(event.spec.form, access.registration, personal_data)
+        ):
             is_wanted = (file.question.key, str(file.seat or "")) == wanted
             if is_wanted and (content := await self._files.read(event.organizer, file.answer)):
                 return HttpResponse(200, content, download_headers(file_name(file.answer)), _BINARY.encode())
@@ -136,12 +139,15 @@ class AnswerDownloads:
 async def active_files(
     ports: Ports, event: Event, statuses: frozenset[RegistrationStatus] = ACTIVE
 ) -> AsyncIterator[tuple[str, RequestedFile]]:
+    """Yield (registration id, file) for each file that the form asks for, whether uploaded or not."""
     async for page in registration_pages(ports.queries, Filter(event.id, statuses)):
-        for order, data in zip(page, await decrypt_registrations(ports.vault, page), strict=True):
-            active = {None, *(ticket.number for ticket in order.tickets())}
-            for file in requested_files(event.spec.form, order, data):
-                if file.seat in active:
-                    yield order.id, file
+        for registration, personal_data in zip(
+            page, await decrypt_registrations(ports.vault, page), strict=True
+        ):
+            ticket_numbers = {None, *(ticket.number for ticket in registration.tickets())}
+            for file in requested_files(event.spec.form, registration, personal_data):
+                if file.seat in ticket_numbers:
+                    yield registration.id, file
 
 
 def download_headers(name: str) -> Headers:

@@ -1,4 +1,8 @@
-"""Exports and erases the files that a person has sent as answers."""
+"""Exports and erases the files that a person uploaded as form answers, for data protection requests.
+
+`subject` is the person. Each of its `presences` lists the orders of one event that the person holds or is a
+guest in. The answer to a file question is the upload's token, and the fields named `seats` hold tickets.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,10 @@ class AnswerFileData(PersonalDataStore):
         self._files = files
 
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
-        """Add the files of exactly those answers that the export shows."""
+        """Add the file of each answer that is already in the export.
+
+        Beyond a total size, omit the content.
+        """
         forms = {presence.entry.event.id: presence.entry.event.spec.form for presence in subject.presences}
         answers: list[object] = []
         for event_data in (event_data for event_data in export.events if event_data.event in forms):
@@ -31,11 +38,13 @@ class AnswerFileData(PersonalDataStore):
             answers += [
                 answer_set.get(key) for answer_set in answer_sets for key in forms[event_data.event].file_keys
             ]
-        stored = {shown_answer(answer): answer for answer in (await self._files_of(subject)).values()}
+        tokens_by_answer = {
+            shown_answer(answer): answer for answer in (await self._files_of(subject)).values()
+        }
         remaining_bytes = limits.ANSWER_FILES_AT_ONCE_MAX_BYTES
         for answer in dict.fromkeys(map(str, filter(file_name, answers))):
             content = (
-                await self._files.read(subject.organizer, stored.get(answer, ""))
+                await self._files.read(subject.organizer, tokens_by_answer.get(answer, ""))
                 if remaining_bytes > 0
                 else None
             )
@@ -52,9 +61,12 @@ class AnswerFileData(PersonalDataStore):
             await self._files.review_soon(subject.organizer, file)
 
     async def _files_of(self, subject: DataSubject) -> dict[str, str]:
+        """Return the upload tokens in the person's orders, by file id."""
         files: dict[str, str] = {}
         for presence in subject.presences:
             orders = [*presence.held, *presence.guest_in]
-            for order, data in zip(orders, await decrypt_registrations(self._vault, orders), strict=True):
-                files |= files_by_id(order, data)
+            for order, personal_data in zip(
+                orders, await decrypt_registrations(self._vault, orders), strict=True
+            ):
+                files |= files_by_id(order, personal_data)
         return files

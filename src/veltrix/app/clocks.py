@@ -31,6 +31,7 @@ _STEADY: Final = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)  # it als
 
 
 def _offset_s() -> float:
+    """Return the wall clock minus the steady clock. The result jumps when the wall clock is set."""
     return time.time_ns() / 1e9 - time.clock_gettime(_STEADY)
 
 
@@ -98,26 +99,26 @@ def majority_offset(clocks: Sequence[int]) -> int:
 
 @dataclass(slots=True)
 class ClockComparison:
-    """Compares the clocks of the cluster and corrects `clock`.
-
-    `ledger_ms` fetches the ledger's time. `tell` publishes this process's offset from it in seconds, and
-    returns the offsets of the other processes.
-    """
+    """Compares the clocks of the cluster and corrects `clock`."""
 
     clock: ClusterClock
     metrics: Metrics
     ledger_ms: Callable[[], Awaitable[int]]
+    """Fetches the current time from PostgreSQL."""
     tell: Callable[[int], Sequence[int]]
+    """Publishes this process's offset from PostgreSQL in seconds, and returns the other processes'
+    offsets.
+    """
 
     async def run(self) -> None:
         """Compare every few seconds until cancelled."""
-        trouble = _log.trouble("clocks_not_compared", limits.CLOCK_CHECK_S, limits.CLOCK_RETRY_S)
+        failure_log = _log.trouble("clocks_not_compared", limits.CLOCK_CHECK_S, limits.CLOCK_RETRY_S)
         while True:
             try:
                 await self.compare()
-                trouble.record_success()
+                failure_log.record_success()
             except PortError as error:
-                trouble.record_failure(error)
+                failure_log.record_failure(error)
             await asyncio.sleep(limits.CLOCK_CHECK_S)
 
     async def compare(self) -> None:

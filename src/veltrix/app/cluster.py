@@ -1,4 +1,10 @@
-"""Runs one service of a cluster as a process, on Kafka, PostgreSQL and etcd (the "engines")."""
+"""Runs one service of a cluster as a process, on Kafka, PostgreSQL and etcd (the "engines").
+
+There are four services. Registration serves HTTP and appends commands to the log in Kafka. Processing
+executes the commands, stores the results in the ledger (PostgreSQL) and publishes them on the feed.
+Notification sends mails and webhooks, and the ticker appends time-driven commands. The vault is a separate
+database of encryption keys.
+"""
 
 from __future__ import annotations
 
@@ -81,13 +87,17 @@ _log = get_logger("cluster")
 
 @dataclass(frozen=True, slots=True)
 class Running:
-    """A started process. `watch` is the base URL of its /readyz and /metrics."""
+    """The description of a started process, which `run` passes to its `ready` callback."""
 
     kind: Kind
     member: str
+    """The id of this process within the cluster."""
     watch: str
+    """The base URL of /readyz and /metrics."""
     url: str
+    """The public URL of a registration process; empty for other services."""
     engines: Mapping[str, str]
+    """The addresses of each engine, by name."""
 
 
 class _Service(Protocol):
@@ -98,19 +108,18 @@ class _Service(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class _Process:
-    """A service and its supporting parts.
-
-    `app` serves HTTP after startup, `background` lists background tasks, `apply` applies changed cluster
-    settings, and `diagnose` lists current problems.
-    """
+    """A service with its readiness checks and background tasks."""
 
     service: _Service
     member: str
     checks: dict[str, Callable[[], bool]]
     app: ASGIApp | None = None
+    """The application that serves HTTP after startup, if the service has one."""
     background: Sequence[Callable[[], Awaitable[None]]] = ()
     apply: Callable[[Config], None] = apply_logging
+    """Applies changed cluster settings."""
     diagnose: Callable[[], Iterable[Diagnosis]] = tuple
+    """Lists the current problems."""
 
 
 @dataclass(slots=True)
@@ -129,7 +138,7 @@ class _TickerService:
             await asyncio.gather(self.task, return_exceptions=True)
 
     def is_running(self) -> bool:
-        """Whether the ticker runs or waits to become the active one."""
+        """Return whether the ticker's task is alive, either as the elected ticker or as a standby."""
         return self.task is not None and not self.task.done()
 
 

@@ -45,16 +45,21 @@ REFUSED: Final = "refused"
 
 @dataclass(frozen=True, slots=True)
 class ConnectionLimits:
-    """A server's connection limits. `most` is the total; `trusted` networks are exempt from `per_address`."""
+    """A server's connection limits and timeouts."""
 
     most: int
+    """The maximum number of open connections."""
     per_address: int
     trusted: Iterable[str] = ()
+    """The networks of trusted proxies, which are exempt from `per_address`."""
     headers_s: float = limits.HEADERS_TIMEOUT_S
+    """How long a client may take to send its request headers."""
     idle_s: float = limits.CONNECTION_IDLE_S
     proxy_idle_s: float = limits.PROXY_IDLE_S
     unread_s: float = limits.CONNECTION_UNREAD_S
+    """How long a client may go without reading any of its pending response."""
     sweep_s: float = limits.CONNECTION_SWEEP_S
+    """The interval between checks of these timeouts."""
 
     @classmethod
     def of_files(
@@ -87,6 +92,7 @@ class Connection(HttpProtocol):
     seen = 0
     """The number of requests begun as of the last check."""
     unsent = 0
+    """The size of the write buffer in bytes, as of the last check."""
     refused = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -175,7 +181,10 @@ class Connections:
         connection.app_state = {REFUSED: problem}
 
     def _evict_idle(self, newest: Connection, reason: str, key: str = "") -> bool:
-        """Close the longest-idle connections, only of the address `key` if given. Return whether any were."""
+        """Close the longest-idle connections, and return whether any was closed.
+
+        If `key` is given, only connections from that client network are considered.
+        """
         now_s = monotonic()
         if now_s < self._in_use_until_s.get(key, 0.0):
             return False

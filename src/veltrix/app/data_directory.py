@@ -1,10 +1,13 @@
 """Checks that a data directory is complete and consistent, before anything opens and changes it.
 
-The marker file `restoring` exists until a restore succeeds. It names the backup, because an interrupted copy
-must be completed from the same one. After the copy, `veltrix restore` can resume from any state.
+The directory holds the log of commands, the ledger (the state computed from the log) and the vault of
+encryption keys. Two marker files can block its use.
 
-`veltrix move` writes the marker `moved` just before the cluster becomes usable, so that the directory and the
-cluster never both process commands.
+`restoring` exists until a restore succeeds. It names the backup, because an interrupted copy must be
+completed from the same backup. After the copy, `veltrix restore` can resume from any state.
+
+`veltrix move` writes `moved` just before the cluster becomes usable, so that the directory and the cluster
+never both process commands.
 """
 
 from __future__ import annotations
@@ -32,16 +35,18 @@ _KEY_SAVED: Final = "key-saved"
 
 
 class Restoring(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The file `restoring`. Without `backup`, the files were put back by hand, or by version 0.1.0.
-
-    If `backup` is `REPLICA`, `at` is the chosen time, and `erasures` are the log records of later erasures.
-    """
+    """The content of the marker file `restoring`."""
 
     backup: str = ""
+    """The backup's directory, or `REPLICA`. Empty if the files were restored by hand or by version 0.1.0."""
     keys: str = ""
+    """The directory of the backup's keys, if they are stored separately."""
     copied: bool = False
+    """Whether all files have been copied."""
     at: str = ""
+    """The point in time to restore from the replica."""
     erasures: tuple[bytes, ...] = ()
+    """The log records of personal data erasures after `at`, which must be repeated."""
     pause_sales: bool = False
 
 

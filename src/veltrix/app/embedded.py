@@ -1,4 +1,10 @@
-"""Runs the whole platform in one process on SQLite (`veltrix serve`)."""
+"""Assembles the whole platform on SQLite for one machine (`veltrix serve`).
+
+The registration service serves HTTP and appends commands to the log. The processing service decides (accepts
+or refuses) them, and stores the results in the ledger. The notification service sends notices: mails and
+webhooks. Registration and notification may run in child processes. A service's `ports` are its storage and
+I/O dependencies, while `port` is the TCP port.
+"""
 
 from __future__ import annotations
 
@@ -70,13 +76,14 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Platform:
-    """The three services over their adapters. `connections` are those of this process, if it serves HTTP."""
+    """The three services and their background tasks."""
 
     registration: RegistrationService | HttpProcesses
     processing: ProcessingService
     notification: NotificationService | NoticeProcess
     metrics: Metrics
     connections: Connections | None
+    """The HTTP connections of this process, or None if child processes serve HTTP."""
     erasure_check: ErasureCheck
     background: Sequence[Callable[[], Coroutine[Any, Any, None]]]
     ports: RegistrationPorts
@@ -85,9 +92,9 @@ class Platform:
     async def start(self) -> None:
         """Start notification, then processing, then registration: each needs the ones started before it."""
         watch_bounds(self.metrics, self.processing.bounded())
-        started = await self.erasure_check.before_reading()
+        is_processing_started = await self.erasure_check.before_reading()
         await self.notification.start()
-        if not started:
+        if not is_processing_started:
             await self.processing.start()
         await self.registration.start()
         self._tasks = [asyncio.create_task(run(), name="platform") for run in self.background]
@@ -297,7 +304,7 @@ def _build_monitors(
     metrics: Metrics,
     stack: AsyncExitStack,
 ) -> tuple[Callable[[], list[Diagnosis]], list[Callable[[], Coroutine[Any, Any, None]]]]:
-    """The function that lists current problems, and the tasks that find and report them."""
+    """Return a function that lists current problems, and the background tasks that detect and report them."""
     jumps, partitions = JumpWatch(metrics.clock_jumped), ports.log.identity.partitions
     checker = Checker(stores.samples, stores.ledger, stores.notices, ports.clock, metrics, partitions)
 

@@ -1,4 +1,9 @@
-"""Connects to the engines of a cluster: Kafka, PostgreSQL and etcd (extra `cluster`)."""
+"""Connects to the engines of a cluster: Kafka, PostgreSQL and etcd. Requires `veltrix[cluster]`.
+
+Kafka holds the log of commands and the feed that broadcasts their results (facts). PostgreSQL holds the
+ledger (the state computed from the log) and the vault of encryption keys. etcd provides leases and cluster
+settings. The log's generation rises when a lost log is replaced, and is part of each offset.
+"""
 
 from __future__ import annotations
 
@@ -125,7 +130,7 @@ def shared_signer(config: Config) -> Signer:
 
 @dataclass(slots=True)
 class StartupWait:
-    """Waits for engines at the start. All of them share one time limit, `wait_s`."""
+    """Waits for engines to become reachable at startup, for at most `wait_s` in total."""
 
     clock: Clock
     wait_s: float
@@ -179,7 +184,9 @@ async def open_etcd(config: Config, stack: AsyncExitStack) -> EtcdClient:
 
 
 async def log_of_ledger(postgres: Postgres) -> tuple[str | None, int]:
-    """The topic id and generation of the log that the ledger was decided from. A new ledger has no id."""
+    """Return the topic id and generation of the log that the ledger belongs to; (None, 0) for a new
+    ledger.
+    """
     head = max(await PostgresLedger(postgres).heads(), key=lambda head: head.next_offset, default=None)
     if head is None or head.topic_id.startswith(MOVING):
         return None, 0
@@ -365,12 +372,12 @@ class EngineSetup:
         self._timed_log: TimedLog | None = None
 
     async def etcd(self) -> EtcdClient:
-        """The connection to etcd."""
+        """Connect to etcd."""
         self._etcd = await self.startup_wait.get("etcd", lambda: open_etcd(self.config, self.stack))
         return self._etcd
 
     async def cluster_settings(self) -> SavedSettings:
-        """The cluster settings; does not wait for etcd."""
+        """Load the cluster settings from their copy in PostgreSQL, without waiting for etcd."""
         if self._etcd is None:
             self._etcd = EtcdClient(etcd_settings(self.config))
             self.stack.push_async_callback(self._etcd.close)
@@ -379,7 +386,7 @@ class EngineSetup:
         return settings
 
     async def coordinator(self, etcd: EtcdClient) -> EtcdCoordinator:
-        """The coordinator of this kind of process."""
+        """Open the coordinator that distributes work among the processes of this kind."""
         group = self.kind.value
         coordinator = await self.startup_wait.get("etcd", lambda: EtcdCoordinator.open(etcd, group=group))
         self.stack.push_async_callback(coordinator.close)
@@ -421,7 +428,10 @@ class EngineSetup:
         return self._timed_log, kafka
 
     async def feed(self, *, listen: bool) -> KafkaFeed:
-        """The feed of facts. With `listen`, subscribers get what is published from now on."""
+        """Open the feed of facts.
+
+        If `listen` is true, subscribers receive the facts published from now on.
+        """
         partitions = self.config.log.partitions
         feed = await self.startup_wait.get(
             "Kafka", lambda: KafkaFeed.open(self.settings, listen=listen, partitions=partitions)
@@ -432,7 +442,7 @@ class EngineSetup:
         return feed
 
     async def postgres(self, *, vault: bool = False) -> Postgres:
-        """The connections to the ledger's database, or to the vault's."""
+        """Return the connection pool for the ledger, or for the vault if `vault` is true."""
         engine = "PostgreSQL (vault)" if vault else "PostgreSQL"
         if vault not in self._pools:
             self._pools[vault] = await self.startup_wait.get(

@@ -1,4 +1,9 @@
-"""Repeats erasures of personal data at startup, in case the vault was restored from an older backup."""
+"""Repeats erasures of personal data at startup, in case the vault was restored from an older backup.
+
+Personal data is erased by destroying its encryption keys in the vault, so an older vault would make it
+readable again. Completed erasures are recorded in the ledger. Undecided erasures are commands in the log that
+the processing service has not executed yet.
+"""
 
 from __future__ import annotations
 

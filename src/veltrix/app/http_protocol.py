@@ -341,14 +341,14 @@ class HttpProtocol(asyncio.Protocol):
         pairs = self._headers or []
         headers = dict(pairs)
         is_unique = len(headers) == len(pairs)
-        hosts = b"host" in headers if is_unique else sum(name == b"host" for name, _ in pairs)
-        if hosts > 1 or (not hosts and version == "1.1"):
+        host_header_count = b"host" in headers if is_unique else sum(name == b"host" for name, _ in pairs)
+        if host_header_count > 1 or (not host_header_count and version == "1.1"):
             raise ValueError("it is not clear for whom this is")
         if parser.should_upgrade():  # `data_received` parses the request again without the upgrade
             return
         self._headers = None
         is_next, keep_alive = not self.answering(), version == "1.1" and parser.should_keep_alive()
-        may_repeat = (
+        is_cacheable = (
             is_next and keep_alive and is_unique and self.full is None and not self.transport.is_closing()
         )
         scope = {
@@ -362,14 +362,14 @@ class HttpProtocol(asyncio.Protocol):
             "query_string": query,
             "root_path": "",
             "headers": pairs,
-            "extensions": _EXTENSIONS if may_repeat else {},
+            "extensions": _EXTENSIONS if is_cacheable else {},
             "client": self.client,
             "server": None,
             "state": self.app_state,
         }
-        if may_repeat and (file := self.files.find(scope, headers, self.server.default_headers)):
+        if is_cacheable and (cached_response := self.files.find(scope, headers, self.server.default_headers)):
             self.server.total_requests += 1
-            self.transport.write(file)
+            self.transport.write(cached_response)
             return
         self._newest = exchange = Exchange(self, scope, keep_alive)
         if is_next:

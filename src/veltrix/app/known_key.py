@@ -1,4 +1,8 @@
-"""Verifies the master key by trial decryption, for data of older versions that stored no fingerprint."""
+"""Verifies the master key by trial decryption, for data from releases that stored no key fingerprint.
+
+It tries the secrets of webhook endpoints and the accounts of team members. Their column `sealed` is encrypted
+with keys derived from the master key.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,11 @@
-"""Lets the registration service verify that the log and the ledger belong together.
+"""Verifies that the command log and the ledger (the state computed from that log) belong together.
 
-Without this check it would accept commands that processing must not decide. Processing runs the same check
-when it takes over a partition.
+They can differ after one of them was restored or replaced. The registration service then halts the affected
+partitions, so that it accepts no commands that cannot be processed. The processing service runs the same
+check when it takes over a partition.
+
+A partition's `Head` is the ledger's position: the next log offset to decide (process), and the number of the
+next fact (published change). Its `term` changes whenever the partition gets a new owner.
 """
 
 from __future__ import annotations
@@ -30,7 +34,7 @@ class Heads(Protocol):
     """The part of the ledger interface that `LogCheck` needs."""
 
     async def head(self, partition: int) -> Head | None:
-        """The state of a partition."""
+        """Return the ledger's position in a partition, or None if it has none yet."""
 
 
 class LogState(Protocol):
@@ -82,8 +86,9 @@ class LogCheck:
             await self.check()
 
     async def _log_gone(self) -> str:
-        """Update `shortage`, and return an error if the log was deleted or replaced (cached checks miss
-        it).
+        """Update `shortage`, and return an error message if the log was deleted or replaced, otherwise "".
+
+        The other checks cache their results, so they would not notice this.
         """
         if self.state is None:
             return ""
@@ -160,7 +165,7 @@ class LogCheck:
         return reason
 
     async def _record_differs(self, head: Head) -> str:
-        """Return an error message if the last decided record differs from the log's.
+        """Return an error message if the last processed record has changed in the log.
 
         Checked once per term.
         """

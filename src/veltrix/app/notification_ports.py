@@ -1,4 +1,8 @@
-"""Ports and stores for notification settings: webhook endpoints, templates, suppressions, deliveries."""
+"""Builds the dependencies ("ports") for managing and sending notices, which are mails and webhooks.
+
+The API and the CLI use `NotificationPorts` to manage webhook endpoints, mail templates and suppressed
+addresses, and to read deliveries. The notification service uses `NotificationStores` to send.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +34,7 @@ if TYPE_CHECKING:
 
 
 def secret_key(config: Config) -> bytes:
-    """The key that encrypts organizers' secrets; registration writes them, notification reads them."""
+    """Derive the key that encrypts organizers' secrets, such as webhook signing secrets."""
     return derive(master_key_of(config), "outreach")
 
 

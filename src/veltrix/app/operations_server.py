@@ -1,4 +1,8 @@
-"""Serves health checks and metrics in processes without an API, and in registration while it starts."""
+"""Serves health checks and metrics for the processes of a cluster.
+
+The registration service has its own HTTP application, which takes over all requests once it has started.
+`/hot-events` lists the events with the most traffic.
+"""
 
 from __future__ import annotations
 
@@ -29,15 +33,15 @@ class State(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """The state and readiness of a process. `checks` run on each request, `diagnose` explains what they find.
-
-    `api` is the HTTP application of a started service that has one; it answers all requests.
-    """
+    """The state and readiness of a process."""
 
     state: State = State.STARTING
     checks: dict[str, Callable[[], bool]] = field(default_factory=dict)
+    """The readiness checks by name, which run on each request to `/readyz`."""
     diagnose: Callable[[], Iterable[Diagnosis]] = tuple
+    """Lists the current problems and their remedies."""
     api: ASGIApp | None = None
+    """The service's own HTTP application. If it is set, it handles all requests."""
 
     def read(self) -> dict[str, bool]:
         """Run the life cycle and readiness checks, and return their results by name."""

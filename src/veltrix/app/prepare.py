@@ -21,10 +21,11 @@ _NAME = "veltrix-prepare"
 
 
 async def prepare(config: Config, passwords: Mapping[str, str], *, roles: bool = True) -> dict[str, Any]:
-    """Create topics, roles, databases, schemas, the epoch and the master key, as far as they are missing.
+    """Create any missing topics, roles, databases, schemas, epoch (etcd's fencing counter) and master key.
 
-    `passwords` are by role. With `roles` it logs in to PostgreSQL as an administrator (`postgres.user`, else
-    `postgres`), otherwise as the owner of the databases. Returns the steps taken, by engine.
+    `passwords` maps PostgreSQL roles to passwords. If `roles` is true, log in as an administrator
+    (`postgres.user`, else `postgres`) to create the roles; otherwise log in only as the owner of the
+    databases. Return the steps taken under the keys `kafka`, `postgres`, `etcd` and `secrets`.
     """
     startup_wait = StartupWait(SystemClock(), config.operations.start_wait_s)
     async with AsyncExitStack() as stack:
@@ -36,13 +37,13 @@ async def prepare(config: Config, passwords: Mapping[str, str], *, roles: bool =
         postgres = await Postgres.open(_owner_settings(config, passwords, roles, vault=False))
         stack.push_async_callback(postgres.close)
         steps["etcd"] = await startup_wait.get("etcd", lambda: _fill_etcd(config, etcd, postgres))
-    key = config.secrets.master_key_file
-    missing = not key.exists()
+    key_file = config.secrets.master_key_file
+    missing = not key_file.exists()
     if missing:
-        create_master_key(key)
+        create_master_key(key_file)
     else:
-        read_master_key(key)
-    steps["secrets"] = [f"created {key}: copy it to every machine, and back it up"] if missing else []
+        read_master_key(key_file)
+    steps["secrets"] = [f"created {key_file}: copy it to every machine, and back it up"] if missing else []
     return steps
 
 

@@ -1,4 +1,8 @@
-"""Builds the registration service for whichever process it runs in."""
+"""Builds the registration service, which serves the API, the public pages and the organizers' console.
+
+The same code is used on one machine and in a cluster. The caller supplies the `ports`: the stores and other
+I/O dependencies.
+"""
 
 from __future__ import annotations
 
@@ -88,9 +92,9 @@ def build_registration_service(
 
 
 def _calibrator_of(config: Config) -> CommandCalibrator:
-    """Build the calibration runner.
+    """Build the runner of the calibration, which measures this machine for capacity predictions.
 
-    Its subprocess gets the settings that predictions need, and no secrets.
+    Its subprocess gets only the settings that the predictions need, and no secrets.
     """
     settings = {
         "data.directory": config.data.directory,

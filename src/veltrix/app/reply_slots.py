@@ -1,4 +1,8 @@
-"""Gives a registration process its own Kafka partition for replies, reserved through etcd."""
+"""Gives a registration process its own Kafka partition (a slot) for the replies to its commands.
+
+The slot is reserved through an etcd lease, represented by a `Grant`. If the lease is lost, another slot is
+reserved.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,10 @@ _SLOT = "reply/"
 
 
 class SlotReplies:
-    """Receives replies on a reserved partition. Without one, decisions are read from the ledger."""
+    """Receives replies on a reserved partition.
+
+    While it has none, requests read their results from the database.
+    """
 
     def __init__(self, settings: KafkaSettings, coordinator: Coordinator, slots: int) -> None:
         self._settings = settings

@@ -34,7 +34,7 @@ class SavedSettings(EtcdClusterSettings):
     async def load(self) -> list[SettingsDocument]:
         """Return the saved versions, newest first.
 
-        Call this before `watch`, so that it yields no older one.
+        Call this before `watch`, which then skips older versions.
         """
         rows = await self._tables.read(_HISTORY, limits.SETTINGS_HISTORY_MAX)
         saved = [msgspec.json.decode(document, type=SettingsDocument) for (document,) in rows]
@@ -50,8 +50,9 @@ class SavedSettings(EtcdClusterSettings):
                 await self._tables.write(_SAVE, document.version, msgspec.json.encode(document))
 
     async def watch(self) -> AsyncIterator[SettingsDocument]:
-        """Yield new settings, but never an older version: an emptied etcd must not unpin the rules
-        version.
+        """Yield each new version of the settings, but never an older version.
+
+        Otherwise an emptied etcd would reset the settings, including a pinned version of the business rules.
         """
         yielded = None
         async for announced in super().watch():

@@ -40,6 +40,7 @@ from veltrix.wallets.pass_content import InvalidWalletCredentials, WalletPassFil
 
 
 def route_of(config: Config) -> Route:
+    """Return the proxy settings for outbound HTTP requests."""
     proxy = config.outbound.proxy
     return Route(proxy.reveal() if proxy else "", config.outbound.direct_hosts)
 

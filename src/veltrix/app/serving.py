@@ -32,23 +32,22 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Started:
-    """The addresses and data directory of a started platform.
-
-    `sign_in` is the link for the first owner, while there is none.
-    """
+    """The addresses and data directory of a started platform."""
 
     url: str
     local_url: str
     data: Path
     channel: str
+    """How mail is delivered: `smtp`, or `spool` for files in a directory."""
     sign_in: str
+    """The sign-in link that creates the first owner account; empty if an account exists."""
 
 
 @asynccontextmanager
 async def _serving(
     platform: Platform, listener: socket.socket, config: Config
 ) -> AsyncIterator[asyncio.Task[None]]:
-    """Serve HTTP while the block runs, in this process or in others."""
+    """Serve HTTP while the block runs, in this process or in child processes."""
     if isinstance(platform.registration, HttpProcesses):
         async with monitored_event_loop(platform.metrics):
             yield asyncio.create_task(platform.registration.ended(), name="http")
@@ -62,7 +61,7 @@ async def _serving(
 
 
 def _listener(config: Config) -> socket.socket:
-    """The socket that clients connect to."""
+    """Open the listening socket."""
     try:
         return listen_on("http", config.http.host, config.http.port, config.http.backlog)
     except Unavailable:

@@ -1,4 +1,8 @@
-"""Joins `documents.db` and the uploaded files beside it into one store."""
+"""Joins `documents.db` and the uploaded files beside it into one document store.
+
+An upload consists of documents of the kind `FILE_PART`, whose field `about` identifies the upload. Their
+content is kept in a file on disk, and all other documents are stored entirely in the database.
+"""
 
 from __future__ import annotations
 
@@ -43,6 +47,7 @@ class SqliteDocuments(SqlDocuments):
         return [replace(part, content=parts.get(part.id, part.content)) for part in documents]
 
     async def forget(self, organizer: str, about: str) -> int:
+        """Delete the documents with this `about` value and their file, and return the number of documents."""
         count = await super().forget(organizer, about)
         delete_parts(self._directory, organizer, about)
         return count

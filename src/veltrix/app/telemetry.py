@@ -30,12 +30,12 @@ _TLS_SECTIONS: Final = ("kafka", "postgres", "etcd", "smtp", "openid", "wallet")
 
 
 def metrics_of(service: str, clock: Clock) -> Metrics:
-    """Metrics of one cluster process; `service` is its kind."""
+    """Create the metrics of a cluster process that runs `service`."""
     return _metrics(service, catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS, clock)
 
 
 def embedded_metrics(clock: Clock) -> Metrics:
-    """Metrics of the embedded platform."""
+    """Create the metrics of `veltrix serve`, which runs all services on one machine."""
     groups = frozenset().union(*catalogue.GROUPS_OF.values()) | catalogue.EMBEDDED_GROUPS
     groups -= {catalogue.COORDINATE}
     return _metrics("embedded", groups, clock)
@@ -48,7 +48,9 @@ def _metrics(service: str, groups: frozenset[str], clock: Clock) -> Metrics:
 
 
 def watch_registration(metrics: Metrics, service: RegistrationService) -> None:
-    """Register gauges for held requests, reserved keys, limits and readiness of registration."""
+    """Register the registration service's gauges: waiting requests, spare encryption keys, limits,
+    readiness.
+    """
     metrics.reads("held_requests", lambda: service.base.submitter.gateway.held)
     metrics.reads("keys_reserved", lambda: len(service.base.submitter.reserve))
     metrics.readiness(service.readiness)
@@ -75,7 +77,7 @@ def watch_certificates(metrics: Metrics, config: Config) -> None:
 
 
 def not_after_s(path: Path) -> float:
-    """The earliest expiry time in a certificate file, since the epoch. Raises `OSError` or `ValueError`."""
+    """Return the earliest expiry in a certificate file as Unix time. Raises `OSError` or `ValueError`."""
     from cryptography import x509
 
     certificates = x509.load_pem_x509_certificates(path.read_bytes())
@@ -83,7 +85,7 @@ def not_after_s(path: Path) -> float:
 
 
 def certificate_files(config: Config) -> Iterator[tuple[str, Path]]:
-    """All configured certificate files with their setting."""
+    """Yield the setting name and path of each configured certificate file."""
     for section in _TLS_SECTIONS:
         for name in _TLS_FILES:
             path = getattr(getattr(config, section), name, None)

@@ -1,4 +1,7 @@
-"""Throttles notifications while HTTP requests wait, as both share one machine, or even one event loop."""
+"""Delays mail during a rush, a period in which many HTTP requests are waiting for their result.
+
+Mail and requests compete for one machine, or even for one event loop.
+"""
 
 from __future__ import annotations
 

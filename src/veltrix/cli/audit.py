@@ -1,4 +1,8 @@
-"""`veltrix audit`: compares the ledger with a replay of the log, and checks the journal and the vault."""
+"""`veltrix audit`: replays the command log, and compares the result with the stored state (the ledger).
+
+It also checks that the journal of money movements balances, that draws (lotteries) are reproducible, and that
+the keys in the vault decrypt all personal data.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""`veltrix backup`: copies the data of a running deployment on one machine."""
+"""`veltrix backup`: copies the data of a running deployment on one machine.
+
+By default the copy is audited: its command log is replayed and compared with its stored state (the ledger).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""`veltrix cluster`: prepares clusters, and runs a test cluster on this machine."""
+"""`veltrix cluster`: prepares clusters, and runs a test cluster on this machine.
+
+The engines are Kafka, PostgreSQL and etcd. A node is one process of the test cluster, and a test host is a
+simulated machine whose network can be cut or delayed. Watchers are the monitoring tools, such as Prometheus.
+"""
 
 from __future__ import annotations
 

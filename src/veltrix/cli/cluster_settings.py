@@ -1,6 +1,9 @@
-"""`veltrix cluster settings` and `veltrix cluster epoch`: cluster-wide state in etcd.
+"""`veltrix cluster settings` and `veltrix cluster epoch`: manage cluster-wide state in etcd.
 
-A term (epoch and etcd revision) is the fencing token of a partition's owner.
+Cluster settings are versioned, and override each process's configuration at run time.
+
+The owner of a log partition has a fencing token, its term, which consists of the epoch and an etcd revision.
+Revisions can repeat after etcd is restored or replaced, so the epoch must then be raised.
 """
 
 from __future__ import annotations
@@ -204,7 +207,7 @@ def raise_(
 
 
 def _row(config: Config, document: SettingsDocument, key: str) -> dict[str, Any]:
-    """A setting with its current value and source."""
+    """Return a table row with the setting's current value and source."""
     from veltrix.config.model import SETTINGS
 
     if key in document.values:
@@ -323,7 +326,10 @@ def _with_settings(config: Config, use: Callable[[ClusterSettings], Awaitable[T]
 
 
 async def _reconcile(config: Config, client: EtcdClient) -> int | None:
-    """Reconcile the settings of etcd and PostgreSQL. Returns the ledger's epoch; None without PostgreSQL."""
+    """Synchronize the settings between etcd and PostgreSQL.
+
+    Return the highest epoch recorded in PostgreSQL, or None if PostgreSQL is unavailable.
+    """
     from veltrix.adapters.postgres import PostgresLedger
     from veltrix.app.engines import command_pool
     from veltrix.app.saved_settings import SavedSettings
@@ -332,9 +338,7 @@ async def _reconcile(config: Config, client: EtcdClient) -> int | None:
     try:
         async with command_pool(config) as postgres:
             await SavedSettings(client, postgres).reconcile()
-            return max(
-                (metadata.term.epoch for metadata in await PostgresLedger(postgres).heads()), default=0
-            )
+            return max((head.term.epoch for head in await PostgresLedger(postgres).heads()), default=0)
     except PortError as error:
         typer.echo(f"Warning: using only etcd, without the copy in PostgreSQL: {error}", err=True)
         return None

@@ -36,7 +36,7 @@ app = typer.Typer(help="Show and check the configuration.", no_args_is_help=True
 
 
 def _values(loaded: Loaded) -> list[dict[str, Any]]:
-    """All settings for JSON, with value and source."""
+    """Return each setting's key, value and source as a JSON-compatible row."""
     from veltrix.config.model import SETTINGS
 
     rows = []

@@ -1,4 +1,8 @@
-"""`veltrix doctor`: checks a deployment end to end."""
+"""`veltrix doctor`: checks a deployment end to end, and prints each result with its remedy.
+
+The canary is a test registration. A result's message is in its field `said`, and `--json` lists the results
+under `looks`.
+"""
 
 from __future__ import annotations
 
@@ -31,6 +35,7 @@ _MARKS: Final = {
     "ill": ("✗", "bold red", "failed"),
     "unseen": ("?", "cyan", "skipped"),
 }
+"""The symbol, style and summary word for each value of `State`. The keys also appear in `--json`."""
 
 
 def doctor(

@@ -1,4 +1,9 @@
-"""`veltrix draw`: verifies a ticket lottery (a draw) by recomputing it from its published files."""
+"""`veltrix draw`: verifies a ticket lottery (a draw) by recomputing it from its published files.
+
+The ranking of the entries follows from the list of entries, a secret whose hash (the commitment) was
+published in advance, and one round of drand, a public randomness beacon. An entry's `place` is its rank. A
+weakness means that the result is reproducible, but that the files cannot rule out manipulation.
+"""
 
 from __future__ import annotations
 

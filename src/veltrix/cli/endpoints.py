@@ -1,4 +1,8 @@
-"""`veltrix endpoint`: manages webhook endpoints."""
+"""`veltrix endpoint`: manages webhook endpoints, directly in the database.
+
+An endpoint receives a webhook for each fact (a change, such as a confirmed registration) of the kinds that it
+subscribes to. `ping` and `enable` queue an admin action, which the running notification service carries out.
+"""
 
 from __future__ import annotations
 
@@ -290,7 +294,7 @@ async def _secret_json(service: EndpointService, result: EndpointWithSecret) -> 
 
 
 def _state(endpoint: dict[str, Any]) -> str:
-    """Describe the endpoint's circuit breaker state in plain words."""
+    """Describe the state of the endpoint's circuit breaker, which the API calls `contact`."""
     breaker = endpoint["contact"]
     if not endpoint["enabled"]:
         return "switched off"

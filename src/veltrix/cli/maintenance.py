@@ -1,4 +1,9 @@
-"""`veltrix move` and `veltrix restore`: maintenance of all stores while the services are stopped."""
+"""`veltrix move` and `veltrix restore`: maintenance of all databases while the services are stopped.
+
+The log holds all commands, the ledger the state computed from them, and the vault the encryption keys. The
+replica is a continuous backup. After a restore, notices (mails and webhooks) that may already have been sent
+are held until the operator sends or drops them. Open items are problems that organizers must resolve.
+"""
 
 from __future__ import annotations
 
@@ -182,7 +187,10 @@ def _check_options(
 
 
 def _mark_trial(config: Config, *, is_wanted: bool, has_source: bool) -> None:
-    """Set or clear the marker of a trial copy. This is only possible while the directory has no data."""
+    """Set or clear the marker of a trial copy, a restored copy that contacts no external service.
+
+    The marker can change only while the directory has no data.
+    """
     from veltrix.adapters.sqlite.durable_files import write_durably
     from veltrix.cli.common.failures import Failure
     from veltrix.config.trial import TRIAL_MARKER, is_trial

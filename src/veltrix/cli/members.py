@@ -1,4 +1,4 @@
-"""`veltrix member`: invites people to the console, and manages who may use it."""
+"""`veltrix member`: manages members, the people who may sign in to an organizer's web console."""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""`veltrix notice`: lists notices (outgoing mails and webhooks), resends them and releases held ones."""
+"""`veltrix notice`: lists, resends and releases notices (outgoing mails and webhooks).
+
+A notice is held if it may already have been delivered, and dead if delivery was given up. Resending and
+releasing queue an admin action for the notification service; `--json` calls its number `order`.
+"""
 
 from __future__ import annotations
 
@@ -235,7 +239,7 @@ def _request_action(
 
 
 async def _organizers(ports: NotificationPorts, selection: Wanted) -> list[str]:
-    """The organizers of the selected notices."""
+    """Return the organizers that own the selected notices."""
     from veltrix.web.problems import Problem
 
     if selection.target is not None:
@@ -250,7 +254,10 @@ async def _organizers(ports: NotificationPorts, selection: Wanted) -> list[str]:
 
 
 def _build_selection(organizer: str | None, filters: dict[str, Any], *, allow_empty: bool = False) -> Wanted:
-    """Build a notice filter, validated as in the API. With `allow_empty`, no filters select everything."""
+    """Build a notice filter, validated as in the API.
+
+    An empty filter is an error unless `allow_empty` is set.
+    """
     from veltrix.messaging.notices import NoticesChosen, notice_filter_from_body
     from veltrix.ports.notification.notices import NoticeStatus, Wanted
 
@@ -266,7 +273,6 @@ def _build_selection(organizer: str | None, filters: dict[str, Any], *, allow_em
 
 
 def _minute(time: str | None) -> str:
-    """A time without seconds, for tables."""
     return "" if time is None else time[:16]
 
 

@@ -1,4 +1,8 @@
-"""`veltrix payments`: checks an account at a provider, and compares its payments with those of a platform."""
+"""`veltrix payments`: checks a payment provider account, and reconciles its payments with Veltrix's records.
+
+A difference is a payment on which the two disagree; its key `said` holds the description. An open item is a
+problem that the organizer must resolve, such as money that is unaccounted for.
+"""
 
 from __future__ import annotations
 
@@ -112,6 +116,7 @@ def check_account(
 def _check_stores(
     file: Path | None, data: str | None, query: dict[str, str], report: Callable[[dict[str, Any]], None]
 ) -> tuple[int, list[OpenItem]]:
+    """Compare payments using the databases directly. Return the number compared, and the open items."""
     config = configured(file, data=data).config
     from veltrix.cli.common.failures import Failure
 

@@ -53,18 +53,18 @@ def erase(
         question = f"{refund_warning if owed else ''}Erase {email} in {titles}? This cannot be undone."
         typer.confirm(question, abort=True, err=True)
     body = {"email": email}
-    erasures, covered = [], set[str]()
+    erasures, erased_events = [], set[str]()
     for entry in events:
-        if entry["event"] not in covered:
+        if entry["event"] not in erased_events:
             erasures.append(request_json("POST", f"/v1/events/{entry['event']}/erasures", url, key, body))
-            covered.update([entry["event"], *erasures[-1].get("other_events", ())])
+            erased_events.update([entry["event"], *erasures[-1].get("other_events", ())])
     if as_json:
         print_json(erasures)
     elif not events:
         print_text(f"There is no data about {email}.")
     else:
         print_text(
-            f"Erased {email} in {len(covered)} event(s), including the guests whom they registered. "
+            f"Erased {email} in {len(erased_events)} event(s), including the guests whom they registered. "
             "veltrix person export shows the remaining data."
         )
         for item in (invoice for erasure in erasures for invoice in erasure.get("kept_invoices", ())):
@@ -91,7 +91,7 @@ def _owed_to(email: str, events: list[dict[str, Any]], url: str, key: str) -> It
 
 
 def _format_totals(amounts: Iterable[dict[str, Any]]) -> str:
-    """The sum in each currency as text; empty if there is none."""
+    """Format the total in each currency. Return an empty string if there are no amounts."""
     from veltrix.formatting.formats import amount
 
     sums: dict[str, int] = {}

@@ -1,4 +1,8 @@
-"""`veltrix record`: lists quarantined log records, and skips a record that blocks its partition."""
+"""`veltrix record`: lists quarantined log records, and skips a record that blocks its partition.
+
+Each record of the log holds one command, and a partition's records are processed in order. A record that
+cannot be processed is quarantined (set aside), so that the following records can continue.
+"""
 
 from __future__ import annotations
 

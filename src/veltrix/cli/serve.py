@@ -60,11 +60,11 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
     logging = loaded.config.logging
     colours = not console(stderr=True).no_color and sys.stderr.isatty()
     configure(logging.level, logging.format, sys.stderr, colours=colours)
-    quiet = wants_json(logging.format, sys.stderr)
+    logs_json = wants_json(logging.format, sys.stderr)
     remarks = [*loaded.remarks, *_file_limit_remark(loaded, raise_file_limit())]
 
     def ready(started: Started) -> None:
-        if quiet:
+        if logs_json:
             _log.info("serving", url=started.url, local_url=started.local_url, data=str(started.data),
                      channel=started.channel)  # fmt: skip
             if started.sign_in:
@@ -76,7 +76,7 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
         notify_systemd("READY=1")
 
     def stopping(is_second_signal: bool) -> None:
-        if not quiet:
+        if not logs_json:
             how = (
                 "immediately."
                 if is_second_signal
@@ -96,7 +96,7 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
     except Retired as error:
         problem, _, remedy = str(error).partition("; ")
         raise Failure(problem, remedy, ExitCode.USAGE) from None  # systemd does not restart after this code
-    if not quiet:
+    if not logs_json:
         console().print("Stopped.")
 
 
@@ -137,7 +137,9 @@ def run_until_signal(platform: Coroutine[None, None, None], stopping: Callable[[
 
 
 def _file_limit_remark(loaded: Loaded, limit: int | None) -> list[str]:
-    """A warning if the open-file limit allows fewer connections than configured."""
+    """Return a list with one warning if the open-file limit allows too few connections, else an empty
+    list.
+    """
     from veltrix.app.connections import max_connections
     from veltrix.app.process import http_processes_of
     from veltrix.config import Source
@@ -227,13 +229,13 @@ def run(kind: Which, file: ConfigFile = None) -> None:
         sys.stderr,
         colours=not console(stderr=True).no_color and sys.stderr.isatty(),
     )
-    quiet = wants_json(logging.format, sys.stderr)
+    logs_json = wants_json(logging.format, sys.stderr)
     _log = get_logger("cluster")
     raise_file_limit()
 
     def ready(running: Running) -> None:
         notify_systemd("READY=1")
-        if quiet:
+        if logs_json:
             _log.info("running", kind=running.kind.value, member=running.member, watch=running.watch,
                       url=running.url, **running.engines)  # fmt: skip
             for remark in loaded.remarks:
@@ -242,7 +244,7 @@ def run(kind: Which, file: ConfigFile = None) -> None:
             _print_process_page(console(), loaded, running, time.monotonic() - started_s)
 
     def stopping(is_second_signal: bool) -> None:
-        if quiet:
+        if logs_json:
             _log.info("stopping_at_once" if is_second_signal else "stopping")
         else:
             how = "immediately." if is_second_signal else "finishing current work (Ctrl-C again: immediately)"
@@ -252,7 +254,7 @@ def run(kind: Which, file: ConfigFile = None) -> None:
     from veltrix.app.engines import Kind
 
     run_until_signal(run_process(Kind(kind.value), loaded.config, ready=ready), stopping)
-    if not quiet:
+    if not logs_json:
         console().print("Stopped.")
 
 

@@ -1,4 +1,8 @@
-"""`veltrix suppression` and `veltrix bounce`: suppressed addresses and bounced mail."""
+"""`veltrix suppression` manages the addresses that get no mail, and `veltrix bounce` processes bounces.
+
+A bounce or spam complaint can suppress its address. In the result of processing such a report, `said` is the
+kind of report and `notice` is the id of the original mail.
+"""
 
 from __future__ import annotations
 
@@ -164,8 +168,8 @@ def _process_report(config: Config, raw: bytes) -> Taken:
     from veltrix.web.problems import Problem
 
     async def main() -> Taken:
-        async with opened_bounce_handler(config) as returns:
-            return await returns.process(raw)
+        async with opened_bounce_handler(config) as bounce_handler:
+            return await bounce_handler.process(raw)
 
     if not store_exists(config, "notices.db"):
         raise Failure("there are no notices in this data directory", "set it with --data", ExitCode.TRY_LATER)

@@ -1,4 +1,8 @@
-"""`veltrix trace`: shows the steps of a registration and their durations."""
+"""`veltrix trace`: shows the timeline of a registration, from the request to its mails and webhooks.
+
+The registration is identified by its id, by its holder's link, or by the receipt token of a 202 response.
+`trace_path.py` builds the timeline.
+"""
 
 from __future__ import annotations
 
@@ -37,17 +41,17 @@ def trace(which: Which, file: ConfigFile = None, data: DataDirectory = None, as_
     text = which.strip().rstrip("/").rpartition("/")[2]  # also accepts a URL that ends with it
     if not config.clustered and not (config.data.directory / "ledger.db").is_file():
         raise no_data(config.data.directory, "ledger.db")
-    path = asyncio.run(_find(config, text))
-    if path is None:
+    timeline = asyncio.run(_find(config, text))
+    if timeline is None:
         raise Failure(
             f"there is no registration {text}",
             "check that it belongs to this deployment; for a request with response 202, use its token (d1…)",
             ExitCode.NEGATIVE,
         )
     if as_json:
-        print_json(path.to_json())
+        print_json(timeline.to_json())
     else:
-        _print(path)
+        _print(timeline)
 
 
 async def _find(config: Config, text: str) -> Path | None:
@@ -92,19 +96,19 @@ async def _path_from_receipt(sources: Sources, command: str, partition: int, off
     return await path_of_command(sources, command, partition, offset)
 
 
-def _print(path: Path) -> None:
+def _print(timeline: Path) -> None:
     from rich.text import Text
 
     from veltrix.cli.common.output import console
     from veltrix.cli.trace_path import CURRENT_STATE, with_elapsed_times
 
     out = console()
-    title = path.registration or "A command"
-    out.print(Text.assemble((title, "bold"), f"  {path.status}  {path.event}"), soft_wrap=True)
+    title = timeline.registration or "A command"
+    out.print(Text.assemble((title, "bold"), f"  {timeline.status}  {timeline.event}"), soft_wrap=True)
     untimed = False
-    for command in path.commands:
+    for command in timeline.commands:
         out.print()
-        head = f"{command.kind or 'unreadable'}, partition {path.partition}, offset {command.offset}"
+        head = f"{command.kind or 'unreadable'}, partition {timeline.partition}, offset {command.offset}"
         trace_id = f"  trace {command.trace_id}" if command.trace_id else ""
         out.print(Text.assemble((head, "bold"), (f"  {command.command}{trace_id}", "dim")), soft_wrap=True)
         steps = with_elapsed_times(command.steps())

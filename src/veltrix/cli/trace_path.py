@@ -1,4 +1,9 @@
-"""Builds the timeline (the path) of a registration for `veltrix trace`, from log, ledger and notices."""
+"""Builds the timeline of a registration for `veltrix trace`.
+
+Each request becomes a command, which is appended to the log and then decided (accepted or refused). The
+decision produces numbered facts, which are published and lead to notices (mails and webhooks). The timeline
+lists these steps for each known command of the registration.
+"""
 
 from __future__ import annotations
 
@@ -20,20 +25,24 @@ from veltrix.ports.queries import Queries
 
 NOTICES_MAX: Final = 200
 _LABELS: Final = {"asked": "received", "planned": "queued", "sent": "result", "stands": "status"}
+"""Terminal labels for step names whose spelling in `--json` must not change."""
 CURRENT_STATE: Final = frozenset({"undecided", "unpublished", "stands"})
 """Steps that describe the current state."""
 
 
 @dataclass(slots=True)
 class Step:
-    """A step. `at_ms` is None if the time is unknown or the step describes the current state."""
+    """One step of a timeline.
+
+    `at_ms` is None if the time is unknown or the step describes the current state.
+    """
 
     name: str
     at_ms: int | None
     detail: str
 
     def displayed(self) -> tuple[str, str]:
-        """Label and detail for the terminal. `--json` keeps the released names."""
+        """Return the label and the detail to show on a terminal."""
         if self.detail.endswith(WRITTEN_TO_FILE):
             return "spooled", WRITTEN_TO_FILE
         return _LABELS.get(self.name, self.name), self.detail
@@ -54,21 +63,20 @@ class NoticeTrace:
 
 @dataclass(slots=True)
 class CommandTrace:
-    """The history of one command.
-
-    `undecided_before` counts the commands queued ahead, until it is decided.
-    """
+    """The history of one command."""
 
     offset: int
     kind: str
     command: str
     trace_id: str
     stamp_ms: int | None
+    """When the registration service received the request."""
     append_ms: int | None
     decision: Decision | None
     published: bool
     notices: list[NoticeTrace] = field(default_factory=list)
     undecided_before: int | None = None
+    """The number of commands queued ahead, or None once this command is decided."""
     committed_ms: int | None = None
     published_ms: int | None = None
 
@@ -178,13 +186,17 @@ class Sources:
 
 
 async def path_of(sources: Sources, registration: str) -> Path | None:
-    """The path of a registration; None if it does not exist."""
+    """Build the timeline of a registration, or return None if it does not exist.
+
+    It covers the command that created the registration (at the offset `undrawn_arrival`), and each command
+    that caused a notice.
+    """
     stored = await sources.queries.registration(registration)
     if stored is None:
         return None
     partition = partition_of(registration)
-    wanted = Wanted(registration=registration)
-    notices = await sources.deliveries.search(wanted, None, NOTICES_MAX)
+    notice_filter = Wanted(registration=registration)
+    notices = await sources.deliveries.search(notice_filter, None, NOTICES_MAX)
     offsets = {stored.undrawn_arrival}
     by_offset: dict[int, list[Delivery]] = {}
     for delivery in reversed(notices):
@@ -202,12 +214,12 @@ async def path_of(sources: Sources, registration: str) -> Path | None:
 
 
 async def path_of_command(sources: Sources, command: str, partition: int, offset: int) -> Path:
-    """The path of a command, or of its registration if there is one."""
+    """Build the timeline of the command's registration, or of the command alone if it has no registration."""
     decided = await sources.queries.decision(command)
     if decided is not None and decided[0].subject.startswith(REGISTRATION):
-        path = await path_of(sources, decided[0].subject)
-        if path is not None:
-            return path
+        timeline = await path_of(sources, decided[0].subject)
+        if timeline is not None:
+            return timeline
     head = await sources.queries.head(partition)
     command_offset = offset if decided is None else decided[0].offset
     trace = await _trace_command(sources, partition, command_offset, head, ())

@@ -1,4 +1,8 @@
-"""`veltrix vault`: lists data whose encryption key is lost, and recovers the keys of invoices."""
+"""`veltrix vault`: maintains the store of the keys that encrypt personal data and invoices.
+
+The commands list data whose key is lost, recover invoice keys from a backup, remove traces of destroyed keys,
+and show the master key for safekeeping.
+"""
 
 from __future__ import annotations
 

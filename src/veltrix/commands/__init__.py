@@ -1,3 +1,5 @@
-"""The path from a validated request to its decision. Handlers do not change state: they submit a command to a
-partitioned log, and the processing service decides it. This package has the gateway to that log, and the
-caches it needs."""
+"""Submits validated requests as commands, and waits for their outcomes.
+
+HTTP handlers do not change state. They append a command to a partitioned log, and the processing service
+decides it: it accepts or refuses the command. This package contains the gateway to that log, and its caches.
+"""

@@ -1,7 +1,10 @@
-"""Schedules follow-up checks before submitting a command that may cause a refund or return a pass visit.
+"""Schedules follow-up checks before a command, such as a cancellation, is submitted.
 
-Normally the command's fact triggers that work. The scheduled check (the announcement) is stored, so a crash
-cannot delay the work.
+The command may require an online refund, or may credit a visit back to a multi-visit pass. Normally the
+message about the command's result triggers that work, but a crash can lose the message. So a check (the
+announcement) is stored in advance.
+
+`registration.card` is set if the registration is a pass, and `registration.visit` if it was booked with one.
 """
 
 from __future__ import annotations
@@ -29,14 +32,17 @@ class RefundScheduler(Protocol):
     """Schedules refund checks. Implemented by `payments.online.refund_checks.RefundChecks`."""
 
     async def expect_refund(self, organizer: str, registration: Registration, told: bool) -> None:
-        """Schedule a check of the registration's online payments. If `told`, a refund sends no mail."""
+        """Schedule a check of the registration's online payments.
+
+        `told` means that the buyer is already informed, so a refund sends no mail of its own.
+        """
 
 
 class VisitScheduler(Protocol):
     """Schedules checks of pass visits. Implemented by `series.passes.visits.VisitStore`."""
 
     async def expect(self, organizer: str, registration: Registration) -> None:
-        """Schedule a check of the registration's visit, or of all visits of its pass."""
+        """Schedule a check of the visit that the registration uses or, for a pass, of all its visits."""
 
 
 class Announcer:

@@ -23,8 +23,11 @@ class AppendHealth:
     _last_failure_s: float = 0.0
     _last_success_s: float = float("-inf")
     _unusable_since_s: float | None = None
+    """When the periodic check began to fail, or None while it passes."""
     _stopped: bool = False
+    """Whether failed appends have made the process unready."""
     _recovery_unconfirmed: bool = False
+    """Whether the process became ready again without a successful append so far."""
     _failed_at_s: dict[int, float] = field(default_factory=dict)
     """The latest failure of each partition that has not succeeded since."""
 

@@ -1,9 +1,13 @@
 """Finds the occurrences of a booking, and sums their amounts due, refunds and cancellation fees.
 
-A booking is several occurrences of a series that were booked at once, each with a registration of its own; a
-course is a series sold only as a whole. It is one order: rebookings are followed to the current
-registration. A ticket that is transferred leaves it, but its price stays in the order if that has an invoice.
-Amounts are in minor units, and `registration.seats` holds the tickets.
+An occurrence (stored as `date`) is one event of a repeating series. A booking is one order for several
+occurrences, with a registration for each. A course is a series that is sold only as a whole.
+
+A rebooking replaces a registration with one for another occurrence, which stays in the booking. A ticket that
+is transferred to another person (`is_passed_on`) leaves the booking, but its price stays in the order if the
+order has an invoice.
+
+A `Statement` sums charges and payments, in minor currency units. `registration.seats` holds the tickets.
 """
 
 from __future__ import annotations
@@ -70,7 +74,7 @@ class BookedOccurrence(NamedTuple):
 
     @property
     def due_minor(self) -> int:
-        """The amount due; negative if a refund is due. Nothing is collected without payment terms."""
+        """The amount due, which is negative for a refund, and 0 if the registration has no payment terms."""
         return 0 if self.registration.payment is UNSET else self.statement.balance_minor
 
     @property
@@ -87,15 +91,17 @@ class BookedOccurrence(NamedTuple):
 
 
 class OrderOccurrences(NamedTuple):
-    """The occurrences that an order pays for.
-
-    The buyer still holds those in `held`. Those in `transferred` belong to other people but remain on the
-    buyer's invoice, and the buyer sees only their amounts.
-    """
+    """The occurrences that an order pays for."""
 
     order: str
+    """The id of the order."""
     held: list[BookedOccurrence]
+    """The occurrences whose tickets the buyer still holds."""
     transferred: list[BookedOccurrence]
+    """The occurrences that were transferred but remain on the buyer's invoice.
+
+    The buyer sees only their amounts.
+    """
 
     @property
     def due_minor(self) -> int:
@@ -110,9 +116,14 @@ class OrderOccurrences(NamedTuple):
     def transferred_due(self) -> dict[str, int]:
         """Return the order's amount due for each transferred registration, by registration id."""
         statements = self._transferred().items()
-        return {key: statement.due_minor for key, statement in statements if statement.due_minor}
+        return {
+            registration_id: statement.due_minor
+            for registration_id, statement in statements
+            if statement.due_minor
+        }
 
     def with_versions(self, registrations: Mapping[str, Registration]) -> OrderOccurrences:
+        """Return a copy in which the given registrations replace the registrations with the same ids."""
         held, transferred = (
             [BookedOccurrence(registrations.get(old.id, old), event) for old, event in occurrences]
             for occurrences in (self.held, self.transferred)
@@ -146,8 +157,10 @@ class BookingLookup:
         self._rebookings = rebooking_records(ports.documents, signer, ports.entropy)
 
     async def occurrences_of(self, registration: Registration) -> list[BookedOccurrence]:
-        """The occurrences of this registration's booking, its own included, the earliest first. The new
-        holder of a transferred ticket gets only that occurrence."""
+        """Return all occurrences of the registration's booking, earliest first.
+
+        For a transferred ticket, return only its own occurrence.
+        """
         event = (await self._event_cache.find(registration.event)).event
         only_this = [BookedOccurrence(registration, event)]
         if registration.booking is UNSET or registration.is_passed_on:
@@ -176,12 +189,14 @@ class BookingLookup:
         """Return the occurrences of `order`, which defaults to the order of the current holder."""
         order = order or order_of(registration)
         related = await self._with_transfers(registration)
-        holding = next((other for other in (registration, *related) if order_of(other) == order), None)
-        held = [] if holding is None else await self.occurrences_of(holding)
+        buyer_registration = next(
+            (other for other in (registration, *related) if order_of(other) == order), None
+        )
+        held = [] if buyer_registration is None else await self.occurrences_of(buyer_registration)
         if all(open_invoice(other, order) is None for other in related):
             return OrderOccurrences(order, held, [])
-        own = {occurrence.registration.id for occurrence in held}
-        others = [await self._with_event(other) for other in related if other.id not in own]
+        held_ids = {occurrence.registration.id for occurrence in held}
+        others = [await self._with_event(other) for other in related if other.id not in held_ids]
         transferred = [
             occurrence
             for occurrence in others
@@ -221,11 +236,12 @@ class BookingLookup:
         return await holds_pass(self._ports.queries, self._ports.vault, visit)
 
     async def cancelled_with(self, registration: Registration) -> list[BookedOccurrence]:
-        """Return the occurrences whose refunds are shown as one sum with this registration's.
+        """Return the occurrences whose refunds are shown as one sum with this registration's refund.
 
-        A cancelled, paid registration is grouped with the booking's other cancelled, paid ones whose fee is
-        in the same state (decided or undecided). In a course with no active occurrence, all cancelled ones
-        are grouped, wherever the payment was recorded. Any other registration stands alone.
+        If the registration is cancelled and paid, these are the booking's cancelled, paid occurrences whose
+        cancellation fee is in the same state (decided by the organizer or not). In a paid course with no
+        active occurrence left, they are all cancelled occurrences, wherever the payment was recorded.
+        Otherwise the result is only the registration's own occurrence.
         """
         this_occurrence = await self._with_event(registration)
         if registration.status is not RegistrationStatus.CANCELLED:
@@ -289,10 +305,11 @@ class BookingLookup:
         return record
 
     async def settle_after_payment(self, paid: Registration, shares: Iterable[DecidedCommand]) -> None:
-        """Schedule an unfinished booking for processing, once all shares of a payment are recorded.
+        """Schedule an unfinished booking for background processing after a payment.
 
-        A released booking is reopened if the payment reinstated occurrences, so that it ends with all or
-        none.
+        A payment is split among the booking's registrations, and `shares` are the results of recording its
+        parts. If the booking had been released and the payment reinstated some occurrences, the booking is
+        reopened, so that finally either all of its occurrences are confirmed or none.
         """
         organizer = (await self._event_cache.find(paid.event)).event.organizer
         confirmed = {
@@ -311,12 +328,12 @@ class BookingLookup:
                 return
 
     async def current_registration(self, organizer: str, registration_id: str) -> Registration | None:
-        """The registration with this id or, if it was rebooked, the one that replaced it."""
+        """Return the registration with this id or, if it was rebooked, its latest replacement."""
         history = await self._rebooking_history(organizer, registration_id)
         return history[-1] if history else None
 
     async def _rebooking_history(self, organizer: str, registration_id: str) -> list[Registration]:
-        """The registration with this id, followed by those that replaced it one after the other."""
+        """Return the registration with this id, followed by its successive replacements from rebookings."""
         history = list[Registration]()
         while len(history) < _REBOOKINGS_FOLLOWED_MAX and (
             registration := await self._ports.queries.registration(registration_id)
@@ -346,7 +363,7 @@ async def without_cancelled_events(
 
 
 async def decrypt_contact(vault: Vault, registration: Registration) -> Person | None:
-    """The personal data of the registration's holder; None if it was erased."""
+    """Return the personal data of the registration's holder, or None if it was erased."""
     (person,) = await decrypt_payloads(vault, registration.event, [registration.box])
     return person
 
@@ -354,7 +371,9 @@ async def decrypt_contact(vault: Vault, registration: Registration) -> Person | 
 async def is_same_person(vault: Vault, registration: Registration, other: Registration) -> bool:
     """Return whether two related registrations have the same e-mail address.
 
-    Only then may the link of one give access to the other. An address correction updates them one at a time.
+    Only then may one registration's link give access to the other. Addresses can differ within a booking,
+    because a correction updates one registration at a time. `holder == 1` means that the holder never
+    changed.
     """
     is_one_booking = registration.booking is not UNSET and registration.booking == other.booking
     if registration.id == other.id or (is_one_booking and registration.holder == other.holder == 1):
@@ -366,7 +385,9 @@ async def is_same_person(vault: Vault, registration: Registration, other: Regist
 
 
 async def holds_pass(queries: Queries, vault: Vault, visit: Registration) -> bool:
-    """Return whether the holder of a visit's ticket also holds the pass that it was booked with."""
+    """Return whether the holder of `visit` also holds the multi-visit pass (`card`) that it was booked
+    with.
+    """
     visit_pass = None if visit.visit is UNSET else await queries.registration(visit.visit.card)
     return (
         visit_pass is not None
@@ -414,7 +435,10 @@ def refund_and_fee_if_cancelled(
 
 
 def has_refund_terms(occurrence: BookedOccurrence, now_ms: int) -> bool:
-    """Whether terms set the refund if the holder cancels now. Otherwise the organizer decides."""
+    """Return whether cancellation terms determine the refund now.
+
+    If not, the organizer decides the amount.
+    """
     registration, event = occurrence
     return registration.payment is not UNSET and percent_back(event.spec, registration, now_ms) is not None
 

@@ -1,4 +1,9 @@
-"""Finds the buyer of an order, who differs from the current holder after a ticket transfer."""
+"""Finds the buyer of an order, who differs from the current holder after a ticket transfer.
+
+The buyer keeps the invoices and debts when a ticket is transferred. A registration's `account` can therefore
+contain several orders, each with its own buyer. `order` is the id of such an order, and `box` is a person's
+encrypted data.
+"""
 
 from __future__ import annotations
 
@@ -18,9 +23,10 @@ from veltrix.schemas.personal_data import decrypt_payloads
 
 
 async def find_buyer(queries: Queries, registration: Registration, order: str) -> BuyerContact | None:
-    """The buyer of an order that has charges or money in this registration.
+    """Return the buyer of an order that has charges or payments in this registration.
 
-    None for somebody who transferred a ticket under rules 10 or earlier, which did not record who that was.
+    Return None if the buyer transferred the ticket under version 10 or earlier of the business rules, which
+    did not record former holders.
     """
     if (contact := buyer_in(registration, order)) is not None or registration.account is UNSET:
         return contact
@@ -31,7 +37,7 @@ async def find_buyer(queries: Queries, registration: Registration, order: str) -
 
 
 async def corrected_buyer(queries: Queries, fact: Fact) -> tuple[BuyerContact, BuyerContact] | None:
-    """The person whose address this fact corrects, before and after; None for other facts."""
+    """If the fact (a recorded change) corrects an e-mail address, return the buyer before and after it."""
     before, after = fact.previous, fact.registration
     if before is None or after is None or fact.reason not in (ADDRESS_CORRECTED, FORMER_HOLDER_CORRECTED):
         return None
@@ -58,7 +64,10 @@ def version_when_held(buyer: BuyerContact) -> int:
 async def previous_holders(
     queries: Queries, vault: Vault, key: ApiKey, registration: Registration, orders: Iterable[str]
 ) -> dict[str, Person]:
-    """The buyers of these orders other than the present holder, as far as `key` may see them."""
+    """Return the personal data of the buyers by order id.
+
+    The current holder is omitted, and so are buyers in events that the API key may not access.
+    """
     people = {}
     for order in sorted(set(orders) - {order_of(registration)}):
         buyer = await find_buyer(queries, registration, order)

@@ -1,4 +1,8 @@
-"""Applies facts to the caches of events and waitlists, and calls the event's watcher."""
+"""Keeps this process's caches of events and waitlist positions up to date.
+
+Every change is described by a fact. Facts arrive in the replies to this process's commands, and from the feed
+that broadcasts them to all processes. Each event can also have a watcher, a callback for its facts.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ class CacheUpdates:
             self._watchers[event]()
 
     def forget(self, partition: int) -> None:
-        """Discard what is cached of a partition, because facts were lost."""
+        """Invalidate the cached data of a log partition, after some of its facts were missed."""
         self._event_cache.mark_stale(partition)
         self._waitlists.drop_partition(partition)
 

@@ -1,6 +1,8 @@
-"""Computes the iCalendar UID and SEQUENCE for calendar entries that are not triggered by a fact.
+"""Computes the iCalendar UID and SEQUENCE for calendar entries that are created on request.
 
-`notification/mail/calendar.py` explains the numbering.
+Calendar apps replace an entry by another with the same UID and a higher SEQUENCE. Mails derive the SEQUENCE
+from the number of the fact (the recorded change) that triggered them. Entries without such a fact use the
+latest fact number instead. `notification/mail/calendar.py` explains the numbering.
 """
 
 from __future__ import annotations
@@ -10,9 +12,9 @@ from veltrix.encoding.encryption import Person
 from veltrix.ports.queries import Queries
 
 
-async def latest_sequence(queries: Queries, entry: CachedEvent) -> int:
+async def latest_sequence(queries: Queries, cached_event: CachedEvent) -> int:
     """Return a SEQUENCE that is at least as high as that of every mail about the event so far."""
-    head, view = await queries.head(entry.partition), await queries.event(entry.event.id)
+    head, view = await queries.head(cached_event.partition), await queries.event(cached_event.event.id)
     return 0 if head is None or view is None else head.next_seq - 1 + view.counters.seats_skipped
 
 
@@ -21,7 +23,7 @@ def entry_identity(
 ) -> tuple[str, int]:
     """Return the UID and SEQUENCE for a ticket's guest, or for the contact if no ticket is given.
 
-    The contact's calendar entry follows rebookings.
+    The contact (who registered) keeps the same UID after rebooking to another occurrence of a series.
     """
     if ticket_number is not None:
         return f"{registration}-{ticket_number}", sequence

@@ -16,18 +16,21 @@ from veltrix.web.rate_limits import RateLimiter
 from veltrix.web.requests import HttpRequest
 
 
-def resolve_code_name(entry: CachedEvent, text: str) -> str:
-    """The name by which commands refer to an entered code: its hash, or `BATCH/NUMBER` for a single-use code.
-    For an unknown code it is the likeliest hash, which the decider refuses."""
-    spec, hashes = entry.event.spec, entry.hashes.access_codes(text)
+def resolve_code_name(cached_event: CachedEvent, text: str) -> str:
+    """Return the name by which commands refer to a code: its hash, or `BATCH/NUMBER` for a single-use code.
+
+    Several spellings of the text are tried. If none matches, return the hash of the likeliest spelling; a
+    command with that hash will be refused.
+    """
+    spec, hashes = cached_event.event.spec, cached_event.hashes.access_codes(text)
     for code_hash in hashes:
         if spec.access_code(code_hash) is not None:
             return code_hash
     for code in bare_codes(text) if spec.code_batches else ():
-        if single_use_name := find_single_use(entry.hashes, spec.code_batches, code):
+        if single_use_name := find_single_use(cached_event.hashes, spec.code_batches, code):
             return single_use_name
     known = {code.hash for code in spec.access_codes}
-    loose_hashes = map(entry.hashes.access_code, dict.fromkeys(loose_spellings(text)) if known else ())
+    loose_hashes = map(cached_event.hashes.access_code, dict.fromkeys(loose_spellings(text)) if known else ())
     return next((code_hash for code_hash in loose_hashes if code_hash in known), hashes[0])
 
 
@@ -41,13 +44,13 @@ class AccessCodeLookup:
     def __init__(self, guesses: RateLimiter) -> None:
         self._guesses = guesses
 
-    def find(self, request: HttpRequest, entry: CachedEvent, text: str) -> AccessCode | None:
-        """The event's access code for this text, or None. Raises `Problem` too_many_codes."""
-        name = resolve_code_name(entry, text)
-        code = find_code(entry.event.spec, name)
-        if code is not None and entry.event.spec.access_code(name) is None:
+    def find(self, request: HttpRequest, cached_event: CachedEvent, text: str) -> AccessCode | None:
+        """Return the event's access code for this text, or None. Raises `Problem` too_many_codes."""
+        name = resolve_code_name(cached_event, text)
+        code = find_code(cached_event.event.spec, name)
+        if code is not None and cached_event.event.spec.access_code(name) is None:
             return code
-        event, address = entry.event.id, self._guesses.address(request.scope, request.headers)
+        event, address = cached_event.event.id, self._guesses.address(request.scope, request.headers)
         if code is not None:
             wait_s = self._guesses.wait_s(address, event)
         else:

@@ -1,7 +1,8 @@
-"""Retries an empty ledger read behind a read barrier, so that stale data never causes a 404.
+"""Retries a database read that found nothing, so that stale data never causes a 404.
 
-A former primary that was cut off may serve reads for a moment without the newest commits. Anybody can request
-unknown ids, so all waiting requests share one barrier at a time.
+A former primary that was cut off may serve reads for a moment without the newest commits. The retry follows a
+read barrier (`Queries.barrier`), after which reads see all earlier commits. Anybody can request unknown ids,
+so waiting requests share one barrier at a time to limit the load.
 """
 
 from __future__ import annotations
@@ -22,8 +23,7 @@ class ConsistentReads:
         self._next: asyncio.Task[None] | None = None
 
     async def find(self, read: Callable[[], Awaitable[T | None]]) -> T | None:
-        """The result of `read`, retried after a barrier if it is None. None then means that the item does not
-        exist."""
+        """Return the result of `read`, retrying once after a barrier if the result is None."""
         result = await read()
         if result is None:
             await self._wait_for_barrier()
@@ -31,7 +31,9 @@ class ConsistentReads:
         return result
 
     async def _wait_for_barrier(self) -> None:
-        """Wait for the next barrier. One that has already begun may be too early."""
+        """Wait for the next barrier, because a running barrier may have started before the relevant
+        commit.
+        """
         if self._next is None:
             self._next = asyncio.create_task(self._run_barrier(self._running), name="registration/barrier")
         await asyncio.shield(self._next)

@@ -1,7 +1,10 @@
-"""Builds the HTTP response to an accepted command from its decision.
+"""Builds the HTTP response to an accepted command (a request to change something).
 
-A retried request gets the same response. `generated_key` is the Idempotency-Key if the server generated it,
-and `registration.seats` holds the tickets and add-ons.
+The response is built from the stored outcome, the decision, so a retried request gets the same response.
+`decided.own` is the fact that holds the event or registration after the command, or None if nothing changed.
+`generated_key` is the Idempotency-Key if the server generated it.
+
+`registration.seats` holds the tickets and add-ons. A ticket's `category` is its type, and `spot` its seat.
 """
 
 from __future__ import annotations
@@ -124,14 +127,14 @@ class DecisionResponses:
     async def _registered(
         self, decided: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
-        """A new registration with its link."""
-        own_fact = decided.own
-        assert own_fact is not None, "a registration has its fact"
-        registration = own_fact.fact.registration
+        """Build the response for a new registration, with the holder's secret link to it."""
+        result_fact = decided.own
+        assert result_fact is not None, "a registration has its fact"
+        registration = result_fact.fact.registration
         assert registration is not None, "a registration has its fact"
         ahead = None
         if registration.status is RegistrationStatus.WAITLISTED:
-            ahead = await self._waitlists.ahead(registration, own_fact.partition)
+            ahead = await self._waitlists.ahead(registration, result_fact.partition)
         link = self._signer.link(registration.id, registration.holder)
         registration_body = add_details(registration_out(registration, self._signer, ahead), registration)
         registration_body.payment = opening_balance_out(registration)
@@ -140,7 +143,7 @@ class DecisionResponses:
             await self._add_readable(registration_body, registration, api_key)
         if len(registration.seats) > 1:  # an add-on always comes with a ticket
             add_addon_positions(
-                registration_body, await self._waitlists.addons_ahead(registration, own_fact.partition)
+                registration_body, await self._waitlists.addons_ahead(registration, result_fact.partition)
             )
         body = Registered(
             registration_body,
@@ -156,8 +159,8 @@ class DecisionResponses:
         self, decided: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
         """Build the response for an event that was created or changed."""
-        own_fact, decision = decided.own, decided.decision
-        event = own_fact.fact.event_after if own_fact is not None else None
+        result_fact, decision = decided.own, decided.decision
+        event = result_fact.fact.event_after if result_fact is not None else None
         if event is None:  # the command changed nothing
             view = await self._queries.event(decision.event)
             if view is None:
@@ -188,8 +191,8 @@ class DecisionResponses:
         holder. And if the command changed nothing, the current registration is read, which may have a new
         holder by now.
         """
-        own_fact, decision = decided.own, decided.decision
-        registration = own_fact.fact.registration if own_fact is not None else None
+        result_fact, decision = decided.own, decided.decision
+        registration = result_fact.fact.registration if result_fact is not None else None
         ticket_signer = None if registration is None or decision.kind == "transfer" else self._signer
         if registration is None:
             registration = await self._queries.registration(decision.subject)
@@ -201,7 +204,7 @@ class DecisionResponses:
         body = Changed(registration_body, decision_ref(decision))
         if api_key:
             await self._add_readable(registration_body, registration, api_key)
-            entries = own_fact.fact.entries if own_fact else ()
+            entries = result_fact.fact.entries if result_fact else ()
             body.payment = next(
                 (entry.payment for entry in entries if entry.kind is EntryKind.PAYMENT), UNSET
             )
@@ -212,9 +215,11 @@ class DecisionResponses:
         return json_response(body, 200, [(b"etag", etag(registration.version))])
 
     async def _checked_in(self, decided: DecidedCommand, generated_key: str | None) -> JsonResponse[Any]:
-        own_fact = decided.own
-        assert own_fact is not None and own_fact.fact.registration is not None, "a check-in has its fact"
-        registration, number = own_fact.fact.registration, own_fact.fact.seat
+        result_fact = decided.own
+        assert result_fact is not None and result_fact.fact.registration is not None, (
+            "a check-in has its fact"
+        )
+        registration, number = result_fact.fact.registration, result_fact.fact.seat
         index, ticket = next(
             (index, ticket) for index, ticket in enumerate(registration.seats) if ticket.number == number
         )

@@ -1,5 +1,9 @@
-"""`GET /v1/decisions/{token}`: a client whose request got 202 polls here for the decision. The token is a
-receipt, which names the command and its position in the log."""
+"""Implements `GET /v1/decisions/{token}`, where a client polls for the outcome of a request that got 202.
+
+A write request is appended to a partitioned log as a command. Its outcome, the decision, is stored later in
+the ledger database. The token contains a receipt (the command's id and log position) and the start of the
+request body's fingerprint. `gateway.held` counts the requests that are waiting for a decision.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +58,7 @@ class DecisionOperations:
     async def read(
         self, request: HttpRequest
     ) -> JsonResponse[Registered | Changed | EventOut | CheckedIn | Erased]:
-        """The decision, or 202 with the queue position if there is none when the wait times out."""
+        """Respond with the decision, or with 202 and the queue position if the wait times out."""
         receipt, fingerprint = self.receipt(request)
         request.query()
         preferred = parse_prefer(request.headers.get(b"prefer"))
@@ -130,7 +134,7 @@ class DecisionOperations:
         registration = await self._queries.registration(decision.subject)
         if registration is None or version_before(registration.holder, registration.holder_skips) == 0:
             return
-        # A decision in the future followed a wrong clock, and its time says nothing about the order.
+        # A decision dated in the future came from a wrong clock, so its time cannot show what happened first.
         before_ms = 0 if decision.log_time_ms > self._clock.now_ms() else decision.log_time_ms
         if registration.changed_ms >= before_ms and not await self._had_same_holder(registration, decision):
             raise Problem("link_replaced")

@@ -1,8 +1,8 @@
-"""An LRU cache of events, so that registrations do not wait for the ledger (the authoritative store).
+"""An LRU cache of events, so that registrations do not wait for the ledger (the authoritative database).
 
-Facts from the feed and from replies keep it current. After a gap in the facts, entries are reloaded in the
-background, so cached events still take registrations while the ledger is unavailable. The decider never uses
-this cache.
+Facts, the messages that describe each change, keep the cache current. If facts were missed, entries are
+reloaded in the background, so cached events still take registrations while the ledger is unavailable. The
+processing service, which accepts or refuses commands, never uses this cache.
 """
 
 from __future__ import annotations
@@ -73,8 +73,10 @@ class EventCache:
         return len(self._entries)
 
     def get_cached(self, event: str) -> CachedEvent | None:
-        """The cached entry, or None. Deleted events stay cached for a while, so that a late read cannot
-        restore them."""
+        """Return the cached event, or None if it is not cached or was deleted.
+
+        Deleted events stay in the cache, so that a slow concurrent read cannot bring them back.
+        """
         entry = self._entries.get(event)
         if entry is not None and entry.event.status is EventStatus.DELETED:
             return None
@@ -85,7 +87,7 @@ class EventCache:
         return entry
 
     async def find(self, event: str) -> CachedEvent:
-        """The entry, read from the ledger if it is not cached. Raises `Problem` unknown_event."""
+        """Return the event with this id, loading it on a cache miss. Raises `Problem` unknown_event."""
         entry = self.get_cached(event)
         if entry is not None:
             return entry
@@ -97,7 +99,7 @@ class EventCache:
         return entry
 
     async def latest(self, event: str) -> CachedEvent:
-        """The entry as the ledger has it now. Raises `Problem` unknown_event.
+        """Return the event after checking the ledger for a newer version. Raises `Problem` unknown_event.
 
         Facts update the cache within milliseconds, but another process may already have acknowledged a
         change.

@@ -18,16 +18,19 @@ class SeriesReader(Protocol):
     """
 
     async def exists(self, organizer: str, series: str) -> bool:
-        """Whether the series exists. Events still name a series that was dissolved."""
+        """Return whether the series exists. An event keeps its series id after the series is dissolved."""
 
     async def series_ids_by_event(self, organizer: str) -> dict[str, str]:
-        """The series of each of the organizer's events that belongs to one, by event id."""
+        """Map event ids to series ids, for the organizer's events that belong to a series."""
 
     async def course_events(self, event: Event, *, most: int = 0) -> Mapping[str, Event]:
-        """The occurrences of the event's course by id, or the `most` earliest; empty without a course."""
+        """Return the events of this event's course by id, or an empty mapping if it is not part of a course.
+
+        A non-zero `most` limits the result to that many of the earliest events.
+        """
 
     async def first_of_course(self, event: Event) -> Event | None:
-        """The first occurrence of the event's course; None if the event is sold individually."""
+        """Return the first event of this event's course, or None if the event is sold individually."""
 
     async def is_sold_individually(self, event: Event) -> bool:
         """Whether the public can book or cancel the event individually, not only with its course."""
@@ -47,14 +50,19 @@ class OrderInvoices(Protocol):
     """Looks up the invoices of orders. Implemented by `invoices.bills.Bills`."""
 
     async def is_invoiced_elsewhere(self, registration: Registration) -> bool:
-        """Whether another registration has an open invoice for the order of this one's holder."""
+        """Return whether the current holder's order has an open invoice that is stored in another
+        registration.
+        """
 
 
 class EventRecords(Protocol):
-    """Deletes an event's records with it. Implemented by `invitations.removal.InvitationRemoval`."""
+    """Deletes related records along with an event. Implemented by `invitations.removal.InvitationRemoval`."""
 
     def deleting(self, key: ApiKey, event: Event) -> AbstractAsyncContextManager[None]:
-        """Return a context for the delete command. If that is accepted, the event's records are deleted."""
+        """Return a context manager to wrap the event's deletion.
+
+        It deletes the records if the deletion succeeds.
+        """
 
 
 class HelperLinks(Protocol):

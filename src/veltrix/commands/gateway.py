@@ -1,8 +1,12 @@
-"""The command gateway: appends commands to the log and passes each decision to the request that waits for it.
+"""Appends commands (write requests) to the log, and passes each outcome to the request that waits for it.
 
-Decisions arrive as best-effort replies from the processing service; if a reply is lost, the decision is read
-from the ledger. The gateway also enforces the two overload limits: waiting requests, and undecided commands
-of a partition. It appends only what the rules version of the partition can decide.
+The processing service reads each partition of the log, decides (accepts or refuses) its commands, and stores
+the decisions in the ledger database. It also sends best-effort replies; if a reply is lost, the gateway reads
+the ledger. The gateway enforces two overload limits: waiting requests, and undecided commands per partition.
+
+The business rules are versioned, and during an upgrade a partition may still use an older version. The
+gateway appends only commands that this version supports. `buggify` and `sometimes` are hooks for simulation
+tests.
 """
 
 from __future__ import annotations
@@ -51,15 +55,13 @@ _DECIDED_BEFORE: Final = frozenset({Outcome.DUPLICATE, Outcome.KEY_REUSED})
 
 @dataclass(slots=True)
 class DecidedCommand:
-    """A command's decision.
-
-    `own` is the fact that the response is built from, if any. `replayed` is True if the decision was made for
-    an earlier request.
-    """
+    """The outcome of a command that has been processed."""
 
     decision: Decision
     own: NumberedFact | None
+    """The fact (the record of the resulting change) from which the response is built, if there is one."""
     replayed: bool
+    """Whether the request is a retry that gets the decision of an earlier request."""
 
 
 @dataclass(slots=True)
@@ -69,6 +71,7 @@ class QueuedCommand:
     partition: int
     offset: int
     place: int
+    """The queue position: at most this many undecided commands are ahead."""
 
 
 class CommandGateway:
@@ -104,7 +107,7 @@ class CommandGateway:
         self._deadlines = Deadlines()
         self._watchers: dict[str, list[ReplyFuture]] = {}
         self._read_back_slots = asyncio.Semaphore(_CONCURRENT_READ_BACKS_MAX)
-        self.held = 0
+        self.held = 0  # the number of requests that are waiting for a decision
         self.intake = Intake()
         self.progress = [PartitionProgress(partition) for partition in range(log.identity.partitions)]
         self._offsets_at_last_sweep = [0 for _ in self.progress]
@@ -200,13 +203,14 @@ class CommandGateway:
         return DecidedCommand(decision, reply.own, decision.offset != offset)
 
     async def has_rules(self, partition: int, version: int) -> bool:
-        """Whether the partition has adopted at least this version. Until it has, this reads the ledger."""
+        """Return whether the partition uses at least this rules version, reading the ledger if in doubt."""
         progress = self.progress[partition]
         if progress.rules_version < version and (head := await self._queries.head(partition)) is not None:
             progress.adopted(head.rules_version)
         return progress.rules_version >= version
 
     async def has_journal(self, partition: int) -> bool:
+        """Return whether the partition's rules version records movements of money in the journal."""
         return await self.has_rules(partition, Since.JOURNAL)
 
     async def require_rules(self, partition: int, version: int) -> None:
@@ -222,6 +226,7 @@ class CommandGateway:
         await self.require_rules(partition, required_rules(command))
 
     async def _for_rules_of(self, partition: int, envelope: Envelope) -> Envelope:
+        """Return the command in a form that the partition's rules version supports, or raise `Problem`."""
         version = oldest_rules_for(envelope.body)
         if self.progress[partition].rules_version >= version:
             return envelope
@@ -257,7 +262,7 @@ class CommandGateway:
             raise self._overload_problem("overloaded", progress)
 
     def watch(self, command: str) -> ReplyFuture:
-        """A future for the next reply about a command. Call `unwatch` afterwards."""
+        """Return a future for the next reply to a command. Call `unwatch` afterwards."""
         reply_future: ReplyFuture = asyncio.get_running_loop().create_future()
         self._watchers.setdefault(command, []).append(reply_future)
         return reply_future
@@ -293,7 +298,7 @@ class CommandGateway:
 
     @property
     def waiting(self) -> bool:
-        """Whether any request waits by receipt; another process may have appended its command."""
+        """Whether any request is watching an earlier command, which another process may have appended."""
         return bool(self._watchers)
 
     def advanced(self, partition: int, next_offset: int) -> None:
@@ -334,7 +339,7 @@ class CommandGateway:
         return Problem(code).retry_after(max(1, min(_RETRY_AFTER_MAX_S, round(wait_s / 2))))
 
     def _add_waiter(self, key: str) -> ReplyFuture:
-        """A future for the reply to a command. Call `_remove_waiter` afterwards."""
+        """Return a future for the reply to a command. Call `_remove_waiter` afterwards."""
         reply_future: ReplyFuture = asyncio.Future()
         self._waiters.setdefault(key, []).append(reply_future)
         self.held += 1
@@ -366,7 +371,7 @@ class CommandGateway:
             self._tracer.span("append", SpanKind.PRODUCER, span_parent, began_s, ended_s, attributes)
 
     def _append_problem(self, envelope: Envelope, progress: PartitionProgress, error: PortError) -> Problem:
-        """The problem to raise for a failed append."""
+        """Record a failed append, and return the `Problem` to raise for it."""
         if isinstance(error, OutcomeUnknown):
             self._append_failed("unknown", progress.partition, error)
             path = self._links.decision_path(
@@ -426,7 +431,10 @@ class CommandGateway:
         return original
 
     async def first_decision(self, command: str, fingerprint: str) -> DecidedCommand | None:
-        """The first decision of a command from the ledger. Raises `Problem` key_reused."""
+        """Read the command's original decision from the ledger, or return None if it is undecided.
+
+        Raises `Problem` key_reused if the same idempotency key was used with a different request body.
+        """
         stored = await self._queries.decision(command)
         if stored is None:
             return None
@@ -454,8 +462,10 @@ class CommandGateway:
 
 
 async def _offset_of_reply(problem: Problem, reply_future: ReplyFuture | None) -> int:
-    """The offset from the reply to a command whose append failed with an unknown outcome. Without a reply,
-    raises the problem."""
+    """Recover the log offset after an append with an unknown outcome, by waiting for the command's reply.
+
+    Raises `problem` if the append failed in another way, or if no reply arrives.
+    """
     reply = await reply_future if reply_future is not None and problem.code == "outcome_unknown" else None
     if reply is None:
         raise problem
@@ -488,8 +498,10 @@ class Deadlines:
         self._due: dict[int, DeadlineGroup] = {}
 
     def at(self, now_s: float, wait_s: float) -> DeadlineGroup:
-        """The group of requests whose deadline is `wait_s` from now. The caller adds its future, and removes
-        it afterwards."""
+        """Return the group of requests whose deadline is `wait_s` from now.
+
+        The caller adds its future to the group, and removes it after waiting.
+        """
         tick = int((now_s + wait_s) / TICK_S) + 1
         group = self._due.get(tick)
         if group is None:
@@ -498,7 +510,7 @@ class Deadlines:
         return group
 
     def wake_passed(self, next_offsets: Sequence[int]) -> None:
-        """Wake the requests whose commands are before these offsets, by partition: their replies are lost."""
+        """Wake the requests whose replies were lost: their commands precede their partition's next offset."""
         for group in self._due.values():
             for reply_future, position in group.items():
                 if position is not None and position[1] < next_offsets[position[0]]:

@@ -1,6 +1,9 @@
-"""Resolves holder versions, consulting the ledger for the versions that a restore has skipped.
+"""Resolves holder versions, allowing for the versions that were skipped after a restore from a backup.
 
-A holder version is a counter that rises with each ticket transfer, which invalidates older links and codes.
+A holder version (`holder`) is a counter that rises with each ticket transfer, which invalidates older links
+and ticket codes. A restore can lose transfers, so later transfers jump to a higher minimum version instead of
+reusing a number. An event stores these minimums as `holder_floors`, and a registration or ticket stores its
+jumps as `holder_skips`. `registration.seats` holds the tickets.
 """
 
 from __future__ import annotations
@@ -20,10 +23,10 @@ async def verify_ticket(links: Links, queries: Queries, event: str, text: str) -
 async def following_holder(
     queries: Queries, event: str, registration_id: str, ticket_number: int | None, holder: int
 ) -> int:
-    """Return the holder version that has replaced `holder`, or will once the transfer is decided.
+    """Return the holder version that has replaced `holder`, or will once the transfer is processed.
 
-    The version is the ticket's if `ticket_number` is given, and otherwise the registration's. A registration
-    that is split off follows version 0.
+    The version is the ticket's if `ticket_number` is given, and otherwise the registration's. For a new
+    registration that a transfer splits off, pass 0 as `holder`.
     """
     registration = await queries.registration(registration_id)
     if registration is not None:

@@ -1,5 +1,8 @@
-"""Handles a rush of thousands of concurrent registrations. `Intake` starts them in arrival order without
-starving the event loop; `DemandEstimator` estimates which tickets those ahead in the queue want."""
+"""Paces incoming requests when thousands of people register at once.
+
+`Intake` starts registrations in arrival order, and only a few per step (one iteration of the event loop), so
+that the process stays responsive. `DemandEstimator` estimates which tickets the queued registrations request.
+"""
 
 from __future__ import annotations
 
@@ -30,21 +33,24 @@ class Stage(IntEnum):
 
 @dataclass(slots=True)
 class QueueEntry:
-    """Tracks a pending registration for the page that shows its queue position: first its number in the
-    intake, then its offset in the log."""
+    """Tracks a pending registration for the page that shows its queue position."""
 
     number: int = -1
+    """The registration's serial number in the intake queue, or -1 if it has not been queued."""
     offset: int | None = None
+    """The offset of the registration's command in the log, once it is appended."""
     email: str = ""
     command: str = ""
+    """The id of the registration's command."""
     fingerprint: str = ""
+    """The keyed hash of the request body."""
 
 
 class _Queue:
     """A FIFO queue that releases `per_step()` requests in each iteration (step) of the event loop.
 
-    A request may bypass the queue if no waiting request has the same subject. While a queue in `yields_to`
-    has a backlog, this queue skips most steps, but is never starved.
+    A request may bypass the queue if no waiting request has the same `group_key`, such as an event id. While
+    a queue in `yields_to` has a backlog, this queue skips most steps, but is never starved.
     """
 
     def __init__(self, per_step: Callable[[], int], yields_to: Sequence[_Queue] = ()) -> None:
@@ -59,12 +65,12 @@ class _Queue:
         self._passed_in_step = 0
         self._turns: deque[asyncio.Future[None]] = deque()
 
-    async def wait(self, subject: str, queue_entry: QueueEntry | None = None) -> None:
+    async def wait(self, group_key: str, queue_entry: QueueEntry | None = None) -> None:
         waiting_for = self.waiting_for
         if not self._stepping:
             self._stepping = True
             asyncio.get_running_loop().call_soon(self._next_step)
-        if waiting_for and subject not in waiting_for and self._passed_in_step < _BYPASSES_PER_STEP:
+        if waiting_for and group_key not in waiting_for and self._passed_in_step < _BYPASSES_PER_STEP:
             self._passed_in_step += 1
             return
         if queue_entry is not None:
@@ -76,14 +82,14 @@ class _Queue:
             return
         turn = asyncio.get_running_loop().create_future()
         self._turns.append(turn)
-        waiting_for[subject] += 1
+        waiting_for[group_key] += 1
         try:
             await turn
         finally:
             self.left += 1
-            waiting_for[subject] -= 1
-            if not waiting_for[subject]:
-                del waiting_for[subject]
+            waiting_for[group_key] -= 1
+            if not waiting_for[group_key]:
+                del waiting_for[group_key]
 
     def _next_step(self) -> None:
         turns, self._passed_in_step = self._turns, 0
@@ -105,12 +111,12 @@ class _Queue:
 class Intake:
     """Keeps the iterations of the event loop short, however many requests arrive.
 
-    A registration waits twice, in arrival order: before it is read, and before it starts. Reading is faster,
-    so that people learn their position early. Other requests need an iteration for each of their queries, so
-    iterations are shorter still while `other_requests` are being handled.
+    A registration waits twice, in arrival order: before its request is parsed (read), and before its
+    processing starts. The first queue moves faster, so that people learn their position early. Other requests
+    need an iteration per database query, so fewer registrations start while `other_requests` is non-zero.
 
-    Visits that have begun are finished first: results go before registrations, and everything goes before
-    new arrivals. Otherwise those who were decided first would wait for their tickets behind the whole crowd.
+    Buyers who are further along have priority: result pages come before registrations, and new visitors come
+    last. Otherwise the first buyers would wait behind everybody else to see their tickets.
     """
 
     def __init__(self) -> None:
@@ -135,7 +141,10 @@ class Intake:
         return max(0, queue_entry.number - self._unstarted.left)
 
     def wait_to_be_read(self, stage: Stage, route: str, event: str) -> Awaitable[None]:
-        """Wait until a request may be parsed. Other than orders, requests queue by route and event."""
+        """Wait until a request may be parsed.
+
+        Orders are grouped by event, other requests by route and event.
+        """
         return self._queues[stage].wait(event if stage is Stage.ORDER else route + event)
 
     def wait_for_turn(self, event: str, queue_entry: QueueEntry | None = None) -> Awaitable[None]:

@@ -59,13 +59,13 @@ class KeyReserve:
             _log.warning("keys_not_released", keys=len(unused), error=str(error))
 
     def take_now(self) -> tuple[str, bytes] | None:
-        """A key, or None when the reserve is empty."""
+        """Take an (id, key) pair, or return None if the reserve is empty."""
         if len(self._keys) <= self._low:
             self._refill()
         return self._keys.popleft() if self._keys else None
 
     async def take(self) -> tuple[str, bytes]:
-        """A key; waits up to 5 s for a refill. Raises `Problem` unavailable."""
+        """Take an (id, key) pair, waiting up to 5 s for a refill. Raises `Problem` unavailable."""
         with suppress(TimeoutError):
             async with asyncio.timeout(_WAIT_MAX_S):
                 while True:
@@ -81,13 +81,13 @@ class KeyReserve:
             self._refilling = asyncio.create_task(self._fill(), name="key-reserve")
 
     async def _fill(self) -> None:
-        trouble = _log.trouble("keys_not_reserved", _RETRY_MIN_S, _RETRY_MAX_S)
+        failure_log = _log.trouble("keys_not_reserved", _RETRY_MIN_S, _RETRY_MAX_S)
         while len(self._keys) <= self._low:
             try:
                 block = 3 if buggify("reserve.tiny_block") else self._block
                 self._keys.extend(await self._vault.reserve(block))
             except PortError as error:
-                await asyncio.sleep(trouble.record_failure(error, left=len(self._keys)))
+                await asyncio.sleep(failure_log.record_failure(error, left=len(self._keys)))
             else:
-                trouble.record_success()
+                failure_log.record_success()
                 self._filled.set()

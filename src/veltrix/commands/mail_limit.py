@@ -1,12 +1,16 @@
-"""Limits the mails that visitors without an API key can cause to one mailbox in a day.
+"""Limits the mails that visitors without an API key can trigger to one mailbox in a day.
 
-Anybody can type a stranger's address. So each request that leads to a mail is counted against an `Allowance`
-of the recipient's mailbox, in a record that all processes share and that is named by a keyed hash. What
-organizers, payments and the waitlist cause is never counted, and a registration only until it is paid.
+Anybody can type a stranger's address. So each request that triggers a mail counts against a quota
+(`Allowance`) of the recipient's mailbox. All processes share the counts, which are stored under a keyed hash
+of the mailbox. Mails triggered by organizers, payments or the waitlist never count, and a registration counts
+only until it is paid.
 
-An order beyond the limit is accepted. Its personal data is marked as `combined`, so notification withholds
-its mails without a further read, and one mail a day leads to all tickets instead.
-docs/contributors/decisions.md gives the reasons.
+An order over the limit is still accepted, but its personal data is marked as `combined`. The notification
+service then withholds the order's mails, and the recipient gets one combined mail a day with a link to all
+tickets. docs/contributors/decisions.md gives the reasons.
+
+An `Envelope` wraps a command with its metadata. `box` is a person's encrypted data, `seats` are tickets, and
+`seat` is a ticket number.
 """
 
 from __future__ import annotations
@@ -84,17 +88,19 @@ class Allowance(StrEnum):
 
 
 class MailRequest(msgspec.Struct, frozen=True, array_like=True):
-    """A request to send `mails` mails. `event` is set for a registration.
-
-    A retry has the same `id`. If that is a command id, the request stops counting when the command is
-    refused.
-    """
+    """A request that counts against a mailbox's quota."""
 
     allowance: Allowance
     id: str
+    """An id that retries share.
+
+    If it is a command id, the request stops counting when the command is refused.
+    """
     at_ms: int
     event: str = ""
+    """The event id for a registration, and otherwise empty."""
     mails: int = 1
+    """The number of mails that the request triggers."""
 
     @property
     def is_command(self) -> bool:
@@ -104,11 +110,15 @@ class MailRequest(msgspec.Struct, frozen=True, array_like=True):
         return any((other.allowance, other.id) == (self.allowance, self.id) for other in requests)
 
     def fits_beside(self, requests: Sequence[MailRequest]) -> bool:
-        alike = [other for other in requests if other.allowance is self.allowance]
+        """Return whether the quota allows this request in addition to the already counted `requests`."""
+        same_allowance = [other for other in requests if other.allowance is self.allowance]
         if self.allowance is not Allowance.TICKETS:
-            return sum(other.mails for other in alike) < limits.MAILS_PER_MAILBOX_MAX
-        in_event = sum(other.event == self.event for other in alike) if self.event else 0
-        return len(alike) < limits.TICKET_MAILS_PER_MAILBOX_MAX and in_event < limits.MAILS_PER_MAILBOX_MAX
+            return sum(other.mails for other in same_allowance) < limits.MAILS_PER_MAILBOX_MAX
+        in_event = sum(other.event == self.event for other in same_allowance) if self.event else 0
+        return (
+            len(same_allowance) < limits.TICKET_MAILS_PER_MAILBOX_MAX
+            and in_event < limits.MAILS_PER_MAILBOX_MAX
+        )
 
 
 class _Seen(NamedTuple):
@@ -134,7 +144,7 @@ class MailLimit:
         self._seen: OrderedDict[str, _Seen] = OrderedDict()
 
     async def admit(self, allowance: Allowance, email: str, request_id: str, mails: int = 1) -> bool:
-        """Count mails that no command causes; False if they must not be sent."""
+        """Count mails that are sent without a command, and return whether they may be sent."""
         request = MailRequest(allowance, request_id, self._ports.clock.now_ms(), mails=mails)
         return not self._settings.current.limit_per_recipient or await self._admit(email, request)
 
@@ -143,7 +153,7 @@ class MailLimit:
     ) -> None:
         """Count the mails to a registration's contact and guests, and mark those over the limit.
 
-        All occurrences of a booking count once, under the command `first`.
+        A booking of several events in a series counts once; `first` is the command for its first event.
         """
         if self._applies_to(envelope):
             first = first or envelope
@@ -206,7 +216,7 @@ class MailLimit:
                 raise Problem("too_many_mails")
 
     async def _beyond_limit(self, organizer: str, emails: Iterable[str], request: MailRequest) -> list[str]:
-        """Count a request, and return the hashes of the mailboxes that have no room for it."""
+        """Count a request, and return the hashes of the mailboxes whose quota it exceeds."""
         return [
             self._withheld.mailbox(email)
             for email in emails
@@ -214,7 +224,10 @@ class MailLimit:
         ]
 
     async def _combine(self, envelope: Envelope, mailboxes: Sequence[str]) -> None:
-        """Mark the command's people with these mailboxes. If that fails, they get their usual mails."""
+        """Mark each person in the command as `combined` if their mailbox is in `mailboxes`.
+
+        If a store fails, the command stays unchanged and the usual mails are sent.
+        """
         command = envelope.body
         assert isinstance(command, Register | Transfer | ChangeAnswers)
         try:

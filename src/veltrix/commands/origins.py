@@ -1,4 +1,8 @@
-"""Computes an order's `Origin` (hashes of network and mailbox), by which unpaid tickets are limited."""
+"""Computes an order's `Origin`: keyed hashes of the client's IP network and of the buyer's mailbox.
+
+An event can limit the unpaid tickets per origin (`unpaid_limit`), so that one visitor cannot reserve all
+seats without paying. The fields named `categories` hold ticket types.
+"""
 
 from __future__ import annotations
 
@@ -30,45 +34,54 @@ class Origins:
         self._vault = vault
         self._address = client_address
 
-    def network(self, request: HttpRequest, entry: CachedEvent) -> str | UnsetType:
-        """The hash of the client's network; unset for organizers, and if the event has no limit."""
-        spec = entry.event.spec
+    def network(self, request: HttpRequest, cached_event: CachedEvent) -> str | UnsetType:
+        """Return the hash of the client's network, or UNSET if the request has an API key or no limit
+        applies.
+        """
+        spec = cached_event.event.spec
         if spec.unpaid_limit is None or spec.payment is None or request.key is not None:
             return UNSET
-        return entry.hashes.origin(site_network(self._address(request.scope, request.headers)))
+        return cached_event.hashes.origin(site_network(self._address(request.scope, request.headers)))
 
-    async def add_to(self, envelope: Envelope, request: HttpRequest, entry: CachedEvent, email: str) -> None:
-        """Give a new registration its origin, unless it is free."""
-        register, spec = envelope.body, entry.event.spec
+    async def add_to(
+        self, envelope: Envelope, request: HttpRequest, cached_event: CachedEvent, email: str
+    ) -> None:
+        """Set the origin on a `Register` command, if the event has a limit and the tickets may cost money."""
+        register, spec = envelope.body, cached_event.event.spec
         assert isinstance(register, Register)
         if spec.unpaid_limit is not None and any(
             ticket_type.may_cost and ticket_type.key in register.categories for ticket_type in spec.categories
         ):
-            register.origin = origin_of(entry, self.network(request, entry), email)
-            if register.origin and await self.can_verify(entry):
+            register.origin = origin_of(cached_event, self.network(request, cached_event), email)
+            if register.origin and await self.can_verify(cached_event):
                 register.verifiable = True
 
-    async def can_verify(self, entry: CachedEvent) -> bool:
+    async def can_verify(self, cached_event: CachedEvent) -> bool:
         """Return whether the organizer's mail works, so that a verification mail can be sent."""
-        return await self._mail_state(entry.event.organizer) is MailState.WORKING
+        return await self._mail_state(cached_event.event.organizer) is MailState.WORKING
 
     async def for_move(
-        self, request: HttpRequest, entry: CachedEvent, registration: Registration
+        self, request: HttpRequest, cached_event: CachedEvent, registration: Registration
     ) -> Origin | UnsetType:
-        """Return an origin for a free registration without one, because a move may give it a price."""
-        network = self.network(request, entry)
+        """Return the origin for a change of ticket type (a move), which may give a free registration a price.
+
+        Return UNSET if no limit applies, or if the registration already has an origin or a price.
+        """
+        network = self.network(request, cached_event)
         if network is UNSET or registration.origin is not UNSET or registration.has_price():
             return UNSET
-        (data,) = await decrypt_registrations(self._vault, [registration])
-        return origin_of(entry, network, "" if data.person is None else data.person.email)
+        (personal_data,) = await decrypt_registrations(self._vault, [registration])
+        return origin_of(
+            cached_event, network, "" if personal_data.person is None else personal_data.person.email
+        )
 
-    async def mailbox(self, entry: CachedEvent, registration: Registration) -> str:
-        """The hash of the present contact's mailbox. Raises `Problem` if they were erased."""
-        (data,) = await decrypt_registrations(self._vault, [registration])
-        if data.person is None:
+    async def mailbox(self, cached_event: CachedEvent, registration: Registration) -> str:
+        """Return the hash of the current contact's mailbox. Raises `Problem` if the contact was erased."""
+        (personal_data,) = await decrypt_registrations(self._vault, [registration])
+        if personal_data.person is None:
             raise Problem("person_erased")
-        return entry.hashes.origin(mailbox_of(data.person.email))
+        return cached_event.hashes.origin(mailbox_of(personal_data.person.email))
 
 
-def origin_of(entry: CachedEvent, network: str | UnsetType, email: str) -> Origin | UnsetType:
-    return UNSET if network is UNSET else Origin(network, entry.hashes.origin(mailbox_of(email)))
+def origin_of(cached_event: CachedEvent, network: str | UnsetType, email: str) -> Origin | UnsetType:
+    return UNSET if network is UNSET else Origin(network, cached_event.hashes.origin(mailbox_of(email)))

@@ -1,8 +1,9 @@
-"""Tracks how far each partition of the log is appended and decided, and estimates queue positions and waiting
-times.
+"""Tracks the backlog of each partition of the command log, and estimates queue positions and waiting times.
 
-Replies and facts carry the offsets. They are best-effort messages from other processes, so `OffsetPoller`
-also reads the ledger: every second while a request waits and nothing moves, and every 5 s otherwise.
+A command is undecided from its append until the processing service accepts or refuses it. That service
+reports its offsets in best-effort messages, so `OffsetPoller` also reads them from the ledger database: every
+second while a request waits and nothing advances, and every 5 s otherwise. A rush is a period with a
+sustained backlog, as when a sale opens.
 """
 
 from __future__ import annotations
@@ -34,13 +35,7 @@ _RUSH_MIN_S: Final = 1.0
 
 
 class PartitionProgress:
-    """The offsets of one partition; they only grow.
-
-    `next_offset` is the first undecided command and `end_offset` the end of the log. `appending` counts this
-    process's appends in flight. `oldest_s` is the age of the oldest undecided command, and `stands_s` how
-    long commands have waited without any decision. `rules_version` is the newest that the partition is known
-    to have adopted.
-    """
+    """The offsets and the decision rate of one partition. Offsets never decrease."""
 
     __slots__ = (
         "_busy_since",
@@ -65,17 +60,18 @@ class PartitionProgress:
 
     def __init__(self, partition: int) -> None:
         self.partition = partition
-        self.next_offset = 0
-        self.end_offset = 0
-        self.appending = 0
-        self.rules_version = 0
+        self.next_offset = 0  # of the first undecided command
+        self.end_offset = 0  # the end of the log
+        self.appending = 0  # this process's appends in flight
+        self.rules_version = 0  # the newest version of the business rules known to be in use
         self.rate_per_s = 0.0
-        self.oldest_s = 0.0
-        self.stands_s = 0.0
+        self.oldest_s = 0.0  # the age of the oldest undecided command
+        self.stands_s = 0.0  # how long commands have waited without any decision
         self._moved_s: float | None = None
         self._moved_offset = 0
         self._lag = Lag()
         self._last_rush_per_s = 0.0
+        # The (time, next offset) at which the current rush began, and at which its ramp-up ended.
         self._busy_since: tuple[float, int] | None = None
         self._steady_since: tuple[float, int] | None = None
         self._last_ramp_up_s = self._ramp_up_left_s = 0.0
@@ -84,11 +80,11 @@ class PartitionProgress:
 
     @property
     def undecided(self) -> int:
-        """Undecided commands, with those that this process is appending."""
+        """The number of undecided commands, including appends in flight."""
         return self.end_offset - self.next_offset + self.appending
 
     def undecided_of(self, event: str) -> int:
-        """Undecided new registrations of one event that this process appended."""
+        """Count the event's undecided new registrations that this process appended."""
         offsets = self._by_event.get(event)
         if offsets is None:
             return 0
@@ -110,7 +106,7 @@ class PartitionProgress:
         self.rules_version = max(self.rules_version, rules_version)
 
     def decided(self, next_offset: int) -> bool:
-        """Record that everything before `next_offset` is decided. Returns whether that is new."""
+        """Record that all commands before `next_offset` are decided. Return whether that is progress."""
         if next_offset <= self.next_offset:
             return False
         self.next_offset = next_offset
@@ -118,7 +114,7 @@ class PartitionProgress:
         return True
 
     def queue_position(self, offset: int) -> int:
-        """An upper bound of the undecided commands before this offset. An offset beyond the log is last."""
+        """Return an upper bound for the number of undecided commands before this offset."""
         return max(0, min(offset, self.end_offset) - self.next_offset)
 
     def estimated_wait_s(self, offset: int) -> float | None:
@@ -240,7 +236,7 @@ class _PollState:
 
 
 class OffsetPoller:
-    """Reads each partition's head and passes it to `on_head`."""
+    """Polls each partition's head (its stored processing position) and passes it to `on_head`."""
 
     def __init__(
         self,
@@ -261,19 +257,19 @@ class OffsetPoller:
         """Poll until cancelled, with backoff while the ledger is unavailable."""
         now_s = self._clock.monotonic_s()
         self._poll_states = [_PollState(now_s) for _ in self._progress]
-        trouble, pause_s = _log.trouble("heads_not_read", 2 * _STEP_S, _BACKOFF_MAX_S), _STEP_S
+        failure_log, pause_s = _log.trouble("heads_not_read", 2 * _STEP_S, _BACKOFF_MAX_S), _STEP_S
         while True:
             await asyncio.sleep(pause_s)
             try:
                 for partition in self._due(self._clock.monotonic_s()):
                     await self._poll(partition)
-                trouble.record_success()
+                failure_log.record_success()
                 pause_s = _STEP_S
             except PortError as error:
-                pause_s = trouble.record_failure(error)
+                pause_s = failure_log.record_failure(error)
 
     def _due(self, now_s: float) -> list[int]:
-        """The partitions to poll now, those polled longest ago first; at most 64."""
+        """Return up to 64 partitions that are due for a poll, least recently polled first."""
         due: list[tuple[float, int]] = []
         waiting = self._waiting()
         for partition, (poll_state, progress) in enumerate(

@@ -12,10 +12,10 @@ from veltrix.ports.queries import Filter, Queries
 async def scan_registrations(
     queries: Queries, wanted: Filter, page_size: int, after_arrival: int = -1
 ) -> AsyncIterator[list[Registration]]:
-    """Yield non-empty pages of registrations in arrival order.
+    """Yield non-empty pages of registrations, sorted by arrival number (the order of their requests).
 
-    A concurrent draw (lottery) can move entries to positions already scanned. It moves each entry only once,
-    so a second pass finds those, and yields them last.
+    A concurrent draw (lottery) renumbers registrations, and can move them to positions already scanned. Each
+    moves only once, so a second pass finds the missed registrations and yields them last.
     """
     view = await queries.event(wanted.event)
     if view is None or not view.event.has_pending_draw:

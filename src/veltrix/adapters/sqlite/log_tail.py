@@ -1,4 +1,7 @@
-"""Caches the newest committed records of a partition, so that readers that keep up need no SQL."""
+"""Caches the newest committed records of one partition of the SQLite command log.
+
+Readers that keep up with the writer are served from memory, without SQL.
+"""
 
 from __future__ import annotations
 
@@ -37,16 +40,16 @@ class Tail:
                 waiter.set_result(None)
 
     def holds(self, offset: int) -> bool:
-        """Whether all records from `offset` on are cached."""
+        """Return whether all records from `offset` on are cached."""
         return offset >= self._start
 
     def slice(self, offset: int, max_records: int) -> list[LogRecord]:
-        """Cached records from `offset` on, limited in number and bytes. Requires `holds(offset)`."""
+        """Return records from `offset` on, limited in number and bytes. The offset must be in the cache."""
         index = offset - self._start
         return limit_batch_bytes(self._records[index : index + max_records])
 
     async def wait(self, wait_s: float) -> None:
-        """Return when records are committed or the time is over."""
+        """Wait until more records are committed, for at most `wait_s` seconds."""
         waiter = asyncio.get_running_loop().create_future()
         self._waiting.add(waiter)
         try:

@@ -1,4 +1,9 @@
-"""Converts notices to rows of `sql/notices.sql`, and back."""
+"""SQL fragments and row conversions for the tables in `sql/notices.sql`.
+
+A notice is one mail or webhook to deliver. Its status is `unknown` if it may or may not have been sent. After
+a restore from a backup, such notices are held: they have no due time until they are released. An ordered
+notice must be delivered in sequence with the other notices of its queue.
+"""
 
 from __future__ import annotations
 
@@ -31,12 +36,12 @@ TARGET_COLUMNS: Final = "name, state, since_ms, why, failures, opened, blocked_u
 
 
 def json_of(value: object) -> str:
-    """A value as JSON text, for `json_each` in a statement."""
+    """Encode a value as JSON text, for `json_each` in a statement."""
     return msgspec.json.encode(value).decode()
 
 
 def notice_rows(notices: Iterable[Notice], unset: int | None = None) -> list[tuple[Any, ...]]:
-    """Notices as rows of `NOTICE_COLUMNS`; `unset` replaces NULL."""
+    """Convert notices to rows of `NOTICE_COLUMNS`, with the value of `unset` in place of NULL."""
     return [
         (
             notice.id,
@@ -60,5 +65,5 @@ def notice_rows(notices: Iterable[Notice], unset: int | None = None) -> list[tup
 
 
 def notice_of(fields: Sequence[Any]) -> Notice:
-    """The notice in a row of `NOTICE_COLUMNS`."""
+    """Build a notice from a row of `NOTICE_COLUMNS`."""
     return Notice.from_row(fields)

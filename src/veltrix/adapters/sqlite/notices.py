@@ -1,8 +1,12 @@
 """The SQLite store of the notification service.
 
-A notice is one mail or webhook to deliver, and `place` is its row id. The inbox is the position of the last
-fact processed in each partition. A held notice may have been sent before a restore, so it waits to be
-released.
+The service reads facts (numbered records of what changed) and plans notices for them. A notice is one mail or
+webhook to deliver, and a job creates notices for everybody registered for an event. The inbox stores the
+sequence number of the last fact processed in each partition. A held notice may have been sent before a
+restore, so it waits to be released.
+
+In the SQL, `place` is a row id, and incrementing `fence` invalidates a delivery attempt in progress. The
+table `listed` holds the id of the last notice that was added to the index table `recipients`.
 """
 
 from __future__ import annotations
@@ -157,7 +161,7 @@ class SqliteNotices(SqliteDeliveries):
         return recorded
 
     async def jobs(self, limit: int) -> list[FanOut]:
-        """Open jobs, oldest first."""
+        """Return the unfinished jobs, oldest first."""
         query = f"SELECT {JOB_COLUMNS} FROM jobs ORDER BY place LIMIT ?"
         with self._snapshots.now() as connection:
             return [FanOut(*row) for row in connection.execute(query, (limit,))]
@@ -241,12 +245,12 @@ class SqliteNotices(SqliteDeliveries):
         """Bring the table of recipients up to date, except for the last few notices."""
         while True:
             async with self._writer.transaction() as connection:
-                listed, last = connection.execute(_UNINDEXED_RANGE).fetchone()
-                if last - listed <= _INDEX_BATCH_ROWS // 10:
+                last_indexed, last = connection.execute(_UNINDEXED_RANGE).fetchone()
+                if last - last_indexed <= _INDEX_BATCH_ROWS // 10:
                     self._writer.rollback()
                     return
-                upto = min(last, listed + _INDEX_BATCH_ROWS)
-                self._writer.defer(partial(_index_recipient_range, after=listed, upto=upto))
+                upto = min(last, last_indexed + _INDEX_BATCH_ROWS)
+                self._writer.defer(partial(_index_recipient_range, after=last_indexed, upto=upto))
 
     def _is_held(self, notice: Notice, now_ms: int) -> bool:
         """Return whether a hold covers the notice. Follow-ups that are not due yet are exempt."""

@@ -1,4 +1,12 @@
-"""Read-only queries on the SQLite ledger. The table `seats` holds tickets; `spots` holds their seats."""
+"""Read-only queries on the SQLite ledger, the authoritative store of events and registrations.
+
+The ledger also holds a decision (the outcome) for each command, the facts (changes) that it caused, and each
+partition's head (how far its log is processed). Decisions are indexed by command and by person in batches
+(`decision_index.py`), so those lookups combine the indexed blocks with the newest, unindexed decisions.
+
+In the SQL, `seats` holds tickets, `spots` their reserved seats, and `category` is a ticket type. `person` is
+a keyed hash, and `arrival` numbers registrations in the order of their requests.
+"""
 
 from __future__ import annotations
 
@@ -201,7 +209,10 @@ class SqliteQueries:
         return registration_of(rows[0][0]) if rows else None
 
     async def registrations(self, wanted: Filter, after: int, limit: int) -> list[Registration]:
-        """Registrations sorted by arrival. The search for a rare status lets other tasks run in between."""
+        """Return matching registrations whose arrival number is above `after`, in arrival order.
+
+        Finding a rare status can take a long scan, so other tasks run between pages.
+        """
         if wanted.person is not None or wanted.guest is not None:
             return self._registrations_of_person(wanted, after)[:limit]
         query = _PAGE_WAITING if wanted.waiting_addons else _PAGE
@@ -224,6 +235,7 @@ class SqliteQueries:
         return matches
 
     async def listed_entries(self, event: str) -> dict[str, Entry]:
+        """Return the entries that take part in the event's draw (lottery)."""
         listed: dict[str, Entry] = {}
         async with self._snapshots.scan() as connection:
             with closing(connection.execute(_ENTRIES, (event,))) as rows:
@@ -241,6 +253,9 @@ class SqliteQueries:
         return int(rows[0][0])
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
+        """Map each registration's id to an earlier active registration of the same person and event, if
+        any.
+        """
         candidates = json_of(
             [
                 (registration.id, registration.event, registration.person, registration.arrival)
@@ -249,15 +264,15 @@ class SqliteQueries:
         )
         people = {registration.person for registration in registrations}
         with self._snapshots.now() as connection:
-            newest = self._newest.of_people(connection, people, holder=True)
-            rows = connection.execute(_EARLIER, (candidates, self._blocks.as_json(connection), newest))
+            unindexed_ids = self._newest.of_people(connection, people, holder=True)
+            rows = connection.execute(_EARLIER, (candidates, self._blocks.as_json(connection), unindexed_ids))
             return {registration: earlier_id for registration, earlier_id in rows if earlier_id is not None}
 
     async def decision(self, command: str) -> tuple[Decision, NumberedFact | None] | None:
         with self._snapshots.now() as connection:
-            newest = self._newest.of_commands(connection, (command,))
+            unindexed_ids = self._newest.of_commands(connection, (command,))
             row = connection.execute(
-                _DECISION, (command, self._blocks.as_json(connection), newest)
+                _DECISION, (command, self._blocks.as_json(connection), unindexed_ids)
             ).fetchone()
             if row is None:
                 return None
@@ -272,8 +287,8 @@ class SqliteQueries:
         self, event: str, person: str, after: int, limit: int
     ) -> list[tuple[Decision, NumberedFact | None]]:
         with self._snapshots.now() as connection:
-            newest = self._newest.of_people(connection, (person,))
-            values = (person, event, after, limit, self._blocks.as_json(connection), newest)
+            unindexed_ids = self._newest.of_people(connection, (person,))
+            values = (person, event, after, limit, self._blocks.as_json(connection), unindexed_ids)
             rows = connection.execute(_HISTORY, values).fetchall()
         return [(decision_of(row), None if data is None else fact_of(data)) for *row, data in rows]
 
@@ -296,6 +311,7 @@ class SqliteQueries:
         return [fact_of(data) for (data,) in rows]
 
     async def times(self, partition: int, offset: int, seq: int) -> tuple[int | None, int | None]:
+        """Return when the decision at `offset` was committed and when the fact `seq` was published, in ms."""
         first, last = key_of(partition, max(0, seq)), key_of(partition, NUMBER_MASK)
         with self._snapshots.now() as connection:
             committed = connection.execute(_COMMITTED, (key_of(partition, offset),)).fetchone()
@@ -322,6 +338,7 @@ class SqliteQueries:
                     await asyncio.sleep(0)
 
     async def quarantined(self, partition: int) -> dict[int, str]:
+        """Return the error details, by log offset, of the commands whose processing raised an error."""
         query = "SELECT id, detail FROM decisions WHERE outcome = 'quarantined' AND id BETWEEN ? AND ?"
         with self._snapshots.now() as connection:
             rows = connection.execute(
@@ -360,8 +377,8 @@ class SqliteQueries:
     def _registrations_of_person(self, wanted: Filter, after: int) -> list[Registration]:
         with self._snapshots.now() as connection:
             if wanted.person is not None:
-                newest = self._newest.of_people(connection, (wanted.person,), holder=True)
-                values = (wanted.event, wanted.person, after, self._blocks.as_json(connection), newest)
+                unindexed_ids = self._newest.of_people(connection, (wanted.person,), holder=True)
+                values = (wanted.event, wanted.person, after, self._blocks.as_json(connection), unindexed_ids)
                 rows = connection.execute(_OF_PERSON, values).fetchall()
             else:
                 rows = connection.execute(_OF_GUEST, (wanted.event, wanted.guest, after)).fetchall()
@@ -371,7 +388,7 @@ class SqliteQueries:
 
 
 def pools_of(connection: sqlite3.Connection, event: Event) -> list[tuple[str, int, int]]:
-    """(key, capacity, taken) of an event's pools, in the order of its specification."""
+    """Return (key, capacity, taken) for each capacity pool, in the order of the event's specification."""
     rows: dict[str, tuple[str, int, int]] = {row[0]: row for row in connection.execute(_POOLS, (event.id,))}
     return [rows[key] for key in pool_capacities(event.spec) if key in rows]
 
@@ -385,6 +402,6 @@ def _put_in_cache(cache: dict[str, _Value], key: str, value: _Value) -> None:
 
 
 def head_of(row: tuple[Any, ...]) -> Head:
-    """The head in a row of `HEAD_COLUMNS`."""
+    """Build a partition's head from a row of `HEAD_COLUMNS`."""
     partition, epoch, revision, *rest = row
     return Head(partition, Term(epoch, revision), *rest)

@@ -1,4 +1,9 @@
-"""Reads samples of the ledger for checks of its invariants, on its own connection and thread."""
+"""Reads samples of the ledger (the authoritative database) so that its invariants can be checked.
+
+A `Balance` compares an event's capacity counters with its tickets (table `seats`) by ticket type
+(`category`). A `Run` summarizes a range of consecutively numbered rows, to reveal gaps. Reads use their own
+connection and thread.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
-"""Converts domain values to rows of `sql/ledger.sql`, and back.
+"""Converts domain values to rows of the ledger's tables (`sql/ledger.sql`), and back.
 
-Facts and registrations are stored as compressed JSON (`compression.py`).
+A decision is the outcome of one command in the log, and a fact is a change that the command caused. Their row
+ids combine the partition (high bits) with the log offset or sequence number (low bits). Facts and
+registrations are stored as compressed JSON (`compression.py`).
 """
 
 from __future__ import annotations
@@ -24,8 +26,11 @@ ACTIVE: Final = "status IN ('held', 'confirmed', 'waitlisted', 'applied', 'enter
 
 # The conditions of partial indexes. SQLite uses such an index only if the query repeats its condition.
 FIRST: Final = "original IS NULL AND command <> ''"
+"""Matches the first decision of a command, excluding the decisions of its retries."""
 HOLDER: Final = "person IS NOT NULL AND outcome = 'accepted' AND kind IN ('register', 'transfer')"
+"""Matches the decisions by which a person became the holder of a registration."""
 UNUSED: Final = "key_id IS NOT NULL AND outcome <> 'accepted'"
+"""Matches commands that were not accepted, so that their encryption keys are not needed."""
 
 BLOCK_SHIFT: Final = 14
 BLOCK: Final = f"id >> {BLOCK_SHIFT}"
@@ -92,12 +97,12 @@ def fact_of(cell: bytes) -> NumberedFact:
 
 
 def key_of(partition: int, number: int) -> int:
-    """The key of a decision (by offset) or a fact (by sequence number)."""
+    """Return the row id of a decision (by log offset) or of a fact (by sequence number)."""
     return partition << PARTITION_SHIFT | number
 
 
 def event_row(partition: int, event: Event) -> tuple[Any, ...]:
-    """A row of `events`."""
+    """Convert an event to a row of the table `events`."""
     return (
         event.id,
         partition,
@@ -117,7 +122,7 @@ def event_row(partition: int, event: Event) -> tuple[Any, ...]:
 
 
 def event_of(row: tuple[Any, ...]) -> Event:
-    """The event in a row of `EVENT_COLUMNS`."""
+    """Build an event from a row of `EVENT_COLUMNS`."""
     spec, draw, changes, moves = decode_stored_spec(row[10])
     return Event(
         id=row[0],
@@ -136,7 +141,7 @@ def event_of(row: tuple[Any, ...]) -> Event:
 
 
 def decision_of(row: tuple[Any, ...]) -> Decision:
-    """The decision in a row of `DECISION_COLUMNS`."""
+    """Build a decision from a row of `DECISION_COLUMNS`."""
     key, outcome, log_time_ms, rules_version, command, kind, refusal, *rest = row
     return Decision(
         key >> PARTITION_SHIFT,

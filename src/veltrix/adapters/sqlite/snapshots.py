@@ -1,4 +1,4 @@
-"""Read connections: a shared one for short reads, and one for each long scan."""
+"""Manages the read connections of a SQLite file: one shared by short reads, and one per long scan."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class Snapshots:
             yield connection
 
     def rows(self, query: str, values: Sequence[object]) -> list[Any]:
-        """The result of a single statement, which needs no transaction."""
+        """Run a single query without an explicit transaction, and return its rows."""
         self._check_open()
         try:
             return self._reader.execute(query, values).fetchall()

@@ -68,19 +68,19 @@ class AccessFile(TablesFile):
 
 
 class MembersFile(TablesFile):
-    """The file of members and their sessions."""
+    """The file of team members' accounts and sessions."""
 
     kind = Kind("store of members", 0x56_4C_54_08, 1, "members", secure_delete=True)
 
 
 class DocumentsFile(TablesFile):
-    """The file of documents."""
+    """The file of encrypted documents that features keep outside the ledger, such as notes and jobs."""
 
     kind = Kind("store of documents", 0x56_4C_54_09, 1, "documents", secure_delete=True)
 
 
 class JournalFile(TablesFile):
-    """The file of the stored journal."""
+    """The file of the journal, which records movements of money."""
 
     kind = Kind("journal", 0x56_4C_54_0A, 1, "journal")
 

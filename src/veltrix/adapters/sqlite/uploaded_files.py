@@ -1,7 +1,8 @@
-"""Keeps the content of uploaded files beside `documents.db`, so that backups and the replica copy it once.
+"""Stores uploads as plain files beside `documents.db`, so that backups and the replica copy each only once.
 
-The encrypted parts of an upload (`records/answer_files.py`) are one file, which never changes. Their rows
-stay in the table, without content. The file is written before the rows, and deleted after them.
+An upload is split into encrypted parts (`records/answer_files.py`). Each part has a row without content in
+the table `documents`, whose column `about` identifies the upload. The content of all parts is in one
+immutable file, which is written before the rows and deleted after them.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ def stored_names(directory: Path) -> set[str]:
 
 
 def needed_names(directory: Path) -> set[str]:
-    """The files that the directory's `documents.db` refers to."""
+    """Return the names of the files that the directory's `documents.db` refers to."""
     return {
         _file_name(*row)
         for row in rows_of(directory / "documents.db", DocumentsFile.kind, "documents", _UPLOADS)
@@ -46,7 +47,10 @@ def read_parts(directory: Path, organizer: str, about: str) -> dict[str, bytes]:
 
 
 def move_out_of_database(directory: Path) -> None:
-    """Convert the uploads of releases up to 0.9.0. After an error, the rest stays readable in the table."""
+    """Move uploads into files from the table, where releases up to 0.9.0 stored them.
+
+    After an error, the remaining uploads stay readable in the table.
+    """
     where = f"WHERE organizer = ? AND kind = '{FILE_PART}' AND about = ? AND about <> ''"
     with (
         suppress(sqlite3.Error, Unavailable),

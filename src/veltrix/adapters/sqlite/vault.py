@@ -1,4 +1,7 @@
-"""Encryption keys in a SQLite file that leaves no copy of a destroyed key.
+"""The vault: a SQLite file of the keys that encrypt personal data.
+
+Data is erased by destroying its key, so no copy of a destroyed key may remain on disk. The column `cell`
+holds the byte 1 followed by the key, or only zeros once the key is destroyed.
 
 Each key has a row of fixed size and is destroyed by overwriting it in place. No row changes its size, and
 only rows far behind the last key are deleted, so SQLite never copies a key to another page. The write-ahead

@@ -45,6 +45,7 @@ _log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 Done = Callable[[PortError | None], None]
+"""A completion callback, which receives the error, or None on success."""
 _Job = Callable[[], PortError | None]
 Work = Callable[[sqlite3.Connection], object]
 
@@ -66,10 +67,11 @@ NONE: Final = -1
 def rows_statement(
     head: str, rows: Sequence[Sequence[object]], tail: str = "", columns: str = "*"
 ) -> Statement:
-    """One statement that inserts up to `ROWS_MAX` rows of equal length, whose first value is never `NONE`.
+    """Build one INSERT for up to `ROWS_MAX` rows of equal length. No row may begin with `NONE`.
 
-    It is padded with ignored rows to one of a few sizes. A connection caches prepared statements, and one for
-    every batch size would take a hundred megabytes.
+    `head` is the `INSERT INTO` clause, and `tail` an optional conflict clause. The statement is padded with
+    ignored rows to one of a few sizes, because a connection caches prepared statements, and caching every
+    batch size would take a hundred megabytes.
     """
     width, size = len(rows[0]), _padded_size(len(rows))
     assert size <= ROWS_MAX and size * width <= VALUES_MAX
@@ -129,7 +131,7 @@ class Writer:
 
     @asynccontextmanager
     async def transaction(self) -> AsyncIterator[sqlite3.Connection]:
-        """A transaction for the statements of the `async with` body; exits once it is durable.
+        """Run the `async with` body in a transaction, and exit once the commit is durable.
 
         If the body raises or calls `rollback`, nothing is written; `rollback` costs no fsync.
         Raises `Rejected` for what a constraint forbids, `Unavailable`, or `OutcomeUnknown`.
@@ -302,7 +304,7 @@ class Writer:
             code = getattr(error, "sqlite_errorcode", -1) & 0xFF
             if (
                 code in _NOT_COMMITTED_CODES or code == sqlite3.SQLITE_ERROR
-            ):  # the latter before anything was written
+            ):  # SQLITE_ERROR is raised before anything is written
                 return Unavailable(f"{self._name}: {error}")
             return OutcomeUnknown(f"{self._name}: {reason(error)}")
         except Exception as error:  # report any error to the event loop and keep the thread alive

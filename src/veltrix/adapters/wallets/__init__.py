@@ -1,1 +1,1 @@
-"""Apple's push service and Google's wallet objects."""
+"""Clients that update the tickets saved in Apple Wallet and Google Wallet."""

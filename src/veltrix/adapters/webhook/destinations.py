@@ -1,4 +1,4 @@
-"""Checks the URL of an endpoint when it is saved, to reject it early and with a reason."""
+"""Validates the URL of a webhook endpoint when it is saved, to reject it early and with a reason."""
 
 from __future__ import annotations
 
@@ -27,6 +27,7 @@ class WebhookDestinations:
         self._names = names
 
     async def judge(self, url: str) -> UrlRejection | None:
+        """Return why the URL is rejected, or None if webhooks may be posted to it."""
         if _INVALID_CHARACTERS.search(url):
             return UrlRejection(UrlRejectionReason.NO_URL)
         try:

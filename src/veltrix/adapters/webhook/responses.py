@@ -28,17 +28,20 @@ def classify_status(status: int) -> Sent:
 
 
 def retry_after_s(value: str | None, now_s: float) -> float | None:
-    """`Retry-After` (RFC 9110, 10.2.3) in seconds from now, given as a number or a date; None without one."""
+    """Parse `Retry-After` (RFC 9110, 10.2.3) into seconds from now.
+
+    Return None if it is missing or invalid.
+    """
     text = "" if value is None else value.strip()
     if _SECONDS.fullmatch(text):
         return float(text)
     try:
-        at = parsedate_to_datetime(text)
+        retry_at = parsedate_to_datetime(text)
     except (ValueError, IndexError, TypeError, OverflowError):
         return None
-    if at.tzinfo is None:
-        at = at.replace(tzinfo=UTC)
-    return max(0.0, (at - datetime.fromtimestamp(now_s, UTC)).total_seconds())
+    if retry_at.tzinfo is None:
+        retry_at = retry_at.replace(tzinfo=UTC)
+    return max(0.0, (retry_at - datetime.fromtimestamp(now_s, UTC)).total_seconds())
 
 
 def excerpt(content: bytes) -> str:

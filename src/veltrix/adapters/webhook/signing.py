@@ -1,8 +1,8 @@
-"""Signs webhooks by Standard Webhooks: `v1` (HMAC-SHA256), `v1a` and `v2a` (ed25519).
+"""Signs webhooks according to Standard Webhooks: `v1` (HMAC-SHA256), `v1a` and `v2a` (ed25519).
 
-`v1` and `v1a` sign `notice.timestamp.body`, as in the specification. The official libraries verify `v2a`
-instead of `v1a`, which signs the SHA-256 of `endpoint.notice.timestamp.body`. A request has a signature for
-each valid secret, separated by spaces, so that a receiver can change its secret at any time.
+`v1` and `v1a` sign `notice.timestamp.body`, as in the specification, where `notice` is the message id. `v2a`
+signs the SHA-256 of `endpoint.notice.timestamp.body`; the official libraries verify it instead of `v1a`. A
+request has a signature for each valid secret, so that a receiver can change its secret at any time.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ class BadSecret(ValueError):
 
 
 def signatures(secrets: Sequence[str], endpoint: str, notice: str, at_s: int, body: bytes) -> str:
-    """The value of `webhook-signature`: a signature for each secret, in their order. Raises `BadSecret`."""
+    """Return the `webhook-signature` header, with one signature per secret. Raises `BadSecret`."""
     signed = b"%s.%d.%s" % (notice.encode(), at_s, body)
     return " ".join([_signature(secret, endpoint, signed) for secret in secrets])
 

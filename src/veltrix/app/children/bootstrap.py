@@ -1,4 +1,8 @@
-"""Startup code for child processes: connects to the main process and opens the shared databases."""
+"""Startup code for the child processes of `veltrix serve`.
+
+A child connects to the main process and opens the SQLite files that they share: the ledger (events and
+registrations), the vault (encryption keys) and the documents. Only the main process writes to these files.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +30,7 @@ class SharedLedger(SqliteLedger):
     remote: RemotePort
 
     async def may_hold_several(self, people: Sequence[str]) -> set[str]:
+        """Return the people who may have more than one registration."""
         repeat_holders: set[str] = await self.remote.may_hold_several(people)
         return repeat_holders
 

@@ -32,6 +32,7 @@ Handler = Callable[[Any], Any]
 class Link(asyncio.Protocol):
     """One end of the connection. `handlers` is keyed by message kind; `ended` is called on disconnect.
 
+    A message is (kind, request id, payload), where the id 0 means that no response is expected.
     Payloads must be encodable by msgpack; use `pickled` for other values.
     """
 

@@ -23,13 +23,16 @@ _decode_values: Final = msgspec.msgpack.Decoder(Values).decode
 
 @dataclass(slots=True)
 class Child:
-    """A child process. `serving` is set when it reports readiness, and `values` holds its metrics."""
+    """A running child process."""
 
     address: str
+    """The child's unique name: its kind and a serial number."""
     process: asyncio.subprocess.Process
     link: Link
     serving: bool = False
+    """Whether the child has reported that it is ready."""
     values: Values = field(default_factory=dict)
+    """The metrics that were last fetched from the child."""
 
     async def refresh_metrics(self) -> None:
         """Fetch the child's metrics into `values`, keeping the old ones on a timeout."""
@@ -41,18 +44,22 @@ class Child:
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """How to run a kind of child process: `module` is executed, and gets `stopping_s` to shut down.
-
-    `handlers(address)` returns the handlers for a child's messages. `ended(address, reason)` is called when a
-    child exits, with an empty reason after a requested stop. `files` provides extra descriptors to inherit.
-    """
+    """The configuration for one kind of child process."""
 
     name: str
     module: str
+    """The module that is run with `python -m`."""
     stopping_s: float
+    """How long a child may take to shut down before it is killed."""
     handlers: Callable[[str], Mapping[str, Handler]]
+    """Takes a child's address, and returns the handlers for its messages."""
     ended: Callable[[str, str], None]
+    """Called with the address and the reason when a child exits.
+
+    The reason is empty after a requested stop.
+    """
     files: Callable[[], AbstractContextManager[Sequence[int]]] = lambda: nullcontext(())
+    """Provides additional file descriptors for the child to inherit."""
     environment: Mapping[str, str] = field(default_factory=dict)
 
 
@@ -70,7 +77,7 @@ class Pool:
         self._ready = asyncio.Event()
 
     async def launch(self) -> None:
-        """Start the processes. They load their code while this one loads its own and opens its stores."""
+        """Start the children without waiting for readiness, so that they load in parallel with the parent."""
         self._tasks = [
             asyncio.create_task(self._keep_running(), name=f"{self._kind.name}-process/{number}")
             for number in range(self._count)

@@ -1,4 +1,9 @@
-"""Entry point of an HTTP child process, which serves requests and forwards commands to the main process."""
+"""Entry point of an HTTP child process of `veltrix serve`.
+
+The child handles requests, and forwards each write as a command to the main process, which owns the command
+log. The main process sends back a reply to each command, the facts that describe all changes, and its health
+status.
+"""
 
 from __future__ import annotations
 

@@ -12,20 +12,24 @@ from veltrix.ports.log import LogIdentity
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """The health of the main process. `halted` maps each halted partition to the reason."""
+    """The health of the main process."""
 
     halted: Mapping[int, str]
+    """The log partitions that accept no commands, each with the reason."""
     log_problem: str
+    """Why the command log cannot be written, or an empty string if it can."""
     problems: Sequence[Diagnosis]
 
 
 @dataclass(frozen=True, slots=True)
 class Setup:
-    """Startup data of an HTTP process. `address` is its reply address; `share` counts the HTTP processes."""
+    """The data that an HTTP process needs to start."""
 
     config: Config
     port: int
     identity: LogIdentity
     address: str
+    """The child's name, by which replies to its commands are routed."""
     share: int
+    """The number of HTTP processes, among which the platform-wide limits are divided."""
     status: Status

@@ -1,4 +1,9 @@
-"""Starts the HTTP child processes from the main process, and handles their remote calls."""
+"""Starts the HTTP child processes from the main process, and handles their remote calls.
+
+Children send commands (write requests) to be appended to the log. The main process returns a reply with each
+command's outcome (its decision), and broadcasts the resulting changes (facts) to all children. A child's
+`address` is its unique name.
+"""
 
 from __future__ import annotations
 
@@ -43,16 +48,15 @@ _MODULE: Final = "veltrix.app.http_processes.child"
 
 @dataclass(frozen=True, slots=True)
 class ParentResources:
-    """The main process's resources that HTTP processes use. `addresses` routes replies to them.
-
-    `append_all` appends records to the log, and returns the position of the first one.
-    """
+    """The resources of the main process that HTTP processes use."""
 
     config: Config
     port: int
     ports: RegistrationPorts
     append_all: Callable[[int, Sequence[Record]], Awaitable[Appended]]
+    """Appends records to a log partition, and returns the position of the first record."""
     addresses: dict[str, MemoryReplies]
+    """The reply channel of each child, by its address."""
     metrics: Metrics
     status: Callable[[], Status]
 
@@ -87,7 +91,8 @@ class OpenCommands:
 class HttpProcesses:
     """A pool of processes that serve HTTP on one listening socket.
 
-    The optional `notices` process is launched with them, receives the same facts and joins their metrics.
+    The optional `notices` process sends mails and webhooks. It is launched with the pool and receives the
+    same facts, and its metrics are merged with the pool's.
     """
 
     def __init__(
@@ -242,7 +247,7 @@ class HttpProcesses:
                 child.link.tell("status", content)
 
     async def _metrics(self, accept: str) -> tuple[bytes, str]:
-        """The metrics of all processes, added up."""
+        """Render the summed metrics of all processes, and return the body and its content type."""
         resources = self._resources.result()
         await asyncio.gather(*(child.refresh_metrics() for child in self._all_children()))
         if self._page is None:

@@ -23,7 +23,10 @@ _STOP_TIMEOUT_S: Final = 2 * (limits.DRAIN_MAX_S + limits.BACKOFF_MAX_S)
 
 
 class NoticeProcess:
-    """Handle for the child that plans and sends notices. `HttpProcesses` forwards facts to it."""
+    """A handle for the child that queues and sends notices (mails and webhooks).
+
+    `HttpProcesses` forwards the changes to notify about to this child.
+    """
 
     def __init__(self) -> None:
         module = "veltrix.app.notice_process.child"
@@ -37,7 +40,10 @@ class NoticeProcess:
         self._setup, self._ports = pickled((config, port)), ports
 
     async def start(self) -> None:
-        """Let the child start working; until then it reads no vault keys. Raises `Unavailable` on failure."""
+        """Let the child start working, and wait until it is ready. Raises `Unavailable` on failure.
+
+        The child reads no encryption keys before this call, so pending erasures can be completed first.
+        """
         self._started.set()
         if not await self.pool.wait_until_serving():
             raise Unavailable("the process for notices cannot start; see the log")

@@ -44,10 +44,15 @@ class OperatorAlerts:
     store: AnnouncedStore
     base_url: str
     _rounds: list[dict[str, Diagnosis]] = field(default_factory=list)
-    """The problems seen in recent rounds. A problem opens when seen in all of them, and ends when in none."""
+    """The problems of each recent round.
+
+    A problem opens once every round has it, and ends once no round does.
+    """
     _open: dict[str, Diagnosis] = field(default_factory=dict)
     _stored: Announced | None = None
+    """The content of `store`, or None until it has been loaded."""
     _announced: Announced = field(default_factory=dict)
+    """The open problems that each destination has been alerted to."""
 
     async def run_when_elected(self, coordinator: Coordinator) -> None:
         """Send alerts while holding the "alerts" lease, so that only one process of a cluster sends them."""

@@ -28,8 +28,13 @@ _PAYMENT_KIND: Final = DOCUMENT_KINDS[WorkKind.PAYMENT]
 async def check_mail(
     deliveries: Deliveries, clock: Clock, budget: MailBudget = UNLIMITED
 ) -> AsyncIterator[Diagnosis]:
-    """Report held, delayed or failing mail, without quoting the responses of organizers' mail servers."""
-    failing = {
+    """Report held, delayed or failing mail, without quoting the responses of organizers' mail servers.
+
+    A target is a destination with a circuit breaker, which is closed while deliveries work. The target
+    `EMAIL` is the platform's own mail server. A held mail may already have been sent, and waits for a manual
+    release.
+    """
+    failing_targets = {
         target.name: target for target in await deliveries.targets() if target.state is not TargetState.CLOSED
     }
     now_ms, queues = clock.now_ms(), await deliveries.backlog()
@@ -49,10 +54,10 @@ async def check_mail(
             )
     for queue in queues:
         overdue_ms = now_ms - (queue.oldest_due_ms or now_ms)
-        if queue.target == EMAIL and EMAIL in failing:
+        if queue.target == EMAIL and EMAIL in failing_targets:
             yield Diagnosis(
                 ProblemKind.MAIL,
-                f"mail cannot be sent: {failing[EMAIL].why}",
+                f"mail cannot be sent: {failing_targets[EMAIL].why}",
                 "check the mail server and the smtp settings; waiting mails are then sent automatically",
             )
         elif queue.target == EMAIL and overdue_ms > limits.MAIL_OVERDUE_MS:
@@ -61,7 +66,7 @@ async def check_mail(
                 f"mail is delayed: by {overdue_ms // 60_000:,} min",
                 "check that notification runs, and whether notification.mails_per_s is too low",
             )
-        elif queue.channel == EMAIL and queue.target in failing:
+        elif queue.channel == EMAIL and queue.target in failing_targets:
             yield Diagnosis(
                 ProblemKind.MAIL,
                 f"the mail account of {queue.target.removeprefix(account_target(''))} fails: its mails wait",
@@ -70,6 +75,7 @@ async def check_mail(
 
 
 async def check_work(stalls: Stalls, clock: Clock) -> AsyncIterator[Diagnosis]:
+    """Report each kind of background work that is stalled, with the age of its oldest item."""
     newest_first = reversed(await stalls.of_all_organizers())
     oldest_due_s = {stall.kind.value: (clock.now_ms() - stall.since_ms) / 1000 for stall in newest_first}
     for problem in stalled_work(oldest_due_s):

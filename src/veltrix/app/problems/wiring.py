@@ -1,4 +1,4 @@
-"""Puts checks and alerts together, for `veltrix serve` and for a cluster's registration processes."""
+"""Assembles the health checks and alerts for `veltrix serve` and for a cluster's registration processes."""
 
 from __future__ import annotations
 

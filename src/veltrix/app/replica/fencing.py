@@ -1,6 +1,7 @@
-"""Keeps an old server from running after a restored server has taken over its replica.
+"""Keeps an old server from running after a restored server has taken over its replica (continuous backup).
 
-Each restore begins a new generation. A server that finds a newer generation in the replica retires.
+Each restore begins a new generation, which the data directory stores in its `Claim`. A server that finds a
+newer generation in the replica retires: it stops, alerts the operator, and refuses to start again.
 """
 
 from __future__ import annotations
@@ -31,14 +32,12 @@ class Retired(Mismatch):
 
 
 class Retirement(msgspec.Struct):
-    """The marker file of a superseded server.
-
-    The successor has this server's data up to the log time `until_ms`. `alerted` lists the alert destinations
-    that were notified, by setting name.
-    """
+    """The content of the marker file of a superseded server."""
 
     until_ms: int
+    """The time of the log up to which the successor has this server's data."""
     alerted: list[str] = []
+    """The setting names of the alert destinations that were notified."""
 
     @classmethod
     def load(cls, directory: Path) -> Retirement | None:
@@ -50,9 +49,10 @@ class Retirement(msgspec.Struct):
 
 
 def begin_generation(directory: Path, inherited_ms: int) -> None:
-    """Let the directory supersede all earlier servers once it replicates. The replica is not touched.
+    """Give a restored directory a new generation, which supersedes earlier servers once it replicates.
 
-    A generation is the time of its restore, so of two restored copies the later one wins.
+    `inherited_ms` is the time up to which the old server's data was restored. The generation number is the
+    time of the restore, so the later of two restored copies wins. The replica itself is not changed.
     """
     claim = Claim.load(directory)
     if claim.inherited_ms and not claim.session.started_ms:  # a repeated restore has added its own commands
@@ -80,9 +80,10 @@ def explanation(data: DataDirectory) -> str:
 
 @asynccontextmanager
 async def unless_superseded(config: Config) -> AsyncIterator[None]:
-    """Run the block until it raises `Superseded`, and never again afterwards.
+    """Run the block unless this server has retired, and retire the server if the block raises `Superseded`.
 
-    Raises `Retired`, or `Mismatch` while an alert is undelivered, so that a service manager retries.
+    A retired server raises `Retired`. While an alert is undelivered it raises `Mismatch` instead, so that the
+    service manager restarts it and the alert is retried.
     """
     data = DataDirectory.of(config)
     if (retirement := Retirement.load(data.path)) is None:

@@ -1,4 +1,4 @@
-"""Connects Litestream to the configuration, and checks what a replica needs before the start."""
+"""Configures the replica, a continuous Litestream backup of the SQLite files, and checks it at startup."""
 
 from __future__ import annotations
 
@@ -30,6 +30,7 @@ def replica_of(config: Config) -> Replica:
 
 
 def refuse_empty_machine(data: DataDirectory, replica: Replica) -> None:
+    """Raise `Mismatch` if the data directory is empty but the replica has data that should be restored."""
     if not data.log.exists() and replica.sessions():
         raise Mismatch(
             f"{data.path} is empty, but replica.url has a replica; to continue with it, run: "

@@ -1,4 +1,8 @@
-"""Replicates the databases while `veltrix serve` runs, and writes the stamps that reveal outdated files."""
+"""Runs two background tasks during `veltrix serve`: replication (continuous backup) and stamping.
+
+A stamp is a counter that is written to the database files, so that a later start can detect a file that is
+older than the others.
+"""
 
 from __future__ import annotations
 

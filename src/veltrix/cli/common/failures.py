@@ -77,7 +77,10 @@ DATA_OPTION_REMEDY: Final = "set the data directory with --data, or a configurat
 
 
 def no_data(directory: Path, name: str) -> Failure:
-    """Return the error for the missing file `name`: a partial restore, a lost file or an empty directory."""
+    """Return the error for a missing database file, with a remedy for the likely cause.
+
+    The cause is a partial restore, a lost file, or a directory without any data.
+    """
     from veltrix.app.data_directory import DataDirectory
     from veltrix.ports.errors import Mismatch
 
@@ -129,7 +132,7 @@ def _from_veltrix_error(error: BaseException) -> Failure | None:
 
 
 def format_config_error(error: Exception) -> str:
-    """All problems of a configuration, one per line."""
+    """Format all problems of a configuration, one per line."""
     problems = str(error).splitlines()
     if len(problems) == 1:
         return f"The configuration is invalid. {problems[0]}"

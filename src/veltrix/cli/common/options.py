@@ -1,4 +1,4 @@
-"""Options of several commands, and the configuration that they select."""
+"""Defines the options that several commands share, and loads the configuration that they select."""
 
 from __future__ import annotations
 
@@ -41,7 +41,11 @@ def configured(
     port: str | None = None,
     isolate_trial: bool = True,
 ) -> Loaded:
-    """Load the configuration with these options; raises `ConfigError`."""
+    """Load the configuration, overridden by these command-line options. Raises `ConfigError`.
+
+    A trial copy is a data directory that was restored with `--trial`. Unless `isolate_trial` is false, its
+    configuration is changed so that it contacts no external service.
+    """
     from veltrix.cli.common.failures import ErrorOutput
     from veltrix.config import load
     from veltrix.config.trial import is_trial, isolated
@@ -109,7 +113,7 @@ def read_passwords(path: Path) -> dict[str, str]:
 
 
 def as_owner(config: Config, passwords: Path | None) -> Config:
-    """The configuration with the login of the databases' owner, if passwords are given."""
+    """Return the configuration with the PostgreSQL owner's login, or unchanged if `passwords` is None."""
     from veltrix.config import Secret
 
     if passwords is None:

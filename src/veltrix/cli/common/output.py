@@ -18,7 +18,7 @@ _WIDTH_OF_FILES: Final = 1_000
 
 
 def console(*, stderr: bool = False) -> Console:
-    """A console; plain text if it is not a terminal or NO_COLOR is set."""
+    """Return a Rich console, which prints plain text if it is not a terminal or NO_COLOR is set."""
     from rich.console import Console
 
     return Console(stderr=stderr, highlight=False, emoji=False)
@@ -58,7 +58,7 @@ _REFRESH_S: Final = 0.1
 
 
 class Progress:
-    """A progress bar on standard error; nothing if that is not a terminal."""
+    """A progress bar on standard error, which is shown only on a terminal."""
 
     def __init__(self, title: str, *, quiet: bool = False) -> None:
         self._title = title

@@ -1,4 +1,8 @@
-"""Runs operations of the API directly on the stores, for commands that need no running platform."""
+"""Runs API operations directly on the databases, for commands that need no running server.
+
+`NotificationPorts` gives access to webhook endpoints, mail templates and suppressed addresses (stored in
+`outreach.db`), and to deliveries. API errors (`Problem`) are converted to command-line errors (`Failure`).
+"""
 
 from __future__ import annotations
 
@@ -59,7 +63,7 @@ def store_exists(config: Config, file: str = "outreach.db") -> bool:
 
 
 def request_body(shape: type[Any], values: dict[str, Any]) -> Any:
-    """Convert options to a request body of the API, which checks them."""
+    """Validate option values by converting them to the API's request body type `shape`."""
     import msgspec
 
     from veltrix.web.problems import invalid_body

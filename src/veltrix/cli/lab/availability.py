@@ -1,4 +1,9 @@
-"""`veltrix simulate availability`: simulates months of failures and their effect on users."""
+"""`veltrix simulate availability`: simulates months of failures and their effect on users.
+
+A profile describes a deployment and how often its parts fail. The tables show the share of commands (write
+requests) that are accepted and decided (processed) in time, and the share of journeys (a buyer's whole visit)
+without an error. What-if variants add failures or a slowdown factor to the first profile.
+"""
 
 from __future__ import annotations
 
@@ -50,8 +55,8 @@ def availability(
         (title, _simulate_runs(variant, seed, months, runs, slower))
         for title, variant, slower in _what_if_variants(profiles[0])
     ]
-    first = outcomes[0][1]
-    passed = _meets_target(first)
+    baseline = outcomes[0][1]
+    passed = _meets_target(baseline)
     if as_json:
         print_json(
             {
@@ -71,8 +76,8 @@ def availability(
             print_table(_what_if_table(profiles[0], outcomes[0][1], variants))
         verdict = "PASS" if passed else "FAIL"
         console().print(
-            f"VERDICT {verdict}: {_percent(first.accepted)} accepted, "
-            f"{_percent(first.completed)} of journeys, target 99.99 %"
+            f"VERDICT {verdict}: {_percent(baseline.accepted)} accepted, "
+            f"{_percent(baseline.completed)} of journeys, target 99.99 %"
         )
     raise typer.Exit(ExitCode.OK if passed else ExitCode.NEGATIVE)
 

@@ -1,4 +1,8 @@
-"""`veltrix cluster rehearse`: injects faults into a test cluster under load."""
+"""`veltrix cluster rehearse`: injects faults into a local test cluster under load.
+
+A rehearsal injects one fault, measures the recovery and checks the invariants. Network faults need test hosts
+(simulated machines), and some faults need the high-availability profile `ha`.
+"""
 
 from __future__ import annotations
 
@@ -186,7 +190,7 @@ def _check_names(names: Sequence[str]) -> None:
 
 
 def _select_faults(names: Sequence[str], cluster: LocalCluster) -> list[Fault]:
-    """The named faults, or all that this cluster supports."""
+    """Return the named faults or, without names, all faults that this cluster supports."""
     from veltrix.lab.cluster.plan import Profile
     from veltrix.lab.rehearsal.faults import BY_NAME, FAULTS
 

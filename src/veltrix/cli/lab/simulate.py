@@ -1,4 +1,9 @@
-"""`veltrix simulate`: runs the services in simulated time with random faults, reproducible by seed."""
+"""`veltrix simulate`: runs the services in simulated time with random faults, reproducible by seed.
+
+A seed determines a plan of clients and faults, and a scenario is a plan saved to a file. A run's `complaints`
+are the invariant violations that it found. A sweep sums up many runs, including which notable situations they
+`reached`.
+"""
 
 from __future__ import annotations
 

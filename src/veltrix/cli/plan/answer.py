@@ -1,6 +1,8 @@
-"""Runs the prediction of `veltrix plan`, after gathering the event, the settings and a calibration.
+"""Gathers the inputs of `veltrix plan`, and predicts how the deployment copes with the start of a sale.
 
-A calibration is a stored measurement of what requests cost on this machine.
+A `Situation` describes the sale and its visitors, and a `Setup` the hardware and settings (`deciders` counts
+the processes that execute commands). A `Calibration` is a stored measurement of what requests cost on this
+machine. Recovery times come from the fault tests of `veltrix cluster rehearse`.
 """
 
 from __future__ import annotations
@@ -48,15 +50,21 @@ _SAVED_CLUSTER_FIELDS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """The options of `veltrix plan`. `sale` and `setup` override fields of `Situation` and `Setup`."""
+    """The options of `veltrix plan`."""
 
     people: int
     events: int
+    """The number of events that go on sale together."""
     event: str | None
+    """The id, ORGANIZER/SLUG or URL of the event on sale."""
     like: str | None
+    """An earlier event whose pattern of arrivals is assumed."""
     over_s: float | None
+    """The period within which people arrive."""
     sale: Mapping[str, Any]
+    """Overrides for fields of `Situation`."""
     setup: Mapping[str, Any]
+    """Overrides for fields of `Setup`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,47 +77,51 @@ class Answer:
     prediction: Prediction
 
 
-def answer(config: Config, question: Question, rehearsed: Path, *, calibrate: bool, keep: bool) -> Answer:
-    """Validate the options, calibrate if necessary, and predict. Raises `Failure`."""
-    if question.event is None and "seats" not in question.sale:
+def answer(config: Config, options: Question, rehearsed: Path, *, calibrate: bool, keep: bool) -> Answer:
+    """Validate the options, calibrate if necessary, and predict. Raises `Failure`.
+
+    `rehearsed` is the directory with the results of fault tests. `calibrate` forces a new measurement, and
+    `keep` saves the setup options for later runs.
+    """
+    if options.event is None and "seats" not in options.sale:
         raise Failure("what is on sale?", "name an event, or give --seats", ExitCode.USAGE)
-    if question.like is not None and question.over_s is not None:
+    if options.like is not None and options.over_s is not None:
         raise Failure("--over and --like both say how people arrive", "give one of them", ExitCode.USAGE)
-    if keep and not config.clustered and not question.setup.keys() & set(_SAVED_FIELDS):
+    if keep and not config.clustered and not options.setup.keys() & set(_SAVED_FIELDS):
         raise Failure(
             "there is nothing to keep", "give --tls, --cache, --bandwidth or --payments-per-s", ExitCode.USAGE
         )
-    previous = signal.signal(
+    previous_handler = signal.signal(
         signal.SIGTERM, signal.default_int_handler
     )  # the measured platform must stop too
     try:
-        return run_on_fast_loop(_answer(config, question, rehearsed, calibrate=calibrate, keep=keep))
+        return run_on_fast_loop(_answer(config, options, rehearsed, calibrate=calibrate, keep=keep))
     finally:
-        signal.signal(signal.SIGTERM, previous)
+        signal.signal(signal.SIGTERM, previous_handler)
 
 
 async def _answer(
-    config: Config, question: Question, rehearsed: Path, *, calibrate: bool, keep: bool
+    config: Config, options: Question, rehearsed: Path, *, calibrate: bool, keep: bool
 ) -> Answer:
-    situation = await _situation(config, question)
+    situation = await _situation(config, options)
     with _as_usage_error(f"the rehearsals in {rehearsed} cannot be read: "):
         recovery = recovery_in(rehearsed)
     async with documents(config) as store:
         saved = await load_calibration(store)
-        names = (*_SAVED_FIELDS, *(_SAVED_CLUSTER_FIELDS if config.clustered else ()))
-        actual = setup_of(config)
+        saved_fields = (*_SAVED_FIELDS, *(_SAVED_CLUSTER_FIELDS if config.clustered else ()))
+        actual_setup = setup_of(config)
         if saved is not None:
-            stored = saved.setup.with_provider(actual.configured_payments_per_s)
-            actual = replace(actual, **{name: getattr(stored, name) for name in names})
+            stored = saved.setup.with_provider(actual_setup.configured_payments_per_s)
+            actual_setup = replace(actual_setup, **{name: getattr(stored, name) for name in saved_fields})
             if not (recovery.is_process_rehearsed or recovery.is_node_rehearsed):
                 recovery = saved.recovery  # of a run in another working directory
         with _as_usage_error():
-            setup = _what_if(actual, question.setup)
+            setup = _what_if(actual_setup, options.setup)
         if keep:
-            actual = replace(actual, **{name: getattr(setup, name) for name in names})
+            actual_setup = replace(actual_setup, **{name: getattr(setup, name) for name in saved_fields})
         calibration = replace(
-            await _current_calibration(config, saved, actual, force=calibrate),
-            setup=actual,
+            await _current_calibration(config, saved, actual_setup, force=calibrate),
+            setup=actual_setup,
             recovery=recovery,
         )
         if calibration != saved:
@@ -126,6 +138,7 @@ def _as_usage_error(context: str = "") -> Iterator[None]:
 
 
 def _what_if(setup: Setup, options: Mapping[str, Any]) -> Setup:
+    """Return the hypothetical setup that results from the options, with dependent fields adjusted."""
     if "mails_per_s" in options:
         setup = replace(setup, mail_budget=UNLIMITED)
     if "deciders" in options:
@@ -136,24 +149,29 @@ def _what_if(setup: Setup, options: Mapping[str, Any]) -> Setup:
     return replace(setup, **options)
 
 
-async def _situation(config: Config, question: Question) -> Situation:
-    situation, arrival = Situation(people=question.people, seats=0), None
-    if question.event is not None or question.like is not None:
+async def _situation(config: Config, options: Question) -> Situation:
+    situation, arrival = Situation(people=options.people, seats=0), None
+    if options.event is not None or options.like is not None:
         if not store_exists(config, "ledger.db"):
             raise no_data(config.data.directory, "ledger.db")
         async with opened_trace_stores(config) as (_, queries, _, _):
-            if question.event is not None:
-                situation = situation_of(await _find_event(queries, question.event), question.people)
-            if question.like is not None:
-                arrival = await arrival_at(queries, (await _find_event(queries, question.like)).event.id)
+            if options.event is not None:
+                situation = situation_of(await _find_event(queries, options.event), options.people)
+            if options.like is not None:
+                arrival = await arrival_at(queries, (await _find_event(queries, options.like)).event.id)
                 if arrival is None:
                     raise Failure(
-                        f"nobody has registered for {question.like}", "give --over instead", ExitCode.USAGE
+                        f"nobody has registered for {options.like}",
+                        "give --over instead",
+                        ExitCode.USAGE,
                     )
-    totals = {"seats": situation.seats * question.events, "waitlist": situation.waitlist * question.events}
+    totals = {
+        "seats": situation.seats * options.events,
+        "waitlist": situation.waitlist * options.events,
+    }
     with _as_usage_error():
-        arrival = arrival or Arrival(question.over_s or 0.0)
-        return replace(situation, events=question.events, arrival=arrival, **{**totals, **question.sale})
+        arrival = arrival or Arrival(options.over_s or 0.0)
+        return replace(situation, events=options.events, arrival=arrival, **{**totals, **options.sale})
 
 
 async def _find_event(queries: Queries, name: str) -> EventView:

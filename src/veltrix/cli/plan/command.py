@@ -1,4 +1,8 @@
-"""`veltrix plan`: the options and entry point of the capacity prediction for a ticket sale."""
+"""`veltrix plan`: the options and entry point of the capacity prediction for a ticket sale.
+
+A prediction `holds` if the deployment copes with the expected visitors. "What if" options describe hardware
+other than the actual deployment.
+"""
 
 from __future__ import annotations
 

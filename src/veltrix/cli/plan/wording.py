@@ -1,4 +1,8 @@
-"""Prints the result of `veltrix plan`: a verdict, a table, the effect of a crash, and suggestions."""
+"""Prints the capacity prediction of `veltrix plan`: a verdict, a table, the effect of a crash, and advice.
+
+A prediction `holds` if the deployment copes with the sale. Its `trouble` is the limit that is exceeded, if
+any, and its `changes` are suggested improvements. A draw is a lottery that replaces first come, first served.
+"""
 
 from __future__ import annotations
 
@@ -68,23 +72,23 @@ _SLOW_STAGES: Final = {WaitKind.PAYMENT: "the payment provider", WaitKind.MAIL: 
 _GIB: Final = 2**30
 
 
-def print_as_json(answer: Answer) -> None:
+def print_as_json(result: Answer) -> None:
     """Print the prediction with everything that it is based on."""
-    inputs = {"situation": answer.situation, "setup": answer.setup, "calibration": answer.calibration}
-    prediction = {"holds": answer.prediction.holds, **msgspec.to_builtins(answer.prediction)}
+    inputs = {"situation": result.situation, "setup": result.setup, "calibration": result.calibration}
+    prediction = {"holds": result.prediction.holds, **msgspec.to_builtins(result.prediction)}
     print_json(prediction | msgspec.to_builtins(inputs))
 
 
-def print_as_text(answer: Answer) -> None:
-    prediction = answer.prediction
-    print_text(_verdict(answer) + "\n")
+def print_as_text(result: Answer) -> None:
+    prediction = result.prediction
+    print_text(_verdict(result) + "\n")
     table = Table("", "likely", "range", box=None)
-    for row in _rows(prediction, answer.situation):
+    for row in _rows(prediction, result.situation):
         table.add_row(*row)
     print_table(table)
     if prediction.trouble:
         print_text("These times assume that nobody gives up and nothing runs out.")
-    if prediction.turned_away and answer.setup.connections < limits.CONNECTIONS_MAX:
+    if prediction.turned_away and result.setup.connections < limits.CONNECTIONS_MAX:
         print_text(
             "People retry because of the open-file limit. Without --open-files it is this shell's, "
             "and the service's may be higher."
@@ -94,15 +98,15 @@ def print_as_text(answer: Answer) -> None:
             "Some ranges are wide: near the server's limit, a little speed decides how long queues get."
         )
     print_text(f"\n{_failure(prediction.failure)}\n")
-    if draw := _draw(answer):
+    if draw := _draw(result):
         print_text(f"{draw}\n")
     for number, change in enumerate(prediction.changes, 1):
         print_text(f"{number}. {_change(change, prediction)}")
-    print_text(("\n" if prediction.changes else "") + _basis(answer))
+    print_text(("\n" if prediction.changes else "") + _basis(result))
 
 
 def _durations(*times_s: float) -> list[str]:
-    """Return times with about the precision of a prediction, all in the unit that suits the shortest."""
+    """Format durations with coarse rounding, all in the unit that suits the shortest."""
     least_s = min(times_s)
     unit, unit_s = ("s", 1) if least_s < 119.5 else ("min", 60) if least_s < 7_200 else ("h", 3_600)
     return [f"{time_s / unit_s:,.{int(time_s / unit_s < 9.95)}f} {unit}" for time_s in times_s]
@@ -114,8 +118,8 @@ def _estimate(time_s: Range) -> tuple[str, str]:
     return likely, f"{low.split()[0]} to {high}" if low != high else high
 
 
-def _verdict(answer: Answer) -> str:
-    prediction, trouble = answer.prediction, answer.prediction.trouble
+def _verdict(result: Answer) -> str:
+    prediction, trouble = result.prediction, result.prediction.trouble
     if trouble is None:
         likely, span = _estimate(prediction.total_wait_s)
         wait = f"the longest wait, for {_STAGES[prediction.waits_for]}, is about {likely}"
@@ -187,7 +191,7 @@ def _failure(failure: Failure) -> str:
 
 
 def _after_and_before(after_s: float, before_s: Range) -> tuple[str, str]:
-    """Return the time after a change, and the present one as the table has it."""
+    """Format the duration after a suggested change, and the current duration as the table shows it."""
     return _durations(after_s, before_s.low)[0], _estimate(before_s)[0]
 
 
@@ -207,9 +211,9 @@ def _change(change: Change, prediction: Prediction) -> str:
     )
 
 
-def _draw(answer: Answer) -> str:
-    """Return what a draw would change, or means for these figures; empty if there is nothing to say."""
-    situation, prediction, draw = answer.situation, answer.prediction, answer.prediction.with_draw
+def _draw(result: Answer) -> str:
+    """Return a note about the event's draw, a suggestion to use a draw, or an empty string."""
+    situation, prediction, draw = result.situation, result.prediction, result.prediction.with_draw
     if situation.draw is DrawState.PENDING:
         text = "This event has a draw, so nobody has to hurry. The figures are for entering it (see --over)."
         is_full = situation.people > limits.DRAW_ENTRIES_MAX * situation.events
@@ -223,18 +227,18 @@ def _draw(answer: Answer) -> str:
     return text if prediction.holds else f"{text} {_VERDICT_AFTER_CHANGE[draw.verdict]}"
 
 
-def _basis(answer: Answer) -> str:
-    setup, day = answer.setup, datetime.fromtimestamp(answer.calibration.measured_ms / 1000, UTC).date()
-    facts = (
+def _basis(result: Answer) -> str:
+    setup, day = result.setup, datetime.fromtimestamp(result.calibration.measured_ms / 1000, UTC).date()
+    setup_summary = (
         f"cores: {setup.cores:,}, HTTP processes: {setup.http_processes:,}, TLS: {setup.tls}, "
         f"cache: {'yes' if setup.has_cache else 'no'}, {setup.bandwidth_mbit:,.0f} Mbit/s, "
         f"connections per process: {setup.connections:,}"
     )
-    if not answer.prediction.is_extrapolated:
-        return f"From measuring this machine on {day} ({facts})."
+    if not result.prediction.is_extrapolated:
+        return f"From measuring this machine on {day} ({setup_summary})."
     engines = (
         f" PostgreSQL has {setup.database_cores:,} more cores, and Kafka is assumed to keep up."
         if setup.is_cluster
         else ""
     )
-    return f"Extrapolated from measuring this machine on {day} ({facts}).{engines}"
+    return f"Extrapolated from measuring this machine on {day} ({setup_summary}).{engines}"

@@ -1,4 +1,7 @@
-"""What `veltrix top` shows about payments, refunds, jobs and the journal."""
+"""Computes the metrics and problems that `veltrix top` shows for payments, refunds and background jobs.
+
+A `Page` is one scrape of a process's metrics. The journal is the accounting record of all money movements.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +17,16 @@ _DOCTOR: Final = "veltrix doctor names the organizers"
 
 
 class MoneyFigures(TypedDict):
-    """Payment and journal metrics. `journal_unbalanced` counts failed checks since the processes started."""
+    """Payment and journal metrics, combined over all processes."""
 
     oldest_due_s: dict[str, float]
+    """How long the oldest due item has waited, for each kind of background work."""
     failing_providers: list[str]
     refunds_unresolved: float
     organizers_with_refused_webhooks: float
     journal_lag_s: float
     journal_unbalanced: float
+    """The number of failed balance checks since the processes started."""
 
 
 def money_figures(pages: Sequence[Page]) -> MoneyFigures:

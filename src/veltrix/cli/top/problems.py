@@ -1,6 +1,7 @@
 """Collects the current problems for `veltrix top`, from each process and from their combined metrics.
 
-Problems are states, so the first snapshot shows them. Incidents, in contrast, are changes between snapshots.
+A `Page` is one scrape of a process's metrics. Problems are ongoing conditions that a single scrape reveals,
+whereas the incidents in `view.py` are changes between two scrapes.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ _BROKERS_NEEDED: Final = 2
 
 
 def problems(pages: Sequence[Page], partitions: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
-    """All current problems, each with the processes that report it."""
+    """Return all current problems, each with the processes that report it."""
     rows: dict[tuple[str, str], dict[str, Any]] = {}
     reports = [(diagnosis, [page.name]) for page in pages for diagnosis in _process_problems(page)]
     cluster_wide = (
@@ -95,7 +96,7 @@ def _expiring_certificates(pages: Sequence[Page]) -> Iterator[Diagnosis]:
 
 
 def _lagging_partitions(partitions: Sequence[Mapping[str, Any]]) -> Iterator[Diagnosis]:
-    """Report partitions whose oldest undecided command has waited at least `LATE_S`."""
+    """Report log partitions whose oldest unprocessed ("undecided") command has waited at least `LATE_S`."""
     late = [row for row in partitions if row["oldest_s"] >= LATE_S]
     if not late:
         return

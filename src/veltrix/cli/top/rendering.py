@@ -1,4 +1,4 @@
-"""Renders the view of `veltrix top` for terminals."""
+"""Renders a `Frame`, the data of one refresh of `veltrix top`, as Rich tables."""
 
 from __future__ import annotations
 

@@ -44,20 +44,22 @@ WANTED: Final = (
 
 @dataclass(slots=True)
 class Page:
-    """The metrics of a process at one moment; `error` says why there are none."""
+    """One scrape of a process's metrics."""
 
     url: str
     at_s: float
     samples: Samples = field(default_factory=dict)
     hot: list[dict[str, Any]] = field(default_factory=list)
+    """The events with the most traffic during the last `hot_window_s` seconds."""
     hot_window_s: float = 0.0
     error: str = ""
+    """Why the scrape failed, or an empty string if it succeeded."""
     name: str = ""
     problems: list[Diagnosis] | None = None
     """The problems from `/readyz`, or None if the process does not report them."""
 
     def sum(self, name: str, **labels: str) -> float:
-        """The sum of a metric over children with these labels."""
+        """Sum the samples of a metric that have these labels."""
         wanted = set(labels.items())
         return sum(
             value
@@ -66,7 +68,7 @@ class Page:
         )
 
     def by(self, name: str, label: str) -> Mapping[str, float]:
-        """The sums of a metric by one label."""
+        """Sum the samples of a metric, grouped by the value of one label."""
         sums: dict[str, float] = {}
         for sample_labels, value in self.samples.get(name, {}).items():
             key = dict(sample_labels).get(label, "")
@@ -74,7 +76,7 @@ class Page:
         return sums
 
     def label(self, name: str, label: str) -> str:
-        """A label of a metric with a single child, such as the version."""
+        """Return a label's value from a metric that has a single sample, such as the build information."""
         return next((dict(sample_labels).get(label, "") for sample_labels in self.samples.get(name, {})), "")
 
 
@@ -110,7 +112,7 @@ def fetch(url: str) -> Page:
 
 
 def _problems(opener: OpenerDirector, url: str) -> list[Diagnosis] | None:
-    """The problems in `/readyz`."""
+    """Fetch the problems that `/readyz` reports, or return None if they cannot be read."""
     try:
         try:
             with opener.open(f"{url}/readyz", timeout=TIMEOUT_S) as response:
@@ -125,7 +127,7 @@ def _problems(opener: OpenerDirector, url: str) -> list[Diagnosis] | None:
 
 
 def parse_metrics(text: str) -> Samples:
-    """The displayed samples by name and labels. Raises `ValueError` for an invalid page."""
+    """Parse the displayed metrics from Prometheus text format. Raises `ValueError` if it is invalid."""
     from prometheus_client.parser import text_string_to_metric_families
 
     lines = "\n".join(line for line in text.splitlines() if line.startswith(WANTED))

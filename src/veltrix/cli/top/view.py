@@ -1,6 +1,8 @@
-"""Computes the view of `veltrix top` from the previous and the current metrics, without I/O.
+"""Computes what `veltrix top` displays from the previous and the current metrics, without I/O.
 
-A page is one scrape of one process's metrics.
+A `Page` is one scrape of one process's metrics. The metrics follow a write request: its command is appended
+to a log partition and decided (accepted or refused), the resulting facts are published, and notices (mails
+and webhooks) are delivered ("told"). The labels here appear in `--json`; `rendering.py` rewords some of them.
 """
 
 from __future__ import annotations
@@ -66,11 +68,12 @@ INCIDENTS: Final[tuple[tuple[str, dict[str, str], str], ...]] = (
 
 
 class Incident(NamedTuple):
-    """An event of interest for operators; `times` is 0 for single events."""
+    """A change between two scrapes that matters to operators."""
 
     process: str
     what: str
     times: int = 0
+    """The increase of the counter behind the incident, or 0 for a change of state such as a restart."""
 
 
 @dataclass(slots=True)
@@ -162,7 +165,7 @@ def _rate(comparable: Sequence[tuple[Page, Page]], metric: str, labels: dict[str
 
 
 def _quantiles(comparable: Sequence[tuple[Page, Page]], metric: str) -> dict[str, float | None]:
-    """The median and the 99th percentile of what was measured between the pages, by buckets."""
+    """Return the median and the 99th percentile of a histogram's observations between two scrapes."""
     buckets: dict[float, float] = {}
     for before, now in comparable:
         for labels, value in now.samples.get(f"{metric}_bucket", {}).items():
@@ -217,7 +220,7 @@ def _service(before: Page | None, page: Page) -> dict[str, Any]:
 
 
 def _partitions(pairs: Sequence[tuple[Page | None, Page]]) -> list[dict[str, Any]]:
-    """Owner and lag by partition; without an owner, registration's estimate."""
+    """Return each partition's owner and lag. Without an owner, use the registration service's estimate."""
     rows: dict[str, dict[str, Any]] = {}
     for _, page in pairs:
         oldest = page.by("veltrix_oldest_undecided_estimate_seconds", "partition")
@@ -255,7 +258,7 @@ def _empty_partition_row(partition: str) -> dict[str, Any]:
 
 
 def _bounds(pages: Sequence[Page]) -> list[dict[str, Any]]:
-    """Limited resources in use, by utilization."""
+    """Return the limited resources that are in use, highest utilization first."""
     rows = []
     for page in pages:
         maximums = page.by("veltrix_bound_max", "bound")
@@ -268,7 +271,7 @@ def _bounds(pages: Sequence[Page]) -> list[dict[str, Any]]:
 
 
 def _hot(pages: Sequence[Page]) -> list[dict[str, Any]]:
-    """The busiest events, from processing if available, else from registration."""
+    """Return the ten busiest events, preferring the processing service's counts if it reports any."""
     deciding = [page for page in pages if "veltrix_decisions_total" in page.samples]
     total: dict[str, dict[str, Any]] = {}
     for page in deciding or pages:
@@ -293,7 +296,7 @@ def _notices(pages: Sequence[Page]) -> dict[str, float]:
 
 
 def _incidents(before: Page | None, page: Page) -> list[Incident]:
-    """Changes since the previous page."""
+    """Return the incidents of a process since its previous scrape."""
     name = page.name
     if page.error:
         return [Incident(name, f"gone: {page.error}")] if before is None or not before.error else []

@@ -1,4 +1,9 @@
-"""Reconciles database files restored from different points in time. Requires exclusive write access."""
+"""Reconciles database files that were restored from different points in time.
+
+The log holds commands, the ledger their results (numbered facts), the vault encryption keys, and `notices.db`
+the mails and webhooks planned for facts and admin actions. Admin actions, such as resending tickets, are
+stored in the table `orders`. The caller must have exclusive write access to the directory.
+"""
 
 from __future__ import annotations
 
@@ -30,19 +35,19 @@ def set_aside(path: Path) -> None:
 
 
 def is_ledger_ahead(directory: Path) -> bool:
-    """Whether the ledger has decided commands that its log lacks."""
+    """Return whether the ledger has results of commands that are missing from the log."""
     if (identity := single_row(directory / "log.db", "identity")) is None:
         return False
     topic_id, _, generation = identity
-    heads = "SELECT partition, next_offset, topic_id FROM partitions"
-    for partition, next_offset, bound_to in rows_of(
-        directory / "ledger.db", schema.KIND, "partitions", heads
+    heads_query = "SELECT partition, next_offset, topic_id FROM partitions"
+    for partition, next_offset, ledger_topic_id in rows_of(
+        directory / "ledger.db", schema.KIND, "partitions", heads_query
     ):
-        last = next_offset - first_offset(generation) - 1
-        query = f"SELECT 1 FROM records WHERE id = {partition << 48 | last}"
+        last_decided = next_offset - first_offset(generation) - 1
+        query = f"SELECT 1 FROM records WHERE id = {partition << 48 | last_decided}"
         if (
-            bound_to == topic_id
-            and last >= 0
+            ledger_topic_id == topic_id
+            and last_decided >= 0
             and not rows_of(directory / "log.db", log.KIND, "records", query)
         ):
             return True
@@ -64,36 +69,38 @@ def skip_key_ids(directory: Path) -> None:
 
 
 def align_notices(directory: Path, *, is_outdated: bool) -> None:
-    """Delete the notices of lost facts and admin actions, which would suppress new ones with their numbers.
+    """Delete the notices whose facts or admin actions were lost in the restore.
 
-    An outdated file skips the admin actions that it does not know, because their mails were sent.
+    The lost sequence numbers will be reused, and new notices would otherwise be dropped as duplicates. If
+    `notices.db` is older than the other files (`is_outdated`), all existing admin actions are marked as
+    processed, because their mails were already sent.
     """
     actions = rows_of(directory / "outreach.db", OutreachFile.kind, "orders", "SELECT max(seq) FROM orders")
-    action = (actions and actions[0][0]) or 0
-    heads = "SELECT partition, next_seq - 1 FROM partitions"
-    ends = dict(rows_of(directory / "ledger.db", schema.KIND, "partitions", heads))
-    ends[ACTION_PARTITION] = ends[MESSAGE_PARTITION] = action
-    ends[TICKETS_PARTITION] = (action + 1) * limits.TICKETS_AGAIN_MAX - 1
-    beyond = "WHERE partition = ?1 AND seq > ?2"
+    last_action_seq = (actions and actions[0][0]) or 0
+    heads_query = "SELECT partition, next_seq - 1 FROM partitions"
+    last_seqs = dict(rows_of(directory / "ledger.db", schema.KIND, "partitions", heads_query))
+    last_seqs[ACTION_PARTITION] = last_seqs[MESSAGE_PARTITION] = last_action_seq
+    last_seqs[TICKETS_PARTITION] = (last_action_seq + 1) * limits.TICKETS_AGAIN_MAX - 1
+    after_last_seq = "WHERE partition = ?1 AND seq > ?2"
     with closing(connect_existing(directory / "notices.db")) as connection:
         connection.execute("BEGIN IMMEDIATE")
         for (partition,) in connection.execute("SELECT DISTINCT partition FROM notices").fetchall():
-            if (origin := fact_partition_of(partition)) in ends:
-                ends[partition] = ends[origin]
+            if (origin := fact_partition_of(partition)) in last_seqs:
+                last_seqs[partition] = last_seqs[origin]
         for statement in (
-            f"DELETE FROM attempts WHERE place IN (SELECT place FROM notices {beyond})",
+            f"DELETE FROM attempts WHERE place IN (SELECT place FROM notices {after_last_seq})",
             f"DELETE FROM recipients WHERE (recipient, place) IN "
-            f"(SELECT recipient, place FROM notices {beyond})",
-            f"DELETE FROM notices {beyond}",
-            f"DELETE FROM jobs {beyond}",
-            f"UPDATE positions SET seq = ?2 {beyond}",
-            f"UPDATE holds SET seq = ?2 {beyond}",
+            f"(SELECT recipient, place FROM notices {after_last_seq})",
+            f"DELETE FROM notices {after_last_seq}",
+            f"DELETE FROM jobs {after_last_seq}",
+            f"UPDATE positions SET seq = ?2 {after_last_seq}",
+            f"UPDATE holds SET seq = ?2 {after_last_seq}",
         ):
-            connection.executemany(statement, ends.items())
+            connection.executemany(statement, last_seqs.items())
         connection.execute(
             "UPDATE listed SET place = min(place, (SELECT coalesce(max(place), 0) FROM notices))"
         )
         connection.execute(
-            "UPDATE progress SET seq = ?1, place = 0 WHERE seq > ?1 OR ?2", (action, is_outdated)
+            "UPDATE progress SET seq = ?1, place = 0 WHERE seq > ?1 OR ?2", (last_action_seq, is_outdated)
         )
         connection.execute("COMMIT")

@@ -76,5 +76,6 @@ def is_log_outdated(directory: Path) -> bool:
 
 
 def _valid_stamps(directory: Path) -> range:
+    """Return the stamps that the other files may have: the log's, or the old and new one during an update."""
     number = stamp_of(directory / "log.db").number
     return range(number - number % 2, number + number % 2 + 1)
