@@ -153,6 +153,7 @@ class Fix(Enum):
     TICKETS_MOVE_WHOLE = 13, "changes of date that keep codes, discounts and refund terms"
     DAY_REFUND_FOLLOWS_SLOTS = 13, "no refund of a day for entry times on other days"
     ANY_PRICE_STEP = 13, "passes and changes of date at any price step"
+    REFUND_RELEASES_BUYER = 13, "no new charge for a refunded buyer when the new holder changes the date"
 
     def __init__(self, since: int, summary: str) -> None:
         self.since = since

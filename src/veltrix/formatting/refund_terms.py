@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.terms import QuantityDiscount
-from veltrix.domain.money.refunds import full_refund_for, promised_to
+from veltrix.domain.money.refunds import full_refund_for, usable_terms
 from veltrix.domain.orders.registration import PromisedRefund, Registration
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.formatting.formats import format_percent
@@ -32,7 +32,7 @@ def refund_terms(promised: Sequence[PromisedRefund], now_ms: int, zone: str, lan
 def refund_terms_for(spec: EventSpec, registration: Registration, now_ms: int, language: str) -> str:
     """The refund terms of one registration. After its event was moved, the offer of a full refund comes
     first, then the steps that last longer."""
-    promised, zone = promised_to(spec, registration) if registration.payment else (), spec.time_zone
+    promised, zone = usable_terms(spec, registration) if registration.payment else (), spec.time_zone
     offer = full_refund_for(spec, registration, now_ms)
     if offer is None:
         return refund_terms(promised, now_ms, zone, language)

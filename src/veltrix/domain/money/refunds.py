@@ -87,6 +87,11 @@ def promised_to(spec: EventSpec, registration: Registration) -> tuple[PromisedRe
     return best_steps((*purchase_terms, *_promised_now_to(spec, registration)))
 
 
+def usable_terms(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
+    """The promised terms up to the event's end, when cancelling ends. The event may have moved earlier."""
+    return promised_until(promised_to(spec, registration), spec.ends_ms())
+
+
 def best_steps(steps: Sequence[PromisedRefund]) -> tuple[PromisedRefund, ...]:
     """The steps that no other one makes redundant, the earliest deadline first."""
     best: list[PromisedRefund] = []

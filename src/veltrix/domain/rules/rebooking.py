@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.accounts.account import Buyer, Handover, Pot
+from veltrix.domain.accounts.account import Buyer, Handover, Pot, RefundStatus
 from veltrix.domain.accounts.amounts import in_turn
 from veltrix.domain.commands import JoinOccurrence, LeaveOccurrence
 from veltrix.domain.events.event import Event, EventStatus
@@ -43,6 +43,8 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
     if registration.checked_in():
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be rebooked")
     event, after = context.event, next_version(context, registration)
+    if context.has(Fix.REFUND_RELEASES_BUYER):
+        _release_refunded_buyers(after)
     hand_over_tickets(event, after, body.to, body.seats)
     if context.has(Fix.TICKETS_MOVE_WHOLE):
         after.seats = tuple(
@@ -52,6 +54,18 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
     is_cancelled = after.status is RegistrationStatus.CANCELLED
     kind = FactKind.REGISTRATION_CANCELLED if is_cancelled else FactKind.REGISTRATION_PAYMENT_RECORDED
     return accepted(context.fact(kind, after, reason=DATE_CHANGED))
+
+
+def _release_refunded_buyers(after: Registration) -> None:
+    """Drop the lapsed prices of previous holders that were refunded, so the present holder is charged."""
+    if after.account is UNSET:
+        return
+    books = bookkeeper_of(after)
+    for refund in books.refunds.values():
+        if refund.status in (RefundStatus.SENDING, RefundStatus.SENT):
+            for part in refund.parts:
+                books.lapsed.pop(Claim(part.seat, part.order, Pot.PRICE), None)
+    after.account = books.account()
 
 
 def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Sequence[int]) -> Handover:

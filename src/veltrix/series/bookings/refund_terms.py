@@ -8,7 +8,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain.events.event import EventSpec
-from veltrix.domain.money.refunds import course_returns_ms, promised_to, promised_until
+from veltrix.domain.money.refunds import course_returns_ms, promised_until, usable_terms
 from veltrix.domain.orders.registration import Registration
 from veltrix.formatting.refund_terms import refund_terms
 
@@ -28,9 +28,9 @@ def occurrence_refund_terms(
     registration, spec = occurrence
     if registration.payment is UNSET:
         return ""
-    promised = promised_to(spec, registration)
+    promised = usable_terms(spec, registration)
     if first is not None:
-        first_terms = promised_to(first.spec, first.registration)
+        first_terms = usable_terms(first.spec, first.registration)
         last_ms = max(course_returns_ms(first.spec), *(term.until_ms for term in first_terms), 0)
         promised = promised_until(promised, last_ms)
     return refund_terms(promised, now_ms, spec.time_zone, language)

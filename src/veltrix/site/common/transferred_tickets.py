@@ -1,6 +1,7 @@
 """Finds the tickets that a previous holder transferred, following later transfers and rebookings.
 
-The view shows that holder's own charges, payments and refunds, and nothing about the new holders.
+The view shows that holder's own charges, payments and refunds, and nothing about the new holders. A
+rebooking is followed only if it concerns that holder's charges or payments.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from msgspec import UNSET
 from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
+from veltrix.domain.accounts.account import Account, Handover
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.orders import order_of, transferred_registration_ids
 from veltrix.domain.orders.registration import Registration
@@ -84,15 +86,28 @@ class TransferredTickets:
             rebooked = await self._queries.registration(account.rebooked.to) if account.rebooked else None
         if rebooked is None or rebooked.id == source.registration.id:
             return []
+        if account and not (_involves(account.rebooked, order) or _involves(rebooked.account or None, order)):
+            return []
         return [OrderPart((await self._event_cache.find(rebooked.event)).event, rebooked, order)]
 
 
+def _involves(money: Account | Handover | None, order: str) -> bool:
+    """Whether one of the charges or payments belongs to the order."""
+    return money is not None and (
+        any(charge.order == order for charge in money.charges)
+        or any(payment.payer == order for payment in money.payments)
+    )
+
+
 def present_events(parts: Sequence[OrderPart]) -> list[Event]:
-    """The events that these tickets are for now, each once."""
+    """The events that these tickets are for now, as far as the reader may know, each once."""
+    visible_ids = {part.registration.id for part in parts}
     events = {
         part.event.id: part.event
         for part in parts
-        if not (part.registration.account and part.registration.account.rebooked)
+        if not (
+            (account := part.registration.account) and account.rebooked and account.rebooked.to in visible_ids
+        )
     }
     return list(events.values())
 

@@ -244,6 +244,28 @@ async def test_refund_deadline_moves_with_the_event():
         assert (after - before).days == 100
 
 
+async def test_refund_deadline_is_not_after_an_event_that_moved_earlier():
+    async with online_shop(**STEPS) as (platform, provider, event):
+        _, link, _ = await buy_online(platform, provider, event)
+        body = {"starts_at": "2029-01-02T18:00", "ends_at": "2029-01-02T20:00", "full_refund_until": None}
+        moved = await platform.organizer.patch(f"/v1/events/{event}", json=body)
+        assert moved.status_code == 200, moved.text
+        assert "50% refund until 2 January 2029, 20:00" in await read(platform, f"/r/{link}/cancel")
+
+
+async def test_mail_about_a_cancelled_date_does_not_suggest_asking_for_a_refund():
+    """The organizer's refund of all orders can begin after the mail is written."""
+    async with online_shop() as (platform, provider, _):
+        _, events = await create_rebookable_series(platform, payment={"online": {}}, **WITH_DINNER)
+        registration, _, _ = await buy_online(platform, provider, events[0])
+        await platform.organizer.post(f"/v1/events/{events[0]}/cancel")
+        stored = await platform.ledger.registration(registration)
+        cancelled = (await platform.service.base.event_cache.latest(events[0])).event
+        text = mail_text(NoticeKind.EVENT_CANCELLED, stored, cancelled, platform.clock.now_ms())
+        assert "ask for a refund" not in text
+        assert "you can also see there how you get your money back" in text
+
+
 def refund_deadline(page):
     """Return the deadline for a 50% refund shown on the page."""
     match = re.search(r"50% refund until (\d+ \w+ \d+)", " ".join(page.text.split()))
