@@ -1,7 +1,10 @@
-"""The table of differences between rules versions. The versions from 11 on share one code base.
+"""The table of differences between versions of the business rules.
 
-Rules never compare versions. They do not see a command or a field before its version, and they ask
-`Context.has` for a fix. Other code compares a partition's version only with a row of `Since` or `Fix`.
+Replaying the command log must reproduce the original decisions, so every change of behaviour belongs to a
+rules version, which each log partition adopts separately. Versions 11 and later share one code base.
+
+Commands and fields are hidden from versions that predate them, and rules check for a changed behaviour with
+`Context.has(Fix.…)`. Other code compares a partition's version only with a member of `Since` or `Fix`.
 """
 
 from __future__ import annotations
@@ -161,7 +164,7 @@ class Fix(Enum):
 
 
 def as_read_by(version: int, command: Command) -> Command:
-    """The command without the fields that the release of this version did not know, and so ignored."""
+    """Return the command without the fields that were introduced after this rules version."""
     has_new_field = any(getattr(command, name) is not UNSET for name in NEW_FIELDS.get(type(command), ()))
     if has_new_field or isinstance(command, CreateEvent | ChangeEvent):
         command = _without_newer_fields(version, command)

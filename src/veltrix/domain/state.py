@@ -1,7 +1,11 @@
-"""The state that decisions are based on. Only `evolve` changes it.
+"""The in-memory state against which commands are decided.
 
-The state is a working copy of the ledger. Only the parts that commands need are loaded (`collect_needs`).
-`evolve` changes the copy in place; after a failed batch the copy is discarded and loaded again.
+The state is a partial working copy of the ledger, the database of events and registrations. Before a batch of
+commands is decided, `collect_needs` determines what to load. Each decision produces facts (recorded state
+changes), which `evolve` applies to the copy in place. After a failed batch, the copy is discarded and
+reloaded.
+
+In field names, `seat` usually means a ticket, `spot` a reserved seat, and `category` a ticket type.
 """
 
 from __future__ import annotations
@@ -53,7 +57,7 @@ from veltrix.domain.waitlist import Need, WaitingLine
 
 @dataclass(slots=True)
 class Pool:
-    """A capacity and the seats taken of it (held and confirmed)."""
+    """A capacity shared by ticket types, and the number of its seats that are held or confirmed."""
 
     capacity: int
     taken: int = 0
@@ -82,7 +86,7 @@ class _FreeSeats(dict[str, int]):
 
 @dataclass(slots=True)
 class Person:
-    """The active registrations and tickets of one person (a keyed e-mail hash) in an event."""
+    """How many active registrations and tickets (`seats`) one person has at an event."""
 
     registrations: int = 0
     seats: int = 0
@@ -90,33 +94,39 @@ class Person:
 
 @dataclass(slots=True)
 class EventState:
-    """An event and its loaded parts.
-
-    - `registrations` holds the waiting ones (`stays_loaded`) and those `touched` by the batch, or None for an
-      id that does not exist.
-    - `people` and `seat_owners` (registration ids by ticket number) hold what the batch touches.
-    - `pools_dropped` holds the pools that the batch removed from a draft.
-    - `changed` holds the registrations changed since changes were last collected for the ledger.
-    - `whole` means that the event was created in this batch, so nothing needs loading.
-    - `settled` means that no promotion is due until a seat becomes free or the event changes.
-    """
+    """An event with its counters, its waitlist and the registrations that are currently loaded."""
 
     event: Event
     pools: dict[str, Pool]
     next_seat: int = 1
+    """The next unused ticket number."""
     code_uses: dict[str, int] = field(default_factory=dict)
+    """Use counts of access codes and invitations. It also stores the values behind `counters`."""
     waiting: WaitingLine = field(default_factory=WaitingLine)
     registrations: dict[str, Registration | None] = field(default_factory=dict)
+    """Registrations by id that the batch uses or that are always loaded (see `stays_loaded`).
+
+    None marks an id that does not exist.
+    """
     people: dict[str, Person] = field(default_factory=dict)
+    """The counts for the people in this batch, by the keyed hash of their e-mail address."""
     seat_owners: dict[int, str | None] = field(default_factory=dict)
+    """Registration ids by ticket number, for the tickets that the batch refers to."""
     pools_dropped: set[str] = field(default_factory=set)
+    """Keys of the pools that the batch removed from a draft event."""
     touched: set[str] = field(default_factory=set)
+    """Ids of the registrations that the batch uses."""
     changed: dict[str, Registration] = field(default_factory=dict)
+    """The registrations that changed since changes were last collected for the ledger."""
     whole: bool = False
+    """Whether the event was created in this batch, so that nothing needs loading."""
     settled: bool = False
+    """Whether the waitlist needs no check until a seat becomes free or the event changes."""
     unpaid: Counter[str] = field(default_factory=Counter)
-    """Unpaid tickets by the hashes in their `Origin`. The ledger stores only their sum, and counts them anew
-    when it loads the event."""
+    """Unpaid ticket counts by mailbox hash and network hash.
+
+    The ledger stores only the total, and recounts them when it loads the event.
+    """
     entries: Entries = field(default_factory=Entries)
     """The draw entries, which are complete only while the event has a pending draw."""
     occupancy: Occupancy | None = field(default=None, compare=False)
@@ -154,7 +164,7 @@ class EventState:
         self.occupancy = None if hall is None else Occupancy(hall, seats)
 
     def free_seats(self) -> dict[str, int]:
-        """The free seats of each pool, for the caller to count down."""
+        """Return the free seats by pool, as a copy that the caller may decrement."""
         free = _FreeSeats({pool.key: self.pools[pool.key].free for pool in self.event.spec.pools})
         free.pools = self.pools
         return free
@@ -171,20 +181,20 @@ class EventState:
             holdings = self.people[person] = Person()
         return holdings
 
-    def need_of(self, categories: tuple[str, ...]) -> Need:
+    def need_of(self, kinds: tuple[str, ...]) -> Need:
         """Return the seats of each pool that tickets of these kinds (`Ticket.kind`) need.
 
         The result is cached, because most parties in a rush are alike.
         """
-        need = self._needs.get(categories)
+        need = self._needs.get(kinds)
         if need is None:
             if len(self._needs) >= limits.NEEDS_REMEMBERED:
                 self._needs.clear()
-            need = self._needs[categories] = need_of(self.event.spec, categories)
+            need = self._needs[kinds] = need_of(self.event.spec, kinds)
         return need
 
     def always_offers(self, categories: tuple[str, ...]) -> bool:
-        """Whether these tickets can be registered together at any time. Cached like their needs."""
+        """Return whether these ticket types can be ordered together at any time. The result is cached."""
         offered = self._always_offered.get(categories)
         if offered is None:
             if len(self._always_offered) >= limits.NEEDS_REMEMBERED:
@@ -207,8 +217,8 @@ class EventState:
             self.registrations[registration.id] = registration
             kinds = tuple([ticket.kind for ticket in registration.seats if ticket.has_place])
             by_kinds.setdefault(kinds, []).append((registration.arrival, registration.id))
-        for kinds, places in by_kinds.items():
-            self.waiting.add_alike(self.need_of(kinds), places)
+        for kinds, arrivals in by_kinds.items():
+            self.waiting.add_alike(self.need_of(kinds), arrivals)
 
     def load_waiting_addons(self, registrations: list[Registration]) -> None:
         """Add the ledger's registrations that have a seat and wait for add-ons."""
@@ -227,7 +237,10 @@ class EventState:
                     self.registrations[registration.id] = registration
 
     def count_unpaid(self, registration: Registration, sign: int = 1) -> int:
-        """Count a registration's unpaid tickets for its origin, and return the difference."""
+        """Add the registration's unpaid tickets to `unpaid` (or subtract, if `sign` is -1).
+
+        Return the change.
+        """
         origin = registration.origin
         if origin is UNSET or not (tickets := sign * unpaid_tickets(registration)):
             return 0
@@ -251,10 +264,7 @@ class EventState:
 
 @dataclass(slots=True)
 class PartitionState:
-    """The loaded part of a partition; None means that something was looked up and does not exist.
-
-    `touched` has the events of the current batch, `changed` those that its facts changed.
-    """
+    """The loaded state of one log partition. A None value means that the key is known not to exist."""
 
     partition: int
     generation: int = 0
@@ -262,23 +272,30 @@ class PartitionState:
     log_time_ms: int = 0
     rules_version: int = 1
     next_seq: int = 1
+    """The sequence number of the next fact."""
     events: dict[str, EventState | None] = field(default_factory=dict)
     slugs: dict[tuple[str, str], str | None] = field(default_factory=dict)
+    """Event ids by organizer and slug."""
     decided: dict[str, Decision] = field(default_factory=dict)
+    """Earlier decisions by command id, used to recognize repeated commands."""
     touched: set[str] = field(default_factory=set)
+    """Ids of the events that the current batch uses."""
     changed: dict[str, EventState] = field(default_factory=dict)
+    """The events that the current batch has changed."""
 
 
 @dataclass(slots=True)
 class Needs:
-    """What a batch of commands needs, to be loaded before it is decided."""
+    """The keys of the data that must be loaded before a batch of commands is decided."""
 
     commands: set[str] = field(default_factory=set)
     events: set[str] = field(default_factory=set)
     slugs: set[tuple[str, str]] = field(default_factory=set)
     registrations: set[str] = field(default_factory=set)
     people: set[tuple[str, str]] = field(default_factory=set)
+    """Pairs of event id and person hash."""
     seats: set[tuple[str, int]] = field(default_factory=set)
+    """Pairs of event id and ticket number."""
 
 
 def collect_needs(envelope: Envelope, needs: Needs) -> None:
@@ -308,14 +325,14 @@ def collect_needs(envelope: Envelope, needs: Needs) -> None:
 
 
 def stays_loaded(registration: Registration) -> bool:
-    """Whether a decision may change it although no command names it."""
+    """Return whether the registration must stay in memory, because a draw or a promotion may change it."""
     return registration.status is RegistrationStatus.ENTERED or registration.waits()
 
 
-def need_of(spec: EventSpec, categories: tuple[str, ...]) -> Need:
+def need_of(spec: EventSpec, kinds: tuple[str, ...]) -> Need:
     """How many seats of each pool tickets of these kinds need."""
     counts: dict[str, int] = {}
-    for key, slot in map(split_seat_kind, categories):
+    for key, slot in map(split_seat_kind, kinds):
         ticket_type = spec.category(key)
         assert ticket_type is not None, f"a decided seat names category {key!r}, which must exist"
         for pool in (*ticket_type.pools, slot) if slot else ticket_type.pools:
@@ -418,6 +435,7 @@ def put_registration(event: EventState, new: Registration) -> None:
 
 
 def _put_entry(event: EventState, old: Registration | None, new: Registration) -> None:
+    """Update the draw's counters after a change to a registration's draw entry."""
     assert new.entry is not UNSET
     before = UNSET if old is None else old.entry
     was_listed = before is not UNSET and before.listed
@@ -435,6 +453,7 @@ def _put_entry(event: EventState, old: Registration | None, new: Registration) -
 
 
 def _count(event: EventState, registration: Registration, sign: int) -> None:
+    """Add a registration to all of the event's counters (`sign` is 1), or remove it (`sign` is -1)."""
     status = registration.status
     if registration.invitation is not UNSET and registration.uses_invitation:
         count_invitation(event.code_uses, registration.invitation, sign)
@@ -444,49 +463,48 @@ def _count(event: EventState, registration: Registration, sign: int) -> None:
         return
     if registration.origin is not UNSET and (unpaid := event.count_unpaid(registration, sign)):
         event.counters.unpaid_tickets += unpaid
-    places: list[str] = []
-    tickets = 0
+    kinds: list[str] = []
+    ticket_count = 0
     for ticket in registration.seats:
         if not ticket.active:
             continue
         if ticket.addon is UNSET:
-            tickets += 1
-            places.append(ticket.kind)
+            ticket_count += 1
+            kinds.append(ticket.kind)
             if ticket.code is not UNSET:  # its add-ons are part of the same use
                 count_use(event.code_uses, ticket.code, sign)
         elif ticket.addon.status is not AddOnStatus.WAITING:
-            places.append(ticket.kind)
+            kinds.append(ticket.kind)
         elif status in SEATED:
             _count_waiting(event, registration, ticket, sign)
     if event.whole or registration.person in event.people:
         person = event.person(registration.person)
         person.registrations += sign
-        person.seats += sign * tickets
+        person.seats += sign * ticket_count
     code = registration.access_code
     if code is not None:
         event.code_uses[code] = event.code_uses.get(code, 0) + sign
-    _count_places(event, registration, tuple(places), sign)
+    _count_places(event, registration, tuple(kinds), sign)
 
 
-def _count_places(
-    event: EventState, registration: Registration, categories: tuple[str, ...], sign: int
-) -> None:
+def _count_places(event: EventState, registration: Registration, kinds: tuple[str, ...], sign: int) -> None:
+    """Count the tickets in the pools, the open applications or the waitlist, depending on the status."""
     status = registration.status
     if status in SEATED:
-        for pool, count in event.need_of(categories):
+        for pool, count in event.need_of(kinds):
             event.pools[pool].taken += sign * count
     elif status is RegistrationStatus.APPLIED:
         event.counters.open_applications += sign
     elif status is RegistrationStatus.ENTERED:
         return
     elif sign > 0:
-        event.waiting.add(registration.id, registration.arrival, event.need_of(categories))
+        event.waiting.add(registration.id, registration.arrival, event.need_of(kinds))
     else:
         event.waiting.remove(registration.id, registration.arrival)
 
 
 def _count_waiting(event: EventState, registration: Registration, ticket: Ticket, sign: int) -> None:
-    """Add an add-on that waits for its place to the line, or remove it."""
+    """Add a waitlisted add-on to the waitlist (`sign` is 1), or remove it (`sign` is -1)."""
     addon = ticket.addon
     if not ticket.active or addon is UNSET or addon.status is not AddOnStatus.WAITING:
         return

@@ -1,7 +1,11 @@
 """Computes statements: all the money totals that pages, mails, the API and exports show.
 
-Callers take their amounts from here instead of computing them. A statement covers a registration, its current
-holder, or an order across registrations. The `if_…` functions preview the effect of a change.
+A statement covers a registration, its current holder, or an order (one buyer's charges, which may span
+registrations). These differ once a ticket has been transferred to another person. The totals come from each
+registration's account, which allocates money to a `Pot`: a price, a cancellation fee, a refund that is owed
+or being sent, or an amount whose refund is still undecided.
+
+The `if_…` functions preview the effect of a change. Fields named `seat` and `seats` refer to tickets.
 """
 
 from __future__ import annotations
@@ -47,22 +51,24 @@ _PROMISED: Final = (Pot.OWED, Pot.SENDING)
 
 @dataclass(slots=True)
 class PaymentLine:
-    """The state of one payment in one registration.
-
-    `held_minor` is the unrefunded amount, and `failed_minor` the part of `owed_minor` whose refund failed.
-    `by_previous_holder` means that the payer is not the current holder. `refund_source` is the payment's own
-    source, except that tickets ordered by bank transfer are refunded that way, however the organizer recorded
-    the payment.
-    """
+    """How the money of one payment is currently allocated in one registration."""
 
     registration: str
     payment: ReceivedPayment
     by_previous_holder: bool
+    """Whether the payer is somebody other than the current holder."""
     refund_source: MoneySource
+    """How a refund is sent.
+
+    This is the payment's own source, except that tickets ordered by bank transfer are refunded by bank
+    transfer, however the organizer recorded the payment.
+    """
     held_minor: int = 0
+    """The part of the payment that has not been refunded."""
     undecided_minor: int = 0
     owed_minor: int = 0
     failed_minor: int = 0
+    """The part of `owed_minor` whose refund has failed."""
     sending_minor: int = 0
     refunded_minor: int = 0
 
@@ -84,30 +90,29 @@ class PaymentLine:
 
 @dataclass(slots=True)
 class Statement:
-    """The totals, payments and refunds of registrations, in minor units. Only the balance can be negative.
-
-    `total_minor` is prices and fees, and `due_minor` their unpaid part. `promised_minor` is the part of
-    `owed_minor` for tickets whose fee is still undecided. Payments and refunds are the oldest first, and a
-    refund has only the parts that belong on this statement.
-    `arrivals` are the payments that were recorded for these registrations, wherever their money is now.
-    `own_minor` is what the statement's reader has paid, for whichever order, and `others_minor` what other
-    people have paid of its charges. Both include what has been refunded.
-    """
+    """The totals, payments and refunds of registrations, in minor units. Only the balance can be negative."""
 
     currency: str
     total_minor: int
+    """The sum of ticket prices and cancellation fees."""
     fee_minor: int
     due_minor: int
+    """The unpaid part of `total_minor`."""
     promised_minor: int
+    """The pending refunds for tickets whose cancellation fee is still undecided."""
     payments: list[PaymentLine]
     refunds: list[Refund]
+    """The refunds, oldest first like `payments`, each with only its parts for this statement."""
     arrivals: list[ReceivedPayment]
+    """The payments recorded for these registrations, even if the money has since moved to others."""
     own_minor: int = 0
+    """The amount that the statement's reader paid for any order, including refunded money."""
     others_minor: int = 0
+    """The amount that other people paid towards these charges, including refunded money."""
     charged_back_minor: int = 0
     """What was paid, and has been offset against chargebacks."""
     withdrawn_minor: int = 0
-    """All that banks have taken, also in open disputes."""
+    """The total that banks have withdrawn in chargebacks, including open disputes."""
 
     @property
     def paid_minor(self) -> int:
@@ -245,7 +250,7 @@ def refunds_previous_holder(event: Event, registration: Registration) -> bool:
 
 
 def recorded_amounts(registration: Registration) -> tuple[int, int]:
-    """The total and the amount paid as of the registration's last fact, whatever became of its event."""
+    """Return the stored total and paid amount, ignoring a later cancellation of the event."""
     account, payment = registration.account, registration.payment
     total_minor = registration.total_minor() if account is UNSET else account.total_minor()
     return total_minor, 0 if payment is UNSET else payment.paid_minor
@@ -284,6 +289,7 @@ def _statement(registrations: Iterable[tuple[Event, Registration]], belongs: _Se
 
 
 def _add(statement: Statement, event: Event, registration: Registration, belongs: _Selection | None) -> None:
+    """Add one registration's charges, payments, refunds and disputes to the statement."""
     account = account_of(event.spec, registration)
     is_undecided_by_old_rules = registration.account is UNSET and account.funds_minor(Pot.UNDECIDED)
     if is_undecided_by_old_rules and unrecorded_promises(event.spec, registration):
@@ -328,7 +334,7 @@ def _add(statement: Statement, event: Event, registration: Registration, belongs
         statement.charged_back_minor += sum(
             part.amount_minor for part in dispute.parts if is_included(part, Pot.OWED)
         )
-    if event.status is EventStatus.CANCELLED:  # nobody owes for it, even before its accounts are settled
+    if event.status is EventStatus.CANCELLED:  # nothing is due, even if the account is not updated yet
         charged = {pot: min(minor, paid[pot]) for pot, minor in charged.items()}
     total_minor = charged[Pot.PRICE] + charged[Pot.FEE]
     statement.total_minor += total_minor
@@ -436,8 +442,9 @@ def granted_refund_minor(event: Event, registration: Registration, percent: int 
 
 
 def remainder_refund_minor(event: Event, registration: Registration, from_day: str) -> int:
-    """Return the additional refund for a cancelled event from `from_day` on or, if empty, for unused
-    tickets.
+    """Return the additional refund for a cancelled event's days from `from_day` on.
+
+    If `from_day` is empty, return the additional refund for unused tickets.
     """
     after = statement_of(event, if_decided(event, registration, from_day=from_day, unused=not from_day))
     return max(0, after.owed_minor - statement_of(event, registration).owed_minor)
@@ -489,7 +496,7 @@ def if_withdrawn(
 
 
 def if_rebooked(event: Event, registration: Registration) -> Handover:
-    """The prices and the money that would go along to another occurrence."""
+    """Return the prices and payments that a rebooking would move to another occurrence."""
     numbers = [ticket.number for ticket in registration.active_tickets()]
     return hand_over_tickets(event, _draft(event, registration), "", numbers)
 
@@ -505,6 +512,7 @@ def _with_day_refunds(event: Event, registration: Registration) -> Registration:
 
 
 def _draft(event: Event, registration: Registration) -> Registration:
+    """Return a copy of the registration with an up-to-date account, which a preview may modify."""
     draft = copy(registration)
     open_account(event.spec, registration, draft)
     settle(event, draft)

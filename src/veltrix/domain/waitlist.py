@@ -1,4 +1,8 @@
-"""The order of an event's waitlist. `promotion.py` decides who on it gets free seats."""
+"""The data structure of an event's waitlist. `waitlist_promotion.py` decides who gets free seats.
+
+A party is the tickets of one registration, a pool is a capacity shared by ticket types, and an arrival number
+is a request's position in the command log.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +25,13 @@ def split_key(key: str) -> tuple[str, int | None]:
 
 
 class WaitingLine:
-    """The waitlisted parties and add-ons in order of arrival, grouped by what they need.
+    """The waitlisted parties and add-ons in order of arrival, grouped by the seats that they need.
 
-    An add-on is in the line while its ticket has a seat. It is a party of its own, named by `addon_key`.
+    An add-on can wait only while its ticket has a seat. It counts as a separate party, keyed by `addon_key`.
+    A promotion inspects only the first party of each group, so its cost depends on the number of groups and
+    not on the length of the waitlist.
 
-    Parties with the same need are interchangeable, so a promotion only looks at the first one of each group.
-    Its cost depends on the number of groups, not on the length of the waitlist. `parties` is their number,
-    which is kept because every command reads it; `addons` of them are add-ons.
+    `parties` counts all entries, and is stored because every command reads it. `addons` counts the add-ons.
     """
 
     __slots__ = ("_addons", "_by_need", "_needs", "_per_pool", "addons", "parties")
@@ -54,27 +58,27 @@ class WaitingLine:
         for pool, _ in need:
             self._per_pool[pool] = self._per_pool.get(pool, 0) + 1
 
-    def add_addon(self, registration: str, seat: int, arrival: int, need: Need) -> None:
+    def add_addon(self, registration: str, number: int, arrival: int, need: Need) -> None:
         """Add an add-on at the position of its arrival number."""
         self.addons += 1
         self._addons[need] = self._addons.get(need, 0) + 1
-        self.add(addon_key(registration, seat), arrival, need)
+        self.add(addon_key(registration, number), arrival, need)
 
-    def remove_addon(self, registration: str, seat: int, arrival: int) -> None:
-        key = addon_key(registration, seat)
+    def remove_addon(self, registration: str, number: int, arrival: int) -> None:
+        key = addon_key(registration, number)
         self.addons -= 1
         self._addons[self._needs[key]] -= 1
         self.remove(key, arrival)
 
-    def add_alike(self, need: Need, places: list[tuple[int, str]]) -> None:
+    def add_alike(self, need: Need, arrivals: list[tuple[int, str]]) -> None:
         """Add many parties with the same need, given as (arrival, registration)."""
-        self.parties += len(places)
-        self._needs.update({registration: need for _, registration in places})
+        self.parties += len(arrivals)
+        self._needs.update({registration: need for _, registration in arrivals})
         line = self._by_need.setdefault(need, [])
-        line += places
+        line += arrivals
         line.sort()
         for pool, _ in need:
-            self._per_pool[pool] = self._per_pool.get(pool, 0) + len(places)
+            self._per_pool[pool] = self._per_pool.get(pool, 0) + len(arrivals)
 
     def remove(self, registration: str, arrival: int) -> None:
         need = self._needs.pop(registration)

@@ -1,7 +1,8 @@
-"""Decides who gets free seats: what fits, who must wait, and who is promoted from the waitlist.
+"""Decides who gets free seats, who must wait, and who is promoted from the waitlist.
 
-A party is the tickets of one registration, and its `Need` is the number of seats that it takes from each
-pool.
+A party is the tickets of one registration. Its `Need` is the number of seats that it takes from each pool (a
+capacity shared by ticket types). A pool is "short" for a party if it has fewer free seats than the party
+needs. The module also computes holds, the time for which seats stay reserved pending payment.
 """
 
 from __future__ import annotations
@@ -41,8 +42,10 @@ def can_seat(event: EventState, need: Need) -> bool:
 
 
 def wins_seats(event: EventState, need: Need, arrival: int) -> bool:
-    """Whether an entry gets these seats at its turn in a draw, with any waitlist: they are free, and no
-    earlier party that fits waits for one of the same pools."""
+    """Return whether a draw entry gets the seats in `need`, whatever the waitlist mode.
+
+    The seats must be free, and no earlier party that also fits may be waiting for one of the same pools.
+    """
     pools = {pool for pool, _ in need}
     return _fits(event, need) and not any(
         line[0][0] < arrival and _fits(event, other) and any(pool in pools for pool, _ in other)
@@ -78,9 +81,9 @@ def take_seats(free: dict[str, int], need: Need) -> None:
 
 
 def counted_pools(tickets: Iterable[Collection[str]]) -> Iterator[str]:
-    """The fewest pools that every ticket needs one of; `tickets` has the pools of each kind.
+    """Yield a small set of pools that covers all ticket types, given the pools of each type.
 
-    Pools that limit only some of the tickets of another one are not counted again.
+    Pools are picked greedily, so a pool that only limits a part of a larger pool is left out.
     """
     uncovered = [set(pools) for pools in tickets]
     while any(uncovered):
@@ -90,11 +93,11 @@ def counted_pools(tickets: Iterable[Collection[str]]) -> Iterator[str]:
 
 
 def must_queue(event: EventState, need: Need, free: Mapping[str, int] | None = None) -> bool:
-    """Whether a newcomer must queue behind a party that waits for one of the same pools.
+    """Return whether a new party must queue instead of taking free seats.
 
-    With a strict waitlist, that is so if a shared pool is short for that party. With any waitlist, it is so
-    if that party is due a seat, which happens when more are due than one decision may promote. `free`
-    overrides the event's free seats. Everybody queues for the seats that a closed draw has yet to give out.
+    It must queue if a closed draw still reserves the seats, or if a waiting party that shares a pool is ready
+    for promotion (one decision promotes only a limited number). With a strict waitlist, it must also queue if
+    a shared pool is short for a waiting party. `free` overrides the event's free seats.
     """
     if (draw := event.event.draw) is not None and draw.reserves(need):
         return True
@@ -103,7 +106,7 @@ def must_queue(event: EventState, need: Need, free: Mapping[str, int] | None = N
     if free is None:
         free = event.free_seats()
     strict, pools = _is_strict(event), {pool for pool, _ in need}
-    if event.has_slots and event.settled:  # nobody is due a seat: a party that fits waits for a past slot
+    if event.has_slots and event.settled:  # any party that fits is waiting for a slot that has begun
         return strict and any(_is_short(other, pools, free) for other, _ in event.waiting.lines())
     heads = {other: line[0] for other, line in event.waiting.lines()}
     competing = [other for other in heads if any(pool in pools for pool, _ in other)]
@@ -126,12 +129,12 @@ def _is_short(need: Need, pools: set[str], free: Mapping[str, int]) -> bool:
 
 
 def hold_end_ms(event: EventState, until_ms: int) -> int:
-    """When a hold until `until_ms` really ends: with the event at the latest."""
+    """Return `until_ms`, capped at the end of the event."""
     return min(until_ms, event.event.spec.ends_ms())
 
 
 def new_deadline_ms(event: EventState, registration: Registration, now_ms: int, until_ms: int) -> int:
-    """`hold_end_ms` for a hold that begins now. A bank transfer may be due earlier."""
+    """Return the deadline of a new hold, capped at the event's end and at a bank transfer's due date."""
     if registration.payment is not UNSET and registration.payment.method is PaymentMethod.TRANSFER:
         until_ms = transfer_due_ms(event.event.spec, now_ms, until_ms)
     return hold_end_ms(event, until_ms)
@@ -167,7 +170,10 @@ def hold_s(
 
 
 def first_hold_s(event: EventState, registration: Registration, *, promoted: bool = False) -> int | None:
-    """`hold_s` for a registration that gets its seats now. A provisional one is held only briefly."""
+    """Return the hold duration of a newly seated registration, or None if it needs no hold.
+
+    A provisional registration, which exceeds its network's limit of unpaid tickets, is held only briefly.
+    """
     ttl_s = hold_s(event, registration, promoted=promoted)
     if not is_provisional(registration) or registration.total_minor() <= registration.spendable_minor():
         return ttl_s
@@ -191,7 +197,7 @@ def seated_addon(
     *,
     promoted: bool = False,
 ) -> Ticket:
-    """An add-on that gets its seat and costs `extra_minor` more. The payment terms may hold it until paid."""
+    """Return the add-on as granted, or as held if its cost `extra_minor` must be paid first."""
     assert ticket.addon is not UNSET, "tickets get their seats together"
     addon = AddOn(ticket.addon.ticket, ticket.addon.arrival, AddOnStatus.GIVEN)
     if event.event.spec.payment is not None and extra_minor > 0 and not _is_paid_later(ticket):
@@ -209,14 +215,14 @@ def _is_paid_later(ticket: Ticket) -> bool:
 def promotions(
     event: EventState, now_ms: int, most: int, *, offering: bool, readmit: _Readmit | None = None
 ) -> list[Fact]:
-    """Seat up to `most` parties and add-ons from the waitlist, in order of arrival.
+    """Return the facts that promote up to `most` waitlisted parties and add-ons, in order of arrival.
 
     A party gets all its seats or none. More promotions may be due once these facts are applied.
 
-    `offering`: seats became free, and are offered to everyone. Otherwise, with a strict waitlist, a party is
-    seated only if none of its pools is short for an earlier party: a newcomer must not gain by queuing what
-    was not available at once. A skipped party is named in the fact of the promotion that takes seats of a
-    pool it waits for, together with the pool that is short.
+    `offering` means that seats have just become free, so any party that fits may take them. Otherwise a
+    strict waitlist promotes a party only if none of its pools is short for an earlier party, so that joining
+    the waitlist is no way to jump the queue. Each fact lists the earlier parties that were skipped, with the
+    pool that was short for them.
     """
     if not event.waiting.parties or not _may_promote(event, now_ms):
         return []
@@ -243,7 +249,7 @@ def promotions(
         waiting = latest.get(registration_id) or event.registrations[registration_id]
         assert waiting is not None, "every waiting registration is loaded"
         if tickets_on_cancelled_days(event.event.spec, waiting):
-            fitting.remove(need)  # its line moves on when the day's job has cancelled these tickets
+            fitting.remove(need)  # skip this group until a background job cancels these tickets
             continue
         skipped = _skipped(_parties_ahead(heads, need, arrival, free), free)
         take_seats(free, need)
@@ -283,15 +289,17 @@ def _has_begun(event: EventState, need: Need, now_ms: int) -> bool:
 def _may_promote(event: EventState, now_ms: int) -> bool:
     status, waitlist = event.event.status, event.event.spec.waitlist
     if now_ms >= event.event.spec.ends_ms():
-        return False  # its last holds end with it, but nobody needs those seats any more
+        return False  # holds expire when the event ends, but the freed seats are useless
     if status is EventStatus.OPEN:
         return True
     return status is EventStatus.CLOSED and waitlist is not None and waitlist.promote_after_close
 
 
 def give_seats(event: EventState, after: Registration, now_ms: int, *, has_waited: bool = True) -> None:
-    """Hold or confirm a registration whose tickets fit. An occurrence of a booking is always held at first,
-    until the others have seats too."""
+    """Hold or confirm a registration whose tickets fit.
+
+    A new registration in a booking of several occurrences is always held until all of them have seats.
+    """
     if has_waited:  # a new registration begins as confirmed
         after.status = RegistrationStatus.CONFIRMED
     ttl_s = first_hold_s(event, after, promoted=has_waited)
@@ -341,7 +349,7 @@ def _with_promoted_addon(
 def _parties_ahead(
     heads: dict[Need, tuple[int, str]], need: Need, arrival: int, free: Mapping[str, int]
 ) -> list[tuple[int, str, Need]]:
-    """Earlier parties for which one of the same pools is short: the first one of each need."""
+    """Return the earlier parties, among the first of each need, for which a pool in `need` is short."""
     pools = {pool for pool, _ in need}
     return [
         (*head, other) for other, head in heads.items() if head[0] < arrival and _is_short(other, pools, free)

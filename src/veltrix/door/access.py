@@ -51,36 +51,41 @@ _SEEN_EVERY_MS: Final = 60_000
 
 
 class DoorLink(msgspec.Struct, omit_defaults=True):
-    """An invitation link for helpers. `lists` are the check-in lists that its devices may use; all, if empty.
-    `made_by` is the name of the key or member that created it; empty in older links. With `series`, it
-    opens all dates of that series."""
+    """A stored invitation link with which helpers register their check-in devices."""
 
     label: str
     lists: list[str]
+    """Keys of the check-in lists that the link's devices may use. Empty means all lists."""
     until_ms: int
     secret: str
     made_by: str = ""
+    """Name of the API key or team member that created the link. Empty in older links."""
     series: str = ""
+    """Id of a series if the link is valid for all its occurrences (dates), otherwise empty."""
     may_sell: bool = True
     may_refund: bool = True
     follows_event: bool | None = None
-    """Whether the link expires after the event, wherever that moves. Older links did not record this."""
+    """Whether the expiry moves when the event is rescheduled. None in older links."""
 
 
 class DoorDevice(msgspec.Struct, omit_defaults=True):
-    """A phone or computer that checks tickets in. `link` is the id of the link through which it joined; a
-    member's own device has the member's `session` instead. Devices from older releases have neither, and last
-    up to 18 hours."""
+    """A phone or computer that checks tickets in.
+
+    Devices from older releases have neither `link` nor `session`, and expire within 18 hours.
+    """
 
     name: str
     lists: list[str]
     until_ms: int
     link: str
+    """Id of the link through which the device joined. Empty for a team member's own device."""
     browser: str = ""
     seen_ms: int = 0
     revoked: bool = False
     session: str = ""
+    """The login session with which a team member's own device expires."""
     of_series: bool = False
+    """Whether the device's link is valid for a whole series."""
 
 
 class OfflineConflict(msgspec.Struct, omit_defaults=True):
@@ -92,6 +97,7 @@ class OfflineConflict(msgspec.Struct, omit_defaults=True):
 
     registration: str
     seat: int
+    """The ticket number."""
     list: str
     reason: str
     device: str
@@ -183,7 +189,7 @@ class DoorDevices:
         self.records = RecordStore(documents, signer, entropy, "door_device", DoorDevice)
 
     async def device_name(self, organizer: str, actor: str) -> str:
-        """The name of a device, such as of the member who opened the page."""
+        """Return the name of the device with the id `actor`, or "" if there is no such device."""
         device = await self.records.get(organizer, actor) if actor.startswith(DOOR_DEVICE_PREFIX) else None
         return "" if device is None else device.value.name
 
@@ -337,7 +343,7 @@ class DoorAccess:
             await self.devices.update(organizer, device.id, _revoked, self._ports.clock.now_ms())
 
     async def dates_of(self, organizer: str, series_id: str) -> list[Occurrence]:
-        """Return the dates that a series link opens, earliest first, including cancelled ones for refunds."""
+        """Return a series' occurrences, earliest first. Cancelled ones are included, to allow refunds."""
         series = await self._series.get_cached(organizer, series_id) if series_id else None
         dates = [date for date in series.dates if date.event] if series else []
         return sorted(dates, key=lambda date: date.starts)
@@ -377,7 +383,7 @@ class DoorAccess:
         return max(link.document.created_ms, spec.ends_ms(), *ends_ms) + _AFTER_EVENT_MS
 
     async def _follow_link(self, device: Record[DoorDevice]) -> None:
-        """Give a device that was just read the present expiry of its link."""
+        """Update the device's expiry, in memory only, to the current expiry of its link."""
         if device.value.link and (link := await self.links.get(device.document.organizer, device.value.link)):
             await self._unexpired_links([link])
             device.value.until_ms = link.value.until_ms
@@ -501,7 +507,7 @@ class DoorAccess:
         return device
 
     async def rights(self, key: ApiKey) -> DoorRights:
-        """The rights of a caller. A helper's device has those of its link."""
+        """Return the caller's box office rights. A helper's device inherits the rights of its link."""
         device = (
             await self.devices.get(key.organizer, key.id) if key.id.startswith(DOOR_DEVICE_PREFIX) else None
         )

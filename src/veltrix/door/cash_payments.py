@@ -135,8 +135,8 @@ class DoorPaymentOperations:
             device=await commands.device(),
         )
         await self._submitter.announcer.announce(event.organizer, registration, payment)
-        # `offline` is not part of the fingerprint: a phone that lost its network retries the same payment
-        # with it.
+        # The fingerprint omits `offline`, because a phone that lost its network retries the same payment with
+        # that flag set.
         content = fingerprint_content((_ROUTE, registration.id, str(amount_minor)), body.terminal or None)
         settled = await commands.submit("scan", payment, content)
         updated = registration_after(settled) or registration
@@ -171,10 +171,8 @@ class DoorPaymentOperations:
             undo=body.undo,
             device=await commands.device(),
         )
-        is_repeated = await self._all_dates.was_requested(
-            request.organizer_key, registration, idempotency_key
-        )
-        if not body.offline and not is_repeated:
+        is_retry = await self._all_dates.was_requested(request.organizer_key, registration, idempotency_key)
+        if not body.offline and not is_retry:
             occurrences = await self._all_dates.dates.occurrences_of(registration)
             max_minor = total_reversible_cash(occurrences) if body.undo else total_amount_due(occurrences)
             offered = body.undo or (terms is not None and terms.cash_at_door)
@@ -186,7 +184,7 @@ class DoorPaymentOperations:
             raise Problem("scan_reused") if problem.code == "key_reused" else problem from None
         updated = await self._queries.registration(registration.id) or registration
         return json_response(
-            _payment_out(cached_event.event, updated), headers=[REPLAYED] if is_repeated else []
+            _payment_out(cached_event.event, updated), headers=[REPLAYED] if is_retry else []
         )
 
 

@@ -1,7 +1,9 @@
 """Checks a ticket in, or undoes a check-in: POST /v1/events/{event}/check-ins.
 
-The ticket code's signature is verified here; the decider checks whether the ticket may enter. The command id
-is derived from the scanner's `scan_id`, which makes retries idempotent.
+This module verifies the ticket code's signature and submits a `CheckIn` command, for which the domain rules
+decide whether the ticket is admitted. The command id is derived from the scanner's `scan_id`, which makes
+retries idempotent. `seat` is the ticket number, and `holder` is the version of the ticket code, which
+increases with each transfer.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""Submits the commands of one request at the door.
+"""Submits the commands for one box office request, such as register, pay and check in.
 
-A request is a sequence of commands, not a transaction. Their ids are derived from its `scan_id`, so a retry
-completes an interrupted request without repeating a step.
+The commands do not form a transaction. Each command id is derived from the step's name and the request's
+`scan_id`, an idempotency key chosen by the device. A retry therefore completes an interrupted request without
+repeating a step. In field names, `seats` are tickets, `category` is a ticket type and `spot` a seat.
 """
 
 from __future__ import annotations
@@ -50,13 +51,14 @@ from veltrix.web.requests import HttpRequest, JsonResponse, json_response
 _Result = TypeVar("_Result")
 
 
-def registration_after(settled: DecidedCommand) -> Registration | None:
+def registration_after(decided: DecidedCommand) -> Registration | None:
     """Return the registration after the command, or None if the command changed nothing."""
-    return None if settled.own is None else settled.own.fact.registration
+    return None if decided.own is None else decided.own.fact.registration
 
 
 @contextmanager
 def ignoring(*refusals: Refusal) -> Iterator[None]:
+    """Suppress a `Problem` whose code is one of these refusals."""
     try:
         yield
     except Problem as problem:
@@ -75,6 +77,7 @@ class DoorCommands:
     scan_id: str
     body: object = None
     is_replayed: bool = False
+    """Whether the last command had already been decided in an earlier attempt."""
 
     def respond(self, result: _Result) -> JsonResponse[_Result]:
         return json_response(result, headers=[REPLAYED] if self.is_replayed else [])
@@ -84,12 +87,17 @@ class DoorCommands:
         return command_id((event.organizer, self.route, event.id, step, self.scan_id))
 
     async def device(self) -> str | UnsetType:
-        """The caller, if the rules can record who handles money."""
+        """Return the caller's id to record as the cashier, or `UNSET` if the rules version cannot store
+        it.
+        """
         is_recorded = await self.submitter.gateway.has_rules(self.entry.partition, Since.BOX_OFFICE)
         return self.request.organizer_key.id if is_recorded else UNSET
 
     async def submit(self, step: str, command: Command, content: bytes = b"") -> DecidedCommand:
-        """Wait for the command's decision. `content` replaces the body in its fingerprint."""
+        """Submit a command and wait for its decision.
+
+        A retry is compared with the first attempt by `content`, which defaults to the request body.
+        """
         submitter, gateway = self.submitter, self.submitter.gateway
         envelope = submitter.envelope(
             submitter.request(self.request, self.route),
@@ -99,19 +107,19 @@ class DoorCommands:
             self.command_id(step),
         )
         try:
-            settled = await gateway.append_and_wait(
+            decided = await gateway.append_and_wait(
                 envelope, self.entry.partition, gateway.wait_default_s, self.request.trace
             )
         except Problem as problem:
             if problem.code == "key_reused":
                 raise Problem("scan_reused") from None
             raise
-        if isinstance(settled, QueuedCommand):
+        if isinstance(decided, QueuedCommand):
             raise Problem("overloaded").retry_after(5)
-        if settled.decision.outcome is not Outcome.ACCEPTED:
-            raise submitter.refused(self.request, settled)
-        self.is_replayed = settled.replayed
-        return settled
+        if decided.decision.outcome is not Outcome.ACCEPTED:
+            raise submitter.refused(self.request, decided)
+        self.is_replayed = decided.replayed
+        return decided
 
     async def new_order(self, tickets: Sequence[DoorSeatIn], name: str, email: str | None) -> Register:
         """Build the `Register` command for a sale.

@@ -1,4 +1,9 @@
-"""Refunds a ticket to whoever presents its code: POST /v1/events/{event}/door-refunds."""
+"""Refunds a ticket at the box office to whoever presents its code: POST /v1/events/{event}/door-refunds.
+
+A request cancels the ticket, and then records one refund for cash and one for card payments. These are
+separate commands, so a retry first looks up which of them were already decided. `numbers` are the ticket
+numbers of the returned ticket, the rest of its group and their add-ons.
+"""
 
 from __future__ import annotations
 
@@ -92,23 +97,25 @@ class DoorRefundOperations:
         if is_valid and any(member.checked_in_ms is not None for member in group):
             raise Problem(Refusal.ALREADY_CHECKED_IN.value)
         commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}", body.scan_id, ticket.number)
-        recorded = await self._already_refunded(commands)
-        is_paid_here = _refundable(
+        already_refunded = await self._already_refunded(commands)
+        paid_at_door = _refundable(
             _preview_cancellation(event, registration, numbers) if is_valid else registration, numbers
         )
-        if not (is_paid_here or recorded or await self._kept_whole_price(commands, numbers)):
+        if not (paid_at_door or already_refunded or await self._kept_whole_price(commands, numbers)):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
-        has_terms = await self._submitter.gateway.has_rules(entry.partition, Fix.DOOR_KEEPS_FEES.since)
-        returned_ms = self._clock.now_ms() if has_terms else None
+        applies_refund_terms = await self._submitter.gateway.has_rules(
+            entry.partition, Fix.DOOR_KEEPS_FEES.since
+        )
+        returned_ms = self._clock.now_ms() if applies_refund_terms else None
         amounts = _refundable(
             _preview_cancellation(event, registration, numbers, returned_ms) if is_valid else registration,
             numbers,
         )
         if not body.dry_run:
-            if is_valid and not recorded:
-                cancel = Cancel(registration.id, ticket.number, returned=has_terms or UNSET)
+            if is_valid and not already_refunded:
+                cancel = Cancel(registration.id, ticket.number, returned=applies_refund_terms or UNSET)
                 registration = registration_after(await commands.submit("cancel", cancel)) or registration
-            amounts = recorded | _refundable(registration, numbers)
+            amounts = already_refunded | _refundable(registration, numbers)
             if not (amounts or await self._kept_whole_price(commands, numbers)):
                 raise Problem(Refusal.PAYMENT_REFUSED.value)  # another device has undone or refunded the sale
             await _record_refunds(commands, registration, numbers, amounts)
@@ -172,12 +179,14 @@ async def _record_refunds(
 def _preview_cancellation(
     event: Event, registration: Registration, numbers: tuple[int, ...], returned_ms: int | None = None
 ) -> Registration:
-    """The registration as it would be after these tickets were cancelled: by the organizer, or by their buyer
-    at `returned_ms`."""
-    rest = (
+    """Return the registration as it would be after cancelling these tickets.
+
+    If `returned_ms` is given, the buyer's cancellation fees for that time are charged.
+    """
+    tickets = (
         replace(ticket, active=False) if ticket.number in numbers else ticket for ticket in registration.seats
     )
-    after = replace(registration, seats=tuple(rest))
+    after = replace(registration, seats=tuple(tickets))
     if returned_ms is not None:
         active = {ticket.number for ticket in registration.active_tickets() if ticket.number in numbers}
         charged = waive_called_off(event, registration, after, active)
@@ -187,7 +196,9 @@ def _preview_cancellation(
 
 
 def _refundable(registration: Registration, numbers: tuple[int, ...]) -> Counter[MoneySource]:
-    """What was paid at the door for these tickets. A fee that the organizer has retained stays."""
+    """Return the amounts paid at the door for these tickets, by payment method and excluding retained
+    fees.
+    """
     books, amounts = bookkeeper_of(registration), Counter[MoneySource]()
     for position in books.refundable():
         source = books.payments[position.payment].source

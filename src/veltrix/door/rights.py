@@ -16,9 +16,10 @@ from veltrix.web.problems import Problem
 
 @dataclass(frozen=True, slots=True)
 class DoorRights:
-    """The rights of a helper's link. Members and API keys have the defaults. Empty `lists` admit all."""
+    """The box office permissions granted by a helper's link. Team members and API keys are unrestricted."""
 
     lists: Sequence[str] = ()
+    """Keys of the check-in lists whose tickets the caller may handle. Empty means all tickets."""
     may_sell: bool = True
     may_refund: bool = True
 
@@ -29,12 +30,14 @@ class DoorRights:
             raise Problem(Refusal.NOT_ON_LIST.value)
 
     def admits_sold(self, spec: EventSpec, registration: Registration, tickets: Iterable[Ticket]) -> bool:
+        """Return whether the caller's check-in lists cover all these tickets of an existing registration."""
         return all(self.admits(spec, with_addons(registration, ticket)) for ticket in tickets)
 
     def admits(self, spec: EventSpec, items: Sequence[Ticket | DoorSeatIn | DoorAddOnIn]) -> bool:
-        """Whether one of the link's check-in lists covers a ticket, given with its add-ons.
+        """Return whether one of the link's check-in lists covers `items`, a ticket followed by its add-ons.
 
-        Cancelled tickets and days are covered too, because their buyers come for refunds.
+        A list key may name a day, a row of time slots or a custom list. Cancelled tickets and days are
+        covered too, because their buyers come for refunds.
         """
         type_keys = [ticket.category for ticket in items]
         rows = [slot.row for ticket in items if (slot := find_slot(spec, ticket.slot))]

@@ -1,4 +1,8 @@
-"""The requests and responses of the box office."""
+"""The request and response schemas of the box office API.
+
+In these public names, a `seat` is a ticket, a `category` a ticket type and a `spot` a reserved seat.
+`scan_id` is an idempotency key chosen by the device. `at_door` means cash, and `terminal` a card payment.
+"""
 
 from __future__ import annotations
 

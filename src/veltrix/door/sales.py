@@ -1,4 +1,8 @@
-"""The box office's sales and reservations: /v1/events/{event}/door-sales."""
+"""Creates, reads and undoes box office sales and reservations: /v1/events/{event}/door-sales.
+
+A sale is an ordinary registration, and `sale` is its id. A reservation is a sale that is paid later. In field
+names, `seats` are tickets, `category` is a ticket type and `spot` a reserved seat.
+"""
 
 from __future__ import annotations
 
@@ -161,46 +165,51 @@ class DoorSaleOperations:
         return commands.respond(await self._sale_out(request, entry, await self._find(entry, sale)))
 
     async def _order(self, commands: DoorCommands, body: DoorSaleIn, source: MoneySource | None) -> Register:
+        """Build the sale's `Register` command, using the next price step where one is sold out."""
         event = commands.entry.event
         view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
-        wanted = with_whole_groups(event.spec, body.seats)
+        requested = with_whole_groups(event.spec, body.seats)
         steps = ticket_types_across_steps(
-            event.spec, [ticket.category for ticket in wanted], self._clock.now_ms(), free
+            event.spec, [ticket.category for ticket in requested], self._clock.now_ms(), free
         )
-        tickets = [replace(ticket, category=step) for ticket, step in zip(wanted, steps, strict=True)]
+        tickets = [replace(ticket, category=step) for ticket, step in zip(requested, steps, strict=True)]
         rights = await self._access.rights(commands.request.organizer_key)
         rights.require_sale(event.spec, tickets)
         order = await commands.new_order(tickets, body.name, body.email)
         if body.max_total_minor is not None:
             order.max_total_minor = body.max_total_minor
-        if order.device:
+        if order.device:  # unset under rules versions without box office support
             order.arrangement = Arrangement.PAY_LATER
-            if not await self._restores.is_paused(event, Pause.SALES):  # else lost buyers' seats look free
+            # Sales are paused after a restore from backup, because the seats of lost orders look free.
+            if not await self._restores.is_paused(event, Pause.SALES):
                 order.while_closed = True
             if source:
                 order.paid, order.paid_by = True, source
         return order
 
-    async def _find(self, entry: CachedEvent, sale: str) -> Registration:
+    async def _find(self, cached_event: CachedEvent, sale: str) -> Registration:
         if is_id(REGISTRATION, sale):
             registration = await self._reads.find(lambda: self._queries.registration(sale))
-            if registration is not None and registration.event == entry.event.id:
+            if registration is not None and registration.event == cached_event.event.id:
                 return registration
         raise Problem("unknown_registration")
 
-    async def _rights(self, request: HttpRequest, entry: CachedEvent, registration: Registration) -> _Rights:
-        """Return whether the caller may print and undo a sale.
+    async def _rights(
+        self, request: HttpRequest, cached_event: CachedEvent, registration: Registration
+    ) -> _Rights:
+        """Return whether the caller may print and undo a sale, based on who sold it and who took payments.
 
-        A sale without an address and without a device belongs to every box office: it was made under earlier
-        rules, or moved from another date. Money that moved with it counts as taken by another cashier.
+        If a sale has neither an e-mail address nor a recorded device, every caller counts as its seller. Such
+        a sale was made under older rules or rebooked from another occurrence. Payments that moved with a
+        rebooking count as taken by another cashier.
         """
         caller, seller, cashiers = request.organizer_key.id, None, set[str | None]()
-        async for decision, numbered in history_of(self._queries, entry.event.id, registration.person):
+        async for decision, numbered in history_of(self._queries, cached_event.event.id, registration.person):
             if numbered is None or decision.subject != registration.id:
                 continue
             device = numbered.fact.device
-            if registration.person == entry.hashes.person(decision.command):
+            if registration.person == cached_event.hashes.person(decision.command):
                 device = device or caller
             elif decision.rules_version < Since.BOX_OFFICE:
                 device = seller
@@ -212,22 +221,26 @@ class DoorSaleOperations:
                 cashiers.add(None)
         if seller is None:
             return _Rights(may_print=False, may_undo=False)
-        lines = statement_of(entry.event, registration).payments
-        has_all_money = cashiers <= {caller} and all(line.payment.source in DOOR_SOURCES for line in lines)
-        link = await self._access.rights(request.organizer_key)
-        may_sell = link.may_sell and link.admits_sold(entry.event.spec, registration, registration.tickets())
-        may_undo = may_sell and has_all_money and entry.event.status is not EventStatus.CANCELLED
+        lines = statement_of(cached_event.event, registration).payments
+        took_all_payments = cashiers <= {caller} and all(
+            line.payment.source in DOOR_SOURCES for line in lines
+        )
+        link_rights = await self._access.rights(request.organizer_key)
+        may_sell = link_rights.may_sell and link_rights.admits_sold(
+            cached_event.event.spec, registration, registration.tickets()
+        )
+        may_undo = may_sell and took_all_payments and cached_event.event.status is not EventStatus.CANCELLED
         return _Rights(caller in (seller, *cashiers), may_undo)
 
     async def _sale_out(
-        self, request: HttpRequest, entry: CachedEvent, registration: Registration
+        self, request: HttpRequest, cached_event: CachedEvent, registration: Registration
     ) -> DoorSaleOut:
-        statement = statement_of(entry.event, registration)
-        rights, payment = await self._rights(request, entry, registration), statement.reversible
+        statement = statement_of(cached_event.event, registration)
+        rights, payment = await self._rights(request, cached_event, registration), statement.reversible
         if payment and payment.payment.source not in DOOR_SOURCES:
             payment = None
         tickets = [ticket for ticket in (await self._tickets.tickets_of([registration]))[0] if ticket.code]
-        codes = [self._signer.ticket(entry.event.id, ticket.seat, ticket.holder) for ticket in tickets]
+        codes = [self._signer.ticket(cached_event.event.id, ticket.seat, ticket.holder) for ticket in tickets]
         paid_minor = payment.held_minor if payment else 0
         return DoorSaleOut(
             registration.id,
@@ -244,7 +257,7 @@ class DoorSaleOperations:
 
 
 def offered_sources(spec: EventSpec) -> tuple[MoneySource, ...]:
-    """How the door takes money for this event."""
+    """Return the payment methods (cash, card terminal) that the box office accepts for this event."""
     if spec.payment is None:
         return ()
     return DOOR_SOURCES if spec.payment.cash_at_door else (MoneySource.TERMINAL,)

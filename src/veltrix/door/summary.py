@@ -1,4 +1,8 @@
-"""Sums up the box office from the journal: GET /v1/events/{event}/door-summary."""
+"""Reports the box office's takings and open reservations: GET /v1/events/{event}/door-summary.
+
+The totals come from the accounting journal, in which a `Charge` records an amount billed for a ticket and an
+`Entry` a movement of money. Their `seat` fields are ticket numbers, and `category` is a ticket type.
+"""
 
 from __future__ import annotations
 
@@ -62,9 +66,10 @@ class DoorSummaryOperations:
         return DoorSummaryOut(totals, _last_sales(movements), await self._reserved(event))
 
     async def _reserved(self, event: Event) -> list[DoorTicket]:
+        """Return the tickets of confirmed registrations that are still unpaid and not checked in."""
         confirmed, due = frozenset({RegistrationStatus.CONFIRMED}), frozenset({PaymentState.DUE})
-        wanted = Filter(event.id, confirmed, payments=due, checked_in=False)
-        registrations = await self._queries.registrations(wanted, -1, limits.DOOR_RESERVATIONS_SHOWN)
+        row_filter = Filter(event.id, confirmed, payments=due, checked_in=False)
+        registrations = await self._queries.registrations(row_filter, -1, limits.DOOR_RESERVATIONS_SHOWN)
         parties = await self._tickets.tickets_of(registrations)
         return [ticket for party in parties for ticket in party if ticket.code]
 
@@ -87,6 +92,8 @@ def _totals(movements: _Movements, ticket_numbers: set[int]) -> Iterator[DoorTot
 def _last_sales(movements: _Movements) -> list[DoorReceipt]:
     sales: dict[str, DoorReceipt] = {}
     for stored, entry in movements:
-        new = DoorReceipt(stored.registration, format_timestamp(stored.at_ms), stored.currency)
-        sales.setdefault(stored.registration, new).amount_minor += CASH_SIGNS[entry.kind] * entry.amount_minor
+        receipt = DoorReceipt(stored.registration, format_timestamp(stored.at_ms), stored.currency)
+        sales.setdefault(stored.registration, receipt).amount_minor += (
+            CASH_SIGNS[entry.kind] * entry.amount_minor
+        )
     return [sale for sale in reversed(sales.values()) if sale.amount_minor > 0][: limits.DOOR_SALES_SHOWN]

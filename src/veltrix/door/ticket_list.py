@@ -1,7 +1,8 @@
 """Syncs an event's tickets to door devices, so that they can work offline: GET /v1/events/{event}/check-ins.
 
-A device first pages through all tickets and then polls every second for changes. Recent changes are therefore
-cached in memory and decrypted once for all devices.
+A device first pages through all tickets and then polls every second for changes. Changes reach this process
+as a feed of facts (recorded state changes) with sequence numbers. Recent changes are cached in memory and
+decrypted once for all devices. A device that is further behind is served from the ledger database.
 """
 
 from __future__ import annotations
@@ -88,8 +89,10 @@ class DoorList(msgspec.Struct):
 
 
 class DoorTicketCache(RecentFactsCache):
-    """The registrations of one event that changed after the fact `floor`, up to `last`, and a cache of
-    decrypted tickets."""
+    """A cache of one event's recently changed registrations and decrypted tickets.
+
+    It covers the facts with sequence numbers above `floor`, up to and including `last`.
+    """
 
     def __init__(self, queries: Queries, reader: DoorTicketReader, event: str) -> None:
         super().__init__(queries, event)

@@ -1,8 +1,9 @@
-"""Webhooks about invoices, refunds, passes, series, disputes and invitations.
+"""Builds the webhook payloads about invoices, refunds, passes, series, disputes and invitations.
 
-An endpoint must subscribe to them by name. Most are derived from a fact, and one fact can cause several.
-Series, disputes and invitations are stored outside the log, so their changes have no fact
-(`messaging/record_webhooks.py`). All these types are part of the API.
+An endpoint receives these webhooks only if it subscribes to them by name. Most are derived from a fact (a
+state change produced by a logged command), and one fact can cause several. Series, disputes and invitations
+are stored outside the log, so `messaging/record_webhooks.py` reports their changes instead. The payload types
+are part of the public API.
 """
 
 from __future__ import annotations
@@ -167,13 +168,18 @@ class RecordChange(msgspec.Struct):
 
 
 class FactChange(NamedTuple):
+    """A change derived from a fact. `subject` is the id or number of the changed object."""
+
     kind: ChangeKind
     subject: str
     detail: Invoice | Refund | None = None
 
 
 def changes_of(numbered: NumberedFact) -> list[FactChange]:
-    """The changes that a fact has. Stored notices name them by position, so new ones go last."""
+    """Return the changes derived from a fact.
+
+    Queued webhooks refer to a change by its position in this list, so new kinds must be appended.
+    """
     fact, registration = numbered.fact, numbered.fact.registration
     if registration is None:
         spec = None if fact.event_after is None else fact.event_after.spec
@@ -218,7 +224,7 @@ def _refunds(numbered: NumberedFact, account: Account) -> Iterator[FactChange]:
 
 
 def encode_fact_change(numbered: NumberedFact, position: int, base_url: str) -> bytes:
-    """The body for one of `changes_of`; `position` counts from 1."""
+    """Encode the webhook body for the change at the 1-based `position` in `changes_of(numbered)`."""
     change, fact = changes_of(numbered)[position - 1], public_fact(numbered, base_url)
     registration = numbered.fact.registration
     data = ChangeData(fact.data.organizer, fact.data.event, fact.data.registration, fact.data.event_after)
@@ -239,10 +245,10 @@ def encode_record_change(change: RecordChange, at_ms: int, base_url: str) -> byt
 
 
 def _event(
-    identity: str, kind: ChangeKind, subject: str, time: str, data: ChangeData, base_url: str
+    change_id: str, kind: ChangeKind, subject: str, time: str, data: ChangeData, base_url: str
 ) -> ChangeEvent:
     type_ = f"veltrix.{kind}.v{FACT_VERSION}"
-    return ChangeEvent("1.0", identity, base_url, type_, time, subject, "application/json", data)
+    return ChangeEvent("1.0", change_id, base_url, type_, time, subject, "application/json", data)
 
 
 def _public_invoice(registration: Registration, invoice: Invoice, base_url: str) -> PublicInvoice:

@@ -115,12 +115,13 @@ class Person(msgspec.Struct, omit_defaults=True):
 
 @dataclass(slots=True)
 class PersonalData:
-    """The personal data of a registration; None where it was erased. `person` is the contact; `seats` has the
-    holders of tickets with a payload of their own, by ticket number."""
+    """The decrypted personal data of a registration. Erased people are None."""
 
     person: Person | None
+    """The registration's contact."""
     form_version: int
     seats: dict[int, Person | None] = field(default_factory=dict)
+    """The ticket holders whose data is encrypted separately, by ticket number."""
 
 
 _encoder = msgspec.json.Encoder()

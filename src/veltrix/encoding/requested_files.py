@@ -1,4 +1,8 @@
-"""Finds the questions that a form asks of a registration as it is now, with their answers and files."""
+"""Finds a registration's missing form answers, and its uploaded and missing files.
+
+The questions that apply depend on the current tickets and on other answers. `Registration.seats` holds the
+tickets. A guest whose ticket has its own encrypted data (`box`) answers separately from the contact.
+"""
 
 from __future__ import annotations
 
@@ -86,7 +90,7 @@ def missing_files_text(form: Form, registration: Registration, data: PersonalDat
 def _asked_questions(
     form: Form, registration: Registration, number: int | None, answers: Mapping[str, Answer]
 ) -> list[Question]:
-    """The questions of an active ticket, or with None those of the whole registration."""
+    """Return the questions for the ticket `number`, or for the registration itself if `number` is None."""
     if number is None:
         questions = [question for question in form.questions if question.scope is QuestionScope.REGISTRATION]
     elif type_keys := registration.ticket_types_of(number):
@@ -112,7 +116,7 @@ def files_by_id(registration: Registration, data: PersonalData) -> dict[str, str
 def answer_sets(
     registration: Registration, data: PersonalData
 ) -> Iterator[tuple[int | None, str, Mapping[str, Answer]]]:
-    """The ticket number, name and answers of each attendee, and without a number those of the contact."""
+    """Yield (ticket number, name, answers) for each attendee, and (None, name, answers) for the contact."""
     yield from ((number, guest.name, guest.answers) for number, guest in data.seats.items() if guest)
     if (contact := data.person) is None:
         return

@@ -1,9 +1,11 @@
-"""The wire format: encodes commands (for the log) and facts (for the ledger and the feed) as versioned bytes,
-and decodes them.
+"""The wire format of commands and facts.
 
-Commands are JSON objects with a version `v`. Facts are CloudEvents 1.0 in structured JSON mode with the
-version in their type. Unknown versions are refused explicitly, and golden files in `tests/golden` ensure that
-old versions stay readable. The encoding is canonical, so that a replay can be compared byte by byte.
+A command is a requested change, which is appended to the log. A fact is a resulting state change, which is
+stored in the ledger database and sent to the other services. Commands are JSON objects with a version `v`.
+Facts are CloudEvents 1.0 in structured JSON mode, with the version in their type.
+
+Unknown versions are refused explicitly, and the files in `tests/golden` ensure that old versions stay
+readable. The encoding is canonical, so that a replay can be compared byte by byte.
 """
 
 from __future__ import annotations
@@ -151,7 +153,7 @@ def without_added_defaults(value: Any) -> Any:
 
 
 def _command_decoder(kind: str, command: type[Command]) -> msgspec.json.Decoder[Any]:
-    """Decodes a command of this kind in one pass, which takes half the time of head and body separately."""
+    """Build a decoder that reads envelope and body in one pass, which is twice as fast as two passes."""
     fields: list[Any] = [
         (field.name, command if field.name == "body" else field.type)
         for field in msgspec.structs.fields(_CommandOut)
@@ -306,8 +308,11 @@ def decode_command(value: bytes) -> Envelope:
 
 
 def describe_invalid_value(envelope: Envelope) -> str:
-    """Describe a value that has the right type, but that no request can produce and that not every store can
-    hold; "" if there is none. `decode_command` accepts such values, because old logs may contain them."""
+    """Return an error message if a string is too long or a time is out of range, otherwise "".
+
+    The API never produces such values, and some databases cannot store them. `decode_command` accepts them,
+    because old logs may contain them.
+    """
     body = envelope.body
     names, get_strings = _string_getters[type(body)]
     max_chars = limits.COMMAND_TEXT_MAX_CHARS
@@ -353,8 +358,7 @@ def _describe_invalid_note(body: Decline) -> str:
 
 
 def _kind_of(value: bytes) -> str:
-    """The kind of a command of this version. The version is checked first, because another one may have other
-    fields."""
+    """Return an encoded command's kind. The version is checked first, because it determines the fields."""
     kind = _HEADS.get(value[: value.find(b'"', _KIND_AT)])
     if kind is not None:
         return kind
@@ -370,7 +374,7 @@ def _kind_of(value: bytes) -> str:
 
 
 def _refusal_for_undecodable(value: bytes) -> Refusal:
-    """`UNKNOWN_VERSION` if the version is unknown, because it may have other types too; else `MALFORMED`."""
+    """Classify an undecodable command as `UNKNOWN_VERSION` if it names another version, else `MALFORMED`."""
     try:
         version = _version_decoder.decode(value).v
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
@@ -493,8 +497,11 @@ def decode_spec(value: bytes | str) -> EventSpec:
 
 
 def encode_stored_spec(event: Event) -> bytes:
-    """The column `spec` of a ledger. It also has the state of a draw and the announced changes, because the
-    row type that processes of earlier releases write to PostgreSQL cannot get more columns."""
+    """Encode the value of the ledger's `spec` column.
+
+    The value also includes the draw's state, announced changes and reschedulings. They cannot have their own
+    columns, because processes of earlier releases write the same PostgreSQL row type.
+    """
     encoded = encode_spec(event.spec)
     state: dict[str, object] = {"changes": event.changes} if event.changes else {}
     if event.moves != Moves():

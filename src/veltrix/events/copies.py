@@ -32,10 +32,10 @@ _SCHEDULED: Final = ("before_start", "after_end", "at")
 def copy_request_body(
     event: Mapping[str, Any], codes: Mapping[str, str] = MappingProxyType({})
 ) -> dict[str, Any]:
-    """The request body that creates a copy of `event`, which is the API's response to its organizer.
+    """Return the request body that creates a copy of `event`, given as the organizer's API response.
 
-    `codes` are other texts for its access codes, by id. An old code whose text is not stored is left out
-    unless it gets one. So are cancelled days.
+    `codes` maps access code ids to replacement texts. A code with neither a stored text nor a replacement is
+    omitted. Cancelled days are omitted too.
     """
     body = {name: event[name] for name in EventIn.__struct_fields__ if name in event}
     body["draw"] = editable_draw(body.get("draw"))
@@ -60,7 +60,9 @@ def copy_request_body(
     reset_fields: dict[str, Any] = {"archived": False, "full_refund_until": None, "metadata": {}}
     if days := [day for day in body.pop("days", ()) if not day["cancelled"]]:
         cancelled = {day["key"] for day in event["days"] if day["cancelled"]}
-        lists = [entry for entry in body["check_in_lists"] if entry["key"] not in cancelled]
+        lists = [
+            check_in_list for check_in_list in body["check_in_lists"] if check_in_list["key"] not in cancelled
+        ]
         items = [item for item in body["programme"] if item.get("slots", {}).get("day") not in cancelled]
         body |= {"days": days, "check_in_lists": lists, "programme": items}
         for ticket_type in body["categories"]:

@@ -1,7 +1,8 @@
-"""Publishes the proof of a draw, its list of entries and its results (`docs/api/draw-protocol.md`).
+"""Publishes the proof, entry list and results of a draw, so that anybody can verify the ticket lottery.
 
-All are the same for everybody, so proxies may cache them. List and results are not stored: each process
-rebuilds a file from the ledger when it is first requested, and serves it only if it has the proof's hash.
+See `docs/api/draw-protocol.md`. The responses are the same for everybody, so proxies may cache them. The list
+and the results are not stored as files. Each process rebuilds them from the database on first request, and
+serves a file only if its hash matches the hash in the proof.
 """
 
 from __future__ import annotations
@@ -38,6 +39,8 @@ _STEP_ENTRIES: Final = 2_000
 
 
 class _File(NamedTuple):
+    """The expected hash of a published file, and the function that generates its lines."""
+
     event: str
     sha256: str
     lines: Callable[[Mapping[str, Entry]], Iterator[str]]

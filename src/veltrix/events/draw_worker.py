@@ -1,8 +1,11 @@
-"""Advances pending draws: closes the list, picks and fetches a beacon round, and reveals the secret.
+"""The background worker that carries out draws (ticket lotteries).
+
+It closes the entry list, picks and fetches a round of a public randomness beacon through the beacon's relay
+servers, and reveals the event's secret. The round and the secret together determine the result.
 
 The worker runs in the registration service, which may read the key that the secret is derived from. The next
-step follows from the event alone, so no crash or restore can lose it. Every process runs a worker, and
-duplicate commands have no effect.
+step is computed from the stored event alone, so no crash or restore can lose it. Every process runs a worker,
+and duplicate commands have no effect.
 """
 
 from __future__ import annotations
@@ -43,12 +46,13 @@ _log = get_logger("registration")
 
 @dataclass(slots=True)
 class _Pending:
-    """One version of an event, and when to try its next step."""
+    """An event with a pending draw, and the retry state of the draw's next step."""
 
     event: Event
     next_try_ms: int
     pause_s: float = limits.DRAW_RETRY_S
     awaits_organizer: bool = False
+    """Whether the draw is paused after a restore from backup."""
 
 
 def next_step_ms(event: Event) -> int:
@@ -94,7 +98,7 @@ class DrawWorker:
             self._track(numbered.fact.event_after)
 
     def rescan(self) -> None:
-        """Search the ledger again, because facts were lost."""
+        """Schedule a database scan for pending draws, after change notifications were missed."""
         self._next_scan_s = 0.0
         self._woken.set()
 
@@ -115,7 +119,7 @@ class DrawWorker:
         try:
             for event in await self._queries.pending_draws():
                 self._track(event)
-        except PortError as error:  # failures of engines are reported elsewhere
+        except PortError as error:  # database failures are reported elsewhere
             _log.debug("not_checked", error=str(error))
             self._next_scan_s = self._clock.monotonic_s() + limits.DRAW_RETRY_S
 
@@ -154,7 +158,7 @@ class DrawWorker:
             if self._pending.get(event_id) is pending and not pending.awaits_organizer:
                 await self._submit(cached, await self._next_command(cached, pending.event))
         except (PortError, Problem) as error:
-            if pending.pause_s >= limits.DRAW_RETRY_MAX_S:  # relays need a moment for every round
+            if pending.pause_s >= limits.DRAW_RETRY_MAX_S:  # short relay delays are normal
                 _log.warning("draw_waits", event=event_id, error=str(error))
         except Exception:  # a bug; other draws must go on
             _log.exception("draw_failed", event=event_id)
@@ -181,10 +185,13 @@ class DrawWorker:
         return RevealDraw(cached.hashes.draw_secret(), await self._beacon.signature(draw.awaited_round))
 
     async def _submit(self, cached: CachedEvent, command: Command) -> None:
-        """Submit a command. Its id includes the time, so it can be retried if refused while log time lags."""
+        """Submit a command and wait for its decision.
+
+        The command id includes the time, so that a command refused as too early is decided anew on retry.
+        """
         event, now_ms = cached.event, self._clock.now_ms()
-        identity = command_id((event.organizer, KIND_OF[type(command)], event.id, "system", str(now_ms)))
-        envelope = Envelope(identity, event.organizer, event.id, command, Actor.SYSTEM, now_ms, "")
+        attempt_id = command_id((event.organizer, KIND_OF[type(command)], event.id, "system", str(now_ms)))
+        envelope = Envelope(attempt_id, event.organizer, event.id, command, Actor.SYSTEM, now_ms, "")
         outcome = await self._gateway.append_and_wait(envelope, cached.partition, limits.WAIT_MAX_S, "")
         if isinstance(outcome, DecidedCommand) and outcome.decision.refusal is not None:
             raise Unavailable(f"{envelope.kind} was refused: {outcome.decision.detail}")

@@ -54,7 +54,7 @@ class Measurements:
         self._claimed: asyncio.Queue[Document] = asyncio.Queue()
 
     async def calibration(self) -> Calibration | None:
-        """Return the kept calibration, unless another version of Veltrix made it."""
+        """Return the stored calibration, or None if it is missing or from another Veltrix version."""
         calibration = await load_calibration(self._documents)
         if calibration is None or calibration.version != __version__:
             return None
@@ -93,7 +93,7 @@ class Measurements:
                     await self._calibrator.calibrate()
             except (PortError, TimeoutError) as error:
                 _log.warning("calibration_failed", error=str(error) or "it took too long")
-            with suppress(PortError):  # then it counts as running until its time is up
+            with suppress(PortError):  # on failure, the attempt counts as running until it times out
                 await self._documents.change(
                     replace(attempt, content=attempt.content.replace(_RUNNING, _ENDED))
                 )

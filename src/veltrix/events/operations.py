@@ -613,8 +613,7 @@ class EventOperations:
         return bool(await self._queries.registrations(Filter(event.id), -1, 1))
 
     def _partition_for_slug(self, organizer: str, slug: str) -> int:
-        """The partition for new events with this slug, so that a single decider sees which of them came
-        first."""
+        """Return the log partition for a slug. Equal slugs share a partition, which detects the duplicate."""
         digest = hashlib.blake2b(f"{organizer}\0{slug}".encode(), digest_size=8).digest()
         return int.from_bytes(digest, "big") % self._log.identity.partitions
 

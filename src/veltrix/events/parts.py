@@ -32,11 +32,14 @@ _REFUSALS: Final = (Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, Refusal.INVALI
 
 @dataclass(frozen=True, slots=True)
 class _Part:
-    """One of an event's lists. `field` holds the list, and `identity` is the field that names an entry."""
+    """A description of one editable list of an event: its ticket types, access codes or questions."""
 
     field: str
+    """The name of the list in the event's JSON."""
     identity: str
+    """The name of the field that identifies an entry."""
     parameter: str
+    """The name of the URL path parameter that selects an entry."""
     noun: str
     request_type: type
     response_type: type
@@ -150,8 +153,11 @@ class EventPartOperations:
     async def _submit(
         self, request: HttpRequest, cached_event: CachedEvent, body: Json | None
     ) -> HttpResponse:
-        """Merge `body` into the entry in the path or into a new one; None removes the entry. Responds with
-        the event. The lock keeps concurrent changes of different entries from conflicting."""
+        """Add or patch the entry addressed by the URL, or remove it if `body` is None.
+
+        The response contains the whole event. A lock keeps concurrent changes of different entries from
+        conflicting.
+        """
         (part, key), body, pointer = _target(request), whole_floats_to_int(body), ""
 
         def build_patch(event: Json) -> Json:
@@ -179,7 +185,7 @@ class EventPartOperations:
 
 
 def _target(request: HttpRequest) -> tuple[_Part, str]:
-    """The list in the path, and the key of the entry; empty for a new entry."""
+    """Return the list that the URL addresses, and the entry's key ("" when an entry is being added)."""
     part = _BY_FIELD[request.scope["path"].split("/")[4].replace("-", "_")]
     return part, request.params.get(part.parameter, "")
 

@@ -1,4 +1,8 @@
-"""The API operations that predict how the server will cope with the start of an event's ticket sale."""
+"""The API operations that predict how the server will cope with the start of an event's ticket sale.
+
+A prediction (a "plan" in the API) is computed in a separate process from the expected demand and from a
+calibration, the stored result of benchmarking this server (see `measurements.py`).
+"""
 
 from __future__ import annotations
 
@@ -58,7 +62,10 @@ class PlanOperations:
         measurements: Measurements,
         setup_for: Callable[[str, Setup], Awaitable[Setup]],
     ) -> None:
-        """Store the dependencies. `setup_for` adds the limits of an organizer's own accounts to a setup."""
+        """Store the dependencies.
+
+        `setup_for` returns the server's `Setup` with the limits of the given organizer's own accounts added.
+        """
         self._setup_for = setup_for
         self._queries = queries
         self._event_cache = event_cache
@@ -96,8 +103,10 @@ class PlanOperations:
         except TaskFailed as error:
             _log.warning("prediction_failed", error=str(error))
             raise Problem("unavailable") from None
-        shown = prediction_out(prediction, format_timestamp(calibration.measured_ms), calibration.setup)
-        return PlanOut(people, situation.seats, situation.draw, status, shown)
+        prediction_body = prediction_out(
+            prediction, format_timestamp(calibration.measured_ms), calibration.setup
+        )
+        return PlanOut(people, situation.seats, situation.draw, status, prediction_body)
 
     @Operation(
         "POST",
@@ -125,10 +134,14 @@ class PlanOperations:
             return Arrival(_integer(query, _WITHIN))
         if "within_s" in query:
             raise invalid_query("like", "two_arrivals")
-        earlier = query["like"]
-        view = await self._queries.event(earlier) if is_id(EVENT, earlier) and key.sees(earlier) else None
+        reference_event_id = query["like"]
+        view = (
+            await self._queries.event(reference_event_id)
+            if is_id(EVENT, reference_event_id) and key.sees(reference_event_id)
+            else None
+        )
         is_own = view is not None and view.event.organizer == key.organizer
-        if not is_own or (arrival := await arrival_at(self._queries, earlier)) is None:
+        if not is_own or (arrival := await arrival_at(self._queries, reference_event_id)) is None:
             raise invalid_query("like", "no_arrivals")
         return arrival
 

@@ -34,6 +34,8 @@ class SpotsOut(msgspec.Struct):
 
 @dataclass
 class _Snapshot:
+    """An event's taken seats, cached until the monotonic time `until_s`."""
+
     hall: Hall
     taken: frozenset[str]
     until_s: float
@@ -44,6 +46,7 @@ class _Snapshot:
 
     @cached_property
     def bitmap(self) -> str:
+        """The taken seats as a base64 bitmap, with one bit per seat in plan order, most significant first."""
         bits = bytearray((len(self.hall.spots) + 7) // 8)
         for index, key in enumerate(self.hall.spots):
             if key in self.taken:

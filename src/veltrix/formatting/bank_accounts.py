@@ -42,7 +42,7 @@ def parse_iban(text: str) -> str | None:
 
 
 def _leading_iban(groups: list[str]) -> str:
-    """The first groups, if they have the format of their country and no further digit follows."""
+    """Join leading character groups until they form a valid IBAN that no digit follows; else return ""."""
     iban = ""
     for group, following in zip(groups, [*groups[1:], ""], strict=True):
         iban += group

@@ -42,8 +42,10 @@ def bare_codes(text: str) -> list[str]:
 
 
 def loose_spellings(text: str) -> Iterator[str]:
-    """How the organizer may have written an entered access code. Only its hash is stored, so other
-    separators have to be tried."""
+    """Yield the spellings under which the organizer may have saved the access code that a buyer typed.
+
+    Codes are looked up by hash, so each variant of the separators must be tried.
+    """
     codes = [fold_case(code) for code in bare_codes(text)]
     yield from codes
     for code in codes:

@@ -61,14 +61,15 @@ _MONTH_OF: Final = {name: number for number, names in enumerate(_MONTHS, 1) for 
 
 
 class _DateParts(NamedTuple):
-    """The numbers of a date as written. `first` and `second` are day and month, in the order `order` if that
-    is known. `short`: the year had two digits."""
+    """The numbers of a date as written. `first` and `second` are the day and the month, in either order."""
 
     year: int
     short: bool
+    """Whether the year was written with two digits."""
     first: int
     second: int
     order: DayMonth | None = None
+    """Whether the day or the month is `first`, or None if the notation does not tell."""
 
     def orders(self) -> list[DayMonth]:
         """The orders that give a valid date."""
@@ -91,8 +92,11 @@ class DateColumn:
     def __init__(
         self, cells: Iterable[str], event_day: str, order: str = "", default_order: DayMonth | None = None
     ) -> None:
-        """`event_day` is the day of the event (ISO 8601), `order` the organizer's choice, and
-        `default_order` the order that the file's origin suggests."""
+        """Infer the column's date format from its cells.
+
+        `event_day` is the day of the event (ISO 8601). `order` is the organizer's choice of day or month
+        first, and `default_order` is the order that the file's origin suggests.
+        """
         self._event_day = date.fromisoformat(event_day) if event_day else None
         all_parts = [parts for cell in cells if (parts := _parse_cell(cell)) and not isinstance(parts, date)]
         self.order = DayMonth(order) if order else _infer_order(all_parts, default_order)
@@ -131,7 +135,7 @@ class DateColumn:
 
 
 def parse_date(text: str, language: str) -> date | None:
-    """A date with its full year, typed on a page in this language."""
+    """Parse a date typed on a page in this language. Return None if it is invalid or lacks a full year."""
     parts = None if text.strip().isdecimal() else _parse_cell(text)
     if not isinstance(parts, _DateParts):
         return parts

@@ -31,8 +31,11 @@ use them."""
 
 
 class InvalidAddress(ValueError):
-    """Mail cannot reach this address. `code` names the message in `faults/`; `ending` is the top-level
-    domain, for one of the messages."""
+    """Raised for an address that cannot receive mail.
+
+    `code` is the key of the error message in `faults/`. `ending` is the top-level domain, for
+    `email_private`.
+    """
 
     def __init__(self, code: str, ending: str = "") -> None:
         super().__init__(code)

@@ -1,4 +1,8 @@
-"""Describes announced changes of time and place, for mails, pages and wallet passes."""
+"""Describes announced changes of an event's time and place, for mails, pages and wallet passes.
+
+The text is specific to its reader. The `own` parameters list the old and new times of the rescheduled days
+and time slots for which the reader has tickets.
+"""
 
 from __future__ import annotations
 
@@ -34,9 +38,8 @@ def change_text(
 ) -> ChangeText:
     """Describe the changes that led to `spec`.
 
-    The headline is empty if this reader would see no difference.
-
-    A reader whose `own` days or slots have moved sees the first of these instead of the event's time.
+    The headline is empty if nothing changed for this reader. If the reader's own days or slots were
+    rescheduled, the first of them is shown instead of the event's overall time.
     """
     words = texts(fmt.language, "pages")["announcement"]
     headlines, previous, notes, has_new_place = [], [], [], False
@@ -55,9 +58,9 @@ def change_text(
 
 
 def _main_move(own: Sequence[OwnMove], change: Change, spec: EventSpec) -> OwnMove | None:
-    """Return the reader's move to show in the headline.
+    """Return the reader's rescheduled day or slot to show in the headline, if any.
 
-    Add-on slots count only if tickets have no other time.
+    An add-on's slot qualifies only if the event consists entirely of slots.
     """
     for move in own if change.time_zone == spec.time_zone else ():
         slot = find_slot(spec, move.new.key)
@@ -100,6 +103,7 @@ def _places(change: Change, spec: EventSpec, locale: str, fmt: Formatter) -> tup
 
 
 def _times(change: Change, spec: EventSpec, fmt: Formatter) -> tuple[str, str]:
+    """Return the old and the new time as text. Both are empty for a day that is no longer upcoming."""
     if day := spec.day(change.day):
         if day not in spec.coming_days(fmt.now_ms):
             return "", ""

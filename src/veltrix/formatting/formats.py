@@ -26,13 +26,13 @@ _EPOCH: Final = datetime(1970, 1, 1, tzinfo=ZoneInfo("UTC"))
 
 
 def language_of(*tags: str, among: Sequence[str] = LANGUAGES) -> str:
-    """The language of the first BCP 47 tag that has texts, else English or the first of `among`."""
+    """Return the language in `among` that best matches the BCP 47 tags, by default the first one."""
     return best_tag(tags, among) or among[0]
 
 
 @lru_cache(maxsize=256)
 def offered_languages(of_organizer: tuple[str, ...], of_event: tuple[str, ...] = ()) -> tuple[str, ...]:
-    """The languages of pages: the event's, else the organizer's, as far as they have texts."""
+    """Return the supported languages that the event has chosen for its pages, or else the organizer."""
     for chosen in (of_event, of_organizer):
         if offered := tuple(language for language in LANGUAGES if language in chosen):
             return offered
@@ -40,12 +40,12 @@ def offered_languages(of_organizer: tuple[str, ...], of_event: tuple[str, ...] =
 
 
 def written_languages(of_organizer: tuple[str, ...], of_event: Iterable[str]) -> tuple[str, ...]:
-    """The languages of notices and invoices: the organizer's and the event's."""
+    """Return the languages available for mails and invoices: the organizer's plus the event's."""
     return offered_languages((*offered_languages(of_organizer), *of_event))
 
 
 def written_language(locale: str, spec: EventSpec, of_organizer: tuple[str, ...]) -> str:
-    """The best of the written languages for a reader, else for the event's title."""
+    """Choose the language of a mail or invoice by the reader's locale, or else by the event's title."""
     return language_of(locale, spec.title.default, among=written_languages(of_organizer, spec.languages))
 
 
@@ -99,9 +99,10 @@ def format_local_datetime(local: str, language: str) -> str:
 
 @lru_cache(maxsize=2_048)
 def format_time_span(starts_ms: int, ends_ms: int, zone: str, language: str) -> str:
-    """The time of an event in its own zone, with the day only once if it is one day.
+    """Format an event's start and end in its time zone, naming the day only once for a one-day event.
 
-    If the offset changes during the event, both ends have theirs; else `zone_label` has it.
+    UTC offsets are included only if they differ between start and end. Otherwise `zone_label` shows the
+    offset.
     """
     starts, ends = local_datetime(starts_ms, zone), local_datetime(ends_ms, zone)
     one_day, one_offset = starts.date() == ends.date(), starts.utcoffset() == ends.utcoffset()

@@ -20,7 +20,7 @@ from veltrix.texts.plurals import babel_locale
 Instant = int | str
 """Milliseconds since the epoch, or ISO 8601. A text without an offset is a local time in the given zone."""
 
-# Together shorter than a year, so that a day without a year can mean only one day.
+# Dates within this window omit the year. The window is shorter than a year, so they are unambiguous.
 _DAYS_BACK_WITHOUT_YEAR: Final = 90
 _DAYS_AHEAD_WITHOUT_YEAR: Final = 270
 _MINUTE: Final = timedelta(minutes=1)
@@ -35,7 +35,7 @@ class Formatter:
     language: str
     now_ms: int
     read_later: bool = False
-    """Avoids relative times such as "today", which would become false in mails and cached pages."""
+    """Whether to avoid relative times such as "today", which go stale in mails and cached pages."""
 
     @property
     def comma(self) -> str:

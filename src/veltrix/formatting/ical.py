@@ -48,29 +48,29 @@ def build_calendar_entry(
 
 
 def calendar_days(spec: EventSpec, uid: str) -> list[tuple[str, EventSpec, bool]]:
-    """The UID of each entry of an event, the event as of that entry, and whether it is cancelled."""
+    """Return (UID, spec limited to the day, is cancelled) for each day, or once for an event without days."""
     return [(day_uid(uid, day), spec.on_day(day), day.cancelled) for day in spec.days] or [(uid, spec, False)]
 
 
 def calendar_slots(
     spec: EventSpec, uid: str, schedule: Sequence[ScheduleEntry]
 ) -> list[tuple[str, EventSpec, bool]]:
-    """Like `calendar_days`, for the slots of a schedule.
+    """Return (UID, spec limited to the slot, is cancelled) for each time slot of a ticket schedule.
 
-    UIDs derive from ticket numbers, so a slot change replaces the entry. If there are only slots, the first
-    ticket uses the event's own UID.
+    UIDs derive from ticket numbers (`entry.seat` is the ticket), so changing the slot replaces the calendar
+    entry. If the schedule has only slots, the first ticket uses the event's own UID.
     """
-    tickets = (entry.seat.number for entry in schedule if not entry.seat.addon)
-    first, entries = min(tickets, default=0) if slots_span(schedule) else 0, []
+    ticket_numbers = (entry.seat.number for entry in schedule if not entry.seat.addon)
+    first, entries = min(ticket_numbers, default=0) if slots_span(schedule) else 0, []
     for period, ticket, slot in schedule:
         if slot is not None:
-            shown = replace(
+            slot_spec = replace(
                 spec.on_day(period),
                 title=_joined(slot.title if ticket.addon else None, " · ", spec.title) or spec.title,
                 venue=_joined(slot.row.place, ", ", spec.venue),
             )
             own_uid = uid if ticket.number == first else f"{uid}.seat-{ticket.number}"
-            entries.append((own_uid, shown, period.cancelled or not ticket.active))
+            entries.append((own_uid, slot_spec, period.cancelled or not ticket.active))
     return entries
 
 

@@ -34,18 +34,21 @@ _DATE_REST: Final = re.compile(r"(?:\S{1,3} ?\d\d?\. ?)?(?:(?P<month>[^\W\d]+)|\
 
 @dataclass(slots=True)
 class Marker:
-    """The start of a list item. `style` is a kind of bullet, or one of 1, a, A, i, I.
-
-    `pasted` says that a word processor's tab follows, and `continued` that the list has a next number.
-    """
+    """A bullet or number that may begin a list item."""
 
     style: str
+    """A kind of bullet, or one of the numbering styles 1, a, A, i and I."""
     number: int | None
     label: str
+    """The marker's text, such as "3." or "*"."""
     text: str
+    """The rest of the line."""
     pasted: bool
+    """Whether a tab or wide gap follows the marker, as in text from a word processor."""
     certain: bool
+    """Whether this is known to be a list marker rather than, say, a date or an initial."""
     continued: bool = False
+    """Whether an item with the next number follows in the same list."""
 
 
 def indentation(line: str) -> int:
@@ -53,9 +56,10 @@ def indentation(line: str) -> int:
 
 
 def list_markers(lines: Sequence[str]) -> list[Marker | None]:
-    """Return each line's list marker, or None.
+    """Return each line's list marker, or None for a line that is not a list item.
 
-    Ambiguous markers like "3." or "o" count only with other items.
+    An ambiguous marker such as "3." or "o" is accepted only if a neighbouring item confirms that there is a
+    list.
     """
     markers: list[Marker | None] = []
     latest: dict[str, dict[int, tuple[Marker, int]]] = {}  # by style and indentation, with its section
@@ -75,10 +79,10 @@ def list_markers(lines: Sequence[str]) -> list[Marker | None]:
             elif marker.label in "o§" or (marker.label == "+" and indent):
                 marker.certain = previous.certain and not marker.text[0].isdigit()
         elif sibling and sibling.number is not None and marker.number == sibling.number + 1:
-            dates = _is_date(sibling) + _is_date(marker)
-            next_line = markers[-2] is sibling
+            date_count = _is_date(sibling) + _is_date(marker)
+            is_next_line = markers[-2] is sibling
             is_near = sibling_section == section and not (_is_name(sibling) and _is_name(marker))
-            if (dates == 1 and next_line) or (not dates and (is_near or sibling.certain)):
+            if (date_count == 1 and is_next_line) or (not date_count and (is_near or sibling.certain)):
                 marker.certain = sibling.certain = True
                 sibling.continued = sibling_section == section
         of_style[indent], previous = (marker, section), marker

@@ -1,7 +1,8 @@
-"""How a language writes dates, times and numbers, by Babel's data of the Unicode CLDR.
+"""Locale-specific formatting of dates, times and numbers, based on Babel's Unicode CLDR data.
 
-A language may have its organizer's region, as in `en-US`. English, German and French have a house style,
-which issued invoices and organizers' templates rely on. Babel is imported late: it would delay every start.
+A language tag may include the organizer's region, as in `en-US`. English, German and French use the project's
+own patterns (the house style), on which issued invoices and organizers' templates rely. Babel is imported
+lazily to keep startup fast.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ def regional(language: str, region: str) -> str:
 
 
 def browser_locale(language: str) -> str:
-    """The locale in which scripts write dates and numbers like this module."""
+    """Return the locale with which browser scripts format dates and numbers as this module does."""
     if language in _HOUSE_STYLES:
         return "en-GB" if language == "en" else language
     return f"{language}-u-ca-gregory-nu-latn"
@@ -70,7 +71,7 @@ def format_date(
     year: bool = False,
     style: Literal["short", "spoken", "formal"] = "spoken",
 ) -> str:
-    """A day with these parts. The month is left out only where the language's order allows it."""
+    """Format a date with the selected parts. `month=False` takes effect only with a house style."""
     locale, house = babel_locale(language), _HOUSE_STYLES.get(language.partition("-")[0])
     skeletons = locale.datetime_skeletons
     if house and (language in _HOUSE_STYLES or str(skeletons["MMMMd"]).startswith("d")):
@@ -145,7 +146,7 @@ def format_currency(value: Decimal, currency: str, digits: int, language: str) -
     """An amount with this many decimals."""
     pattern = babel_locale(language).currency_formats["standard"].pattern
     pattern = pattern.replace(".00", "." + "0" * digits if digits else "")
-    if language in _HOUSE_STYLES:  # they serve many countries
+    if language in _HOUSE_STYLES:  # used in many countries, so a symbol such as $ would be ambiguous
         pattern = pattern.replace("¤", _UNAMBIGUOUS_SYMBOLS.get(currency, "¤¤"))
     return _CODE_BESIDE_DIGIT.sub(NO_BREAK, _apply_to_number(pattern, value, language, currency))
 

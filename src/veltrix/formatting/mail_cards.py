@@ -26,24 +26,22 @@ class ListedDate(NamedTuple):
 
 
 class EventCard(NamedTuple):
-    """The content of a card.
-
-    `month` and `day` fill the calendar tile; a URL as venue is shown as its host.
-
-    Dates that differ only in their day and share a `weekday` are listed by `months`, with their hours in
-    `when`. Other dates are listed one by one.
-    """
+    """The content of the event summary box in a mail."""
 
     title: str
     when: str = ""
     venue: str = ""
+    """The venue's name or, if the venue is a URL, its host name."""
     venue_url: str = ""
     month: str = ""
+    """The month on the calendar icon, shown with `day`."""
     day: str = ""
     date_count: int = 1
     weekday: int = 0
     months: Sequence[tuple[str, Sequence[ListedDate]]] = ()
+    """The dates grouped by month, if all have the same `weekday` (0 is Monday) and hours (`when`)."""
     dates: Sequence[ListedDate] = ()
+    """The dates listed one by one, if they cannot be grouped in `months`."""
 
 
 def event_card(spec: EventSpec, locale: str, fmt: Formatter, *, is_cancelled: bool = False) -> EventCard:

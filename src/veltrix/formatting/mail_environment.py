@@ -33,7 +33,7 @@ class RenderedText(NamedTuple):
 
 
 class _Isolated(dict[str, object]):
-    """Values that keep their own direction within a sentence that runs from right to left."""
+    """A dict that wraps its values in Unicode bidi isolates, for insertion into right-to-left text."""
 
     def __getitem__(self, name: str) -> str:
         return f"\u2068{super().__getitem__(name)}\u2069"

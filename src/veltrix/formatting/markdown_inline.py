@@ -1,7 +1,7 @@
 """Renders the markup within a paragraph: emphasis, code, escapes and links.
 
-A CommonMark parser does the work. What it would take for markup although people mean it as text is escaped
-first: HTML, gender stars, file paths and the punctuation in URLs.
+A CommonMark parser does the work. Text that it would mistake for markup is escaped first: HTML, asterisks
+within words (as in the German `Teilnehmer*innen`), file paths and the punctuation in URLs.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import pyromark
 from markupsafe import escape
 
 _LINE_START: Final = "\u205f"
-"""A space that is no indentation. After it the parser sees no block markup."""
+"""A Unicode space that is prefixed to each line, so that the parser recognizes no block markup."""
 _LETTER: Final = "\ufdd0"
 """A noncharacter that counts as a letter. CommonMark needs one beside the stars in `**Price:**10`."""
 _RESERVED: Final = {ord(_LINE_START): " ", ord(_LETTER): None}
@@ -104,6 +104,7 @@ def _events(lines: Sequence[str]) -> Iterator[tuple[str, str]]:
 
 
 def _variant(value: Any) -> tuple[str, Any]:
+    """Split one of the parser's enum values, a string or a one-item dict, into its name and payload."""
     return (value, None) if isinstance(value, str) else next(iter(value.items()))
 
 
@@ -118,6 +119,7 @@ def _with_scheme(url: str) -> str:
 
 
 def _escape_text(line: str) -> str:
+    """Backslash-escape the punctuation in a line that is not meant as markup."""
     italic = bold = False
 
     def replacement(token: re.Match[str]) -> str:

@@ -24,10 +24,10 @@ from veltrix.texts import texts
 
 DECIMAL_SEPARATORS: Final = (".", ",")
 _CHARS_MAX: Final = 60
-# A sign right after a letter ends an abbreviation: `Fr.12`.
+# A point or comma right after a letter ends an abbreviation, as in `Fr.12`.
 _DIGITS: Final = re.compile(r"(?:(?<![^\W\d_])[.,])?\d[\d.,' ]*")
 _NO_CENTS: Final = re.compile(r"(?<=\d)[.,:] ?(?:--?|=)(?=\D*$)")
-"""The end of `219,-`, which is no minus."""
+"""Matches the suffix of `219,-`, which means "no cents" and is not a minus sign."""
 _FRACTION_OF_THREE: Final = 3
 _WHOLE_DIGITS_MAX: Final = 18
 _ANSWER: Final = re.compile(r"[-+]?\d{1,15}(?:[.,]\d{1,6})?", re.ASCII)
@@ -197,12 +197,14 @@ def parse_decimal(text: str, language: str) -> Decimal | None:
 
 
 def answer_number(text: str) -> Decimal | None:
-    """The value of an answer in the API or in storage, where a comma and a point both begin the decimals."""
+    """Parse a numeric form answer from the API or storage, where comma and point are both decimal
+    separators.
+    """
     return Decimal(text.replace(",", ".")) if _ANSWER.fullmatch(text.strip()) else None
 
 
 def unambiguous(text: str) -> str:
-    """A stored number for an input field: `1.125` becomes `1.1250`, which no language takes for thousands."""
+    """Pad a stored number for an input field, so that `1.125` (as `1.1250`) cannot be read as 1125."""
     number = parse_number(text)
     return text if number is None or number.sure else f"{text.strip()}0"
 
@@ -266,7 +268,7 @@ def _free_words(language: str) -> list[str]:
 
 
 def _typed_number(plain: str) -> ParsedNumber | None:
-    """The number in an amount field. Of its label, only a currency counts."""
+    """Parse the text of an amount field. A leading label is ignored, except for any currency it names."""
     labelled = _LABELLED.fullmatch(plain)
     label, plain = labelled.groups() if labelled else ("", plain)
     for habit, replacement in _TYPING_HABITS:
@@ -279,10 +281,10 @@ def _typed_number(plain: str) -> ParsedNumber | None:
 
 
 def detect_decimal_separator(texts: Iterable[str], digits: int) -> str | None:
-    """The decimal separator of the amounts in a file, by majority of those that allow only one; None if that
-    is inconclusive.
+    """Infer a file's decimal separator by majority of its unambiguous amounts, or return None.
 
-    `digits`: the decimals of the currency. If it has three, banks write all of them; if it has none, none.
+    If no amount reveals it, `digits` (the currency's decimal places) may: `1.250` has decimals in a currency
+    with three places, and a thousands separator in a currency with none.
     """
     numbers = [number for number in map(parse_number, texts) if number is not None]
     votes = Counter(number.point for number in numbers if number.point is not None)

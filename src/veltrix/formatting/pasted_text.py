@@ -43,6 +43,6 @@ class Labels:
         self._pattern = re.compile(rf"(?:[\W_]*(?:{word})(?![^\W_])){{1,8}}[\W_]*(?=\w)", re.IGNORECASE)
 
     def remove(self, text: str) -> str:
-        """A plain text without such words at its start, unwrapped."""
+        """Strip leading labels, and surrounding quotes and punctuation, from the result of `plain_text`."""
         label = self._pattern.match(text)
         return unwrapped(text if label is None else text[label.end() :])

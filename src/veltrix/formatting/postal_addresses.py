@@ -1,6 +1,7 @@
-"""Writes postal addresses as their country does, with the data of google-i18n-address.
+"""Formats postal addresses by their country's conventions, using the data of google-i18n-address.
 
-Nothing is refused: the data is not always right, so what does not fit it stays as it was typed.
+That data is not always right, so input that does not match it is kept as typed rather than rejected. In a
+layout, `%A` is the street, `%C` the city, `%S` the region, `%Z` the postcode and `%n` a line break.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from veltrix.formatting.name_matching import fold_name
 _DEFAULT_LAYOUT: Final = "%A%n%Z %C"
 _FIELD: Final = re.compile("([^%]*)%([ACSZ])")
 _UNUSED: Final = re.compile("%[NODX]|(?<!%)[A-ZÅ]{4,}")
-"""Names, districts, sorting codes, and the names of small countries."""
+"""Matches the layout parts that are dropped: names, districts, sorting codes and literal country names."""
 _KEEPS_PREFIX: Final = frozenset({"AZ", "LT", "LU", "MD", "PR"})
 """Countries whose postcodes keep a prefix.
 
@@ -92,7 +93,7 @@ def _spaced_like(code: str, example: str) -> str:
 
 
 def _completed(layout: str, *, is_local: bool) -> str:
-    """A layout with only our fields, and with a place for the town and the postcode."""
+    """Return the layout without unused fields, adding the city and the postcode if they are missing."""
     layout = _UNUSED.sub("", layout)
     if "%C" not in layout:
         if "%S" in layout:

@@ -249,14 +249,17 @@ def _draw(version: int, data: bytes) -> QrCode:
 
 
 class _BlankTicket(NamedTuple):
-    """The `picture` of a link whose ticket has only zero bits, and the `tables` of the ticket's codewords.
-    With `lead` before it, a ticket is encoded as it is within the link."""
+    """A precomputed QR code for an event's ticket URL, with all bits of the ticket code set to zero."""
 
     modules: int
     picture: int
+    """The rows of modules (the code's squares) as one integer."""
     lead: str
+    """A prefix that makes a ticket code encode to the same bits as it does within the URL."""
     spare_bits: int
+    """The number of bits between the end of the ticket code and the next codeword boundary."""
     tables: list[list[int]]
+    """For each codeword of the ticket code and each of its values, the bits to XOR into `picture`."""
 
 
 @lru_cache(maxsize=64)
@@ -350,14 +353,17 @@ _EXPONENTS: Final = {power: exponent for exponent, power in enumerate(_POWERS[:2
 
 
 class _Layout(NamedTuple):
-    """The picture of a version, as binary digits. It has `length` data modules, which `mask` inverts.
-    Each of the `runs` says which of them go where."""
+    """A template for drawing QR codes of one version (size)."""
 
     modules: int
     digits: bytes
+    """A sample code as ASCII binary digits, whose data modules `draw` overwrites."""
     length: int
+    """The number of data modules."""
     mask: int
+    """The mask pattern to XOR with the data bits."""
     runs: list[tuple[slice, slice]]
+    """Pairs of slices that map the data bits to their positions in `digits`."""
 
     def draw(self, codewords: bytes) -> QrCode:
         bits = int.from_bytes(codewords) << self.length - 8 * len(codewords) ^ self.mask
@@ -394,7 +400,7 @@ def _data_modules(code: segno.QRCode) -> Iterator[tuple[int, int]]:
 
 
 def _runs(targets: Sequence[int], start: int) -> Iterator[tuple[slice, slice]]:
-    """Every second bit from `start` on, in runs whose targets are equally far apart."""
+    """Yield (source, target) slices for every second bit from `start`, grouping evenly spaced targets."""
     while start < len(targets):
         end = start + 2
         step = targets[end] - targets[start] if end < len(targets) else 1

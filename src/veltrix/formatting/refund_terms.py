@@ -30,8 +30,11 @@ def refund_terms(promised: Sequence[PromisedRefund], now_ms: int, zone: str, lan
 
 
 def refund_terms_for(spec: EventSpec, registration: Registration, now_ms: int, language: str) -> str:
-    """The refund terms of one registration. After its event was moved, the offer of a full refund comes
-    first, then the steps that last longer."""
+    """Describe the refund terms of one registration.
+
+    If a change of time or venue entitles the buyer to a full refund, that offer comes first, followed by the
+    regular refund deadlines that end after it.
+    """
     promised, zone = usable_terms(spec, registration) if registration.payment else (), spec.time_zone
     offer = full_refund_for(spec, registration, now_ms)
     if offer is None:

@@ -104,9 +104,9 @@ def remove_invisible(text: str) -> str:
 
 
 def is_clean_json(content: bytes) -> bool:
-    """Whether cleaning surely changes no text in this JSON, which has no white space between its values.
+    """Return True if no string in this compact JSON needs sanitizing.
 
-    It may be False for clean content too, such as emoji or Arabic names.
+    The check is conservative: it also returns False for some clean content, such as emoji or Arabic names.
     """
     if b'" ' in content or b' "' in content:
         return False
@@ -139,8 +139,7 @@ def code_spellings(code: str) -> tuple[str, ...]:
 
 
 def code_variants(code: str) -> Iterator[str]:
-    """Other ways to write the first spelling of a code: with the quotes of phones, or umlauts in two letters,
-    and the other way round."""
+    """Yield variants of a normalized access code, with straight or curly apostrophes and `ä` or `ae`."""
     for pairs in (_TYPEWRITTEN, _TYPESET):
         variant = code
         for old, new in pairs:

@@ -21,20 +21,22 @@ class DayTile(NamedTuple):
 
 
 class Schedule(NamedTuple):
-    """The description of an event's days.
-
-    `title` names the days, `brief` adds when they begin, and `summary` adds that day's hours. Consecutive
-    days, as at a conference, have no `tiles`. `notes` describe days that are moved, cancelled or have unusual
-    hours. Once some days are over, `day_count` and `brief` cover only the remaining ones.
-    """
+    """The texts that describe the days of a multi-day event."""
 
     title: str
+    """A name for the days, such as "8 Thursdays"."""
     brief: str
+    """The days and when they begin. If `has_begun`, it covers only the remaining days."""
     summary: str
+    """`brief`, followed by the hours."""
     hours: str
+    """The most common start and end time."""
     day_count: int
+    """The number of scheduled days or, if `has_begun`, of remaining days."""
     tiles: list[DayTile]
+    """A calendar icon for each day. Empty for consecutive days, as at a conference."""
     notes: list[str]
+    """Remarks on days that were moved or cancelled, or that have unusual hours."""
     has_begun: bool = False
 
 

@@ -34,10 +34,10 @@ def slots_label(spec: EventSpec, keys: Iterable[str], fmt: Formatter) -> str:
 
 
 def ticket_kind_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = "") -> str:
-    """Label a `Ticket.kind`.
+    """Return the label for a `Ticket.kind`, which combines a ticket type key and an optional slot key.
 
-    An add-on in a slot is named after its programme item. A ticket shows both its type and the item if there
-    was a choice of items.
+    An add-on in a slot is named after the slot's programme item. A ticket is named after its type, plus the
+    programme item if the type offers several.
     """
     key, slot_key = split_seat_kind(kind)
     ticket_type, slot = spec.category(key), find_slot(spec, slot_key)

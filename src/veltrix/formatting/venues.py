@@ -103,8 +103,8 @@ def place_or_online(place: str, spec: EventSpec, language: str) -> str:
 def _attendance_at(venue: Text | None) -> Attendance:
     """Infer the attendance mode from the venue's text.
 
-    "Online" counts only as a whole part of the text, not as a word in a name. Text after a leading "Online,"
-    is a remark; any other combination with a place is hybrid.
+    The text is split at punctuation and conjunctions. "Online" and "Online, link follows" are online, "Town
+    Hall and online" is hybrid, and a name that merely contains the word is in person.
     """
     text = "" if venue is None else venue.best().strip()
     if _MEETING_ROOM.fullmatch(text):

@@ -1,5 +1,8 @@
-"""The dry run of an import: decides its rows with the real decider on an in-memory copy of the event, so
-capacity, waitlist and per-person limits apply but nothing is stored."""
+"""Simulates an import by applying the real registration rules to an in-memory copy of the event.
+
+Capacity, waitlist and per-person limits therefore apply, but nothing is stored. In a request, `seats` are the
+tickets and `category` is a ticket type.
+"""
 
 from __future__ import annotations
 

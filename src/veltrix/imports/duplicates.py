@@ -31,15 +31,18 @@ _REGISTER: Final = "register"
 
 @dataclass(frozen=True, slots=True)
 class RowIdentity:
-    """The identity of a row: the keyed hash of its address (`person`), its normalized name, its sorted
-    ticket types (`categories`), its command id, and its order number in the exporting product.
-    """
+    """The values by which an import row is compared with existing registrations."""
 
     person: str
+    """The keyed hash of the e-mail address."""
     name: str
+    """The normalized name."""
     categories: tuple[str, ...]
+    """The sorted ticket type keys."""
     command: str
+    """The id of the command that registers this row."""
     order: str = ""
+    """The order number in the ticketing product that exported the file, if any."""
 
 
 @dataclass(slots=True)
@@ -80,7 +83,10 @@ class DuplicateFinder:
         self._searches: dict[str, asyncio.Task[dict[str, Registration]]] = {}
 
     async def wait_until_decided(self) -> None:
-        """Wait until everything appended so far is decided. Raises `Problem` when that takes too long."""
+        """Wait until all commands now in the event's log partition are processed.
+
+        Raises `Problem` on timeout.
+        """
         partition = self._entry.partition
         _, end_offset = await self._ports.log.bounds(partition)
         until_s = self._ports.clock.monotonic_s() + self._gateway.wait_default_s
@@ -119,8 +125,9 @@ class DuplicateFinder:
             task.cancel()
 
     async def _match_rows(self, person: str) -> dict[str, Registration]:
-        """The matching registrations of a person's rows, by the rows' commands. Each matches one row at
-        most."""
+        """Map the command id of each of a person's rows to a matching registration, using each at most
+        once.
+        """
         unmatched = await self._load_existing(person)
         existing_commands = {existing.command for existing in unmatched}
         unmatched = [
@@ -152,8 +159,8 @@ class DuplicateFinder:
         ]
         if not facts:
             return []
-        boxes = [original.box for _, original in facts]
-        people = await decrypt_payloads(self._ports.vault, event, boxes)
+        payloads = [original.box for _, original in facts]
+        people = await decrypt_payloads(self._ports.vault, event, payloads)
         registrations = await queries.registrations(Filter(event, None, person), -1, limits.PAGE_MAX_ROWS)
         current_by_id = {registration.id: registration for registration in registrations}
         existing = [
@@ -166,9 +173,9 @@ class DuplicateFinder:
             )
             for (command, original), contact in zip(facts, people, strict=True)
         ]
-        counted = [
+        unexpired = [
             candidate
             for candidate in existing
             if candidate.registration.status is not RegistrationStatus.EXPIRED
         ]
-        return sorted(counted, key=lambda candidate: candidate.registration.status not in ACTIVE)
+        return sorted(unexpired, key=lambda candidate: candidate.registration.status not in ACTIVE)

@@ -61,20 +61,24 @@ _row_decoder = msgspec.json.Decoder(ParsedRow)
 
 @dataclass(slots=True)
 class ImportRow:
-    """One row, not decoded yet. `sheet_row` is 0 for NDJSON. In a re-imported export, `registration` is the
-    row's registration id, and `ended` whether it was cancelled, expired or refused. `left_out`: why the
-    list does not mean it to be registered."""
+    """One row of an import. `raw` holds its registration request as undecoded JSON."""
 
     number: int
     raw: bytes
     sheet_row: int = 0
+    """The row number in the spreadsheet, or 0 for NDJSON."""
     unknown_categories: list[str] = field(default_factory=list)
+    """The ticket names in the row that match no ticket type."""
     problem: Problem | None = None
     registration: str = ""
+    """The registration id, if the file is a Veltrix export."""
     ended: bool = False
+    """Whether the exported registration was cancelled, expired or refused."""
     left_out: FieldFault | None = None
+    """The reason why the file's own content marks this row to be skipped, if it does."""
     warnings: list[FieldFault] = field(default_factory=list)
     arrangement: Arrangement | None = None
+    """A special payment arrangement, such as paid elsewhere or pay later."""
     amount_paid: Decimal = Decimal()
 
     def body(self) -> RegisterBody:
@@ -98,9 +102,10 @@ class ImportList:
 
 
 def is_ndjson(raw: bytes, *, labelled: bool) -> bool:
-    """Whether a file is NDJSON.
+    """Return whether a file is NDJSON.
 
-    `labelled` says that its Content-Type claims so, which the content overrides.
+    A file that is `labelled` as NDJSON by its Content-Type counts unless it is a workbook. Any other file
+    must begin with `{`.
     """
     return not is_workbook(raw) if labelled else raw.removeprefix(b"\xef\xbb\xbf").lstrip()[:1] == b"{"
 

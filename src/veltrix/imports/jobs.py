@@ -79,7 +79,7 @@ _METADATA_PREFIX: Final = "metadata."
 _SUMMARY_PREFIX: Final = b'{"summary":'
 
 _QUERY_HINT: Final = re.compile(r" \(API\s?: [^)]*\)")
-"""The end of a remedy that names a query parameter, which jobs do not have."""
+"""Matches the hint about a query parameter in an error message, which does not apply to jobs."""
 
 
 class UploadOut(msgspec.Struct):
@@ -272,7 +272,11 @@ class ImportJobs:
         return job_created(job, request.language)
 
     async def step(self, context: _Context) -> int | None:
-        """Process all rows from the start: as a dry run until the job is begun, then for real."""
+        """Process all rows from the start: as a dry run until the job is begun, then for real.
+
+        Return `PREVIEWED` after the dry run, 0 (run again at once) if the job was interrupted, and None when
+        done.
+        """
         if not context.job.begun:
             await self._process_rows(context)
             return PREVIEWED
@@ -342,7 +346,10 @@ class ImportJobs:
             raise Problem("overloaded")
 
     async def _add_results(self, context: _Context, rows: list[RowReport]) -> None:
-        """Add rows to the job's report; their names only while no erasure has deleted the list."""
+        """Add rows to the job's report.
+
+        Names are omitted if a personal data erasure has deleted the upload.
+        """
         results = [_job_result(row) for row in rows]
         people: dict[int, ListedPerson] = {
             row.sheet_row or row.row: row.person for row in rows if row.person is not UNSET

@@ -1,7 +1,11 @@
 """Runs one import: validates its rows, skips those that are already registered, and registers the others.
 
-The import request and the import job both use it. A row's command id is derived from the import's idempotency
-key and the row number, so an interrupted import can be run again from the start.
+The import request and the import job both use this module. Each row becomes a `Register` command whose id is
+derived from the import's idempotency key and the row number, so an interrupted import can be run again from
+the start.
+
+An arrangement replaces the normal payment terms, for example for tickets paid elsewhere. In request bodies,
+`seats` are tickets, `category` is a ticket type and `spot` is a reserved seat.
 """
 
 from __future__ import annotations
@@ -70,20 +74,22 @@ _encoder = msgspec.json.Encoder()
 
 @dataclass(frozen=True, slots=True)
 class ImportOptions:
-    """The options of an import.
-
-    `again`: also register people whose registration was cancelled. `dates`: whether day or month comes first.
-    `incomplete`: accept rows without answers to required questions. `quiet`: send no mails.
-    """
+    """The options of an import."""
 
     dry_run: bool = False
     unknown_columns: str = ""
+    """Whether to "refuse" or "ignore" unknown columns. Empty selects the default."""
     again: bool = False
+    """Whether to register people again whose registration was cancelled."""
     dates: str = ""
+    """The `DayMonth` order of ambiguous dates, or empty to infer it."""
     incomplete: bool = False
+    """Whether to accept rows that lack answers to required questions."""
     quiet: bool = False
+    """Whether to register people without mailing them."""
     arrangement: Arrangement | None = None
     guess: Guess = Guess.HEADINGS
+    """How the columns for status, payment and party size are detected."""
 
 
 @dataclass(slots=True)
@@ -196,7 +202,7 @@ class ImportRun:
         intake: RegisterHandler,
         import_spec: ImportSpec,
     ) -> None:
-        call, cached_event, request, import_list, options = import_spec
+        http_request, cached_event, request, import_list, options = import_spec
         self._ports = ports
         self._settings = settings
         self._links = links
@@ -204,7 +210,7 @@ class ImportRun:
         self._locks = locks
         self._state = state
         self._intake = intake
-        self._call = call
+        self._call = http_request
         self._entry = cached_event
         self._request = request
         self._file = import_list
@@ -212,7 +218,7 @@ class ImportRun:
         self._headings = import_list.headings
         if import_list.file is not None:  # errors also name questions that have no column
             question_labels = {
-                f"answers.{question.key}": question.label.best(call.language)
+                f"answers.{question.key}": question.label.best(http_request.language)
                 for question in cached_event.event.spec.form.questions
             }
             self._headings = question_labels | self._headings
@@ -279,7 +285,7 @@ class ImportRun:
                 checked.identity = RowIdentity(
                     self._entry.hashes.person(email),
                     name_key(body.contact.name),
-                    tuple(sorted(seat.category for seat in with_whole_groups(spec, checked.body.seats))),
+                    tuple(sorted(ticket.category for ticket in with_whole_groups(spec, checked.body.seats))),
                     self._submitter.command_id(self._request_of(row), self._entry),
                     str(body.metadata.get(ORDER_KEY, "")),
                 )
@@ -304,10 +310,10 @@ class ImportRun:
         ticket_types = (
             spec.category(key) for ticket in body.seats for key in (ticket.category, *(ticket.addons or ()))
         )
-        matters = spec.holds is not None or any(
+        needs_payment_or_hold = spec.holds is not None or any(
             ticket_type and ticket_type.price_minor for ticket_type in ticket_types
         )
-        return (body.arrangement or row.arrangement or UNSET) if matters else UNSET
+        return (body.arrangement or row.arrangement or UNSET) if needs_payment_or_hold else UNSET
 
     def _missing_answers(self, body: RegisterBody, version: int) -> list[FieldFault]:
         """The required questions that a row does not answer."""
@@ -390,10 +396,12 @@ class ImportRun:
                 self._entry.partition, Since.GUEST_LIST_IMPORTS
             )
             event = self._entry.event
-            named = [ticket.spot for row in rows if row.body for ticket in row.body.seats if ticket.spot]
-            if named and (hall := hall_of(event.spec)):
+            requested_seats = [
+                ticket.spot for row in rows if row.body for ticket in row.body.seats if ticket.spot
+            ]
+            if requested_seats and (hall := hall_of(event.spec)):
                 taken = await self._ports.queries.taken_seats(event.id)
-                self._seat_planner = SeatPlanner(event.spec, hall, [*taken, *named])
+                self._seat_planner = SeatPlanner(event.spec, hall, [*taken, *requested_seats])
             if self._options.dry_run:
                 self._dry_run = await DryRun.load(self._ports.queries, self._ports.clock, self._entry)
         except PortError as error:
@@ -406,8 +414,10 @@ class ImportRun:
     async def _find_duplicate(
         self, duplicates: DuplicateFinder, identity: RowIdentity, row: ImportRow
     ) -> tuple[Problem | None, Registration | None]:
-        """A problem if the lookup fails, and the existing registration that matches a row, unless the row is
-        to be registered again."""
+        """Return (lookup error, matching registration) for a row.
+
+        With the `again` option, a cancelled registration does not count as a match.
+        """
         try:
             existing = await duplicates.find_match(identity) or await duplicates.find_by_id(row.registration)
         except PortError as error:
@@ -418,7 +428,7 @@ class ImportRun:
         return None, existing
 
     async def _process_row(self, checked_row: _ValidatedRow, existing: Registration | None) -> RowReport:
-        row, call = checked_row.row, self._call
+        row, http_request = checked_row.row, self._call
         try:
             if row.left_out is not None:
                 report = self._refusal_report(row, None, [row.left_out])
@@ -437,10 +447,10 @@ class ImportRun:
             else:
                 report = await self._register_row(checked_row)
         except Problem as problem:
-            report = problem_report(row.number, problem, call.language, self._headings)
+            report = problem_report(row.number, problem, http_request.language, self._headings)
         except Exception:
-            _log.exception("import_row_failed", trace_id=call.trace_id, row=row.number)
-            report = problem_report(row.number, Problem("internal"), call.language, {})
+            _log.exception("import_row_failed", trace_id=http_request.trace_id, row=row.number)
+            report = problem_report(row.number, Problem("internal"), http_request.language, {})
         if row.sheet_row:
             report.sheet_row = row.sheet_row
         if self._options.dry_run:
@@ -460,12 +470,12 @@ class ImportRun:
                 else fault
                 for fault in checked_row.warnings
             ]
-            report.warnings = explain_cells(warnings, call.language, self._headings)
+            report.warnings = explain_cells(warnings, http_request.language, self._headings)
         return report
 
     async def _register_row(self, row: _ValidatedRow) -> RowReport:
         assert row.body is not None, "a row without a problem has a body"
-        call, cached_event = self._call, self._entry
+        http_request, cached_event = self._call, self._entry
         locale = (
             cached_event.event.spec.title.default
         )  # the request's language is the importer's, not the guests'
@@ -488,7 +498,7 @@ class ImportRun:
             return RowReport(row=row.row.number, result="undecided", location=self._public_path + path)
         registration = outcome.own.fact.registration if outcome.own is not None else None
         if outcome.decision.refusal is not None or registration is None:
-            problem = self._submitter.refused(call, outcome)
+            problem = self._submitter.refused(http_request, outcome)
             return RowReport(
                 row=row.row.number,
                 result="refused",
@@ -560,8 +570,7 @@ class ImportRun:
         )
 
     def _refusal_report(self, row: ImportRow, refusal: Refusal | None, faults: list[FieldFault]) -> RowReport:
-        """The report of a row that is refused without being submitted, with the reason that the decider would
-        give."""
+        """Build the report for a row that is refused before any command is submitted."""
         language = self._call.language
         return RowReport(
             row=row.number,

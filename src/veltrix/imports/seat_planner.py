@@ -1,4 +1,7 @@
-"""Chooses seats for the tickets of an import that name none, so that later rows get the seats they name."""
+"""Chooses reserved seats for imported tickets that do not request a specific seat.
+
+Without this step, automatic seating could give an early row a seat that a later row of the file requests.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +20,10 @@ class SeatPlanner:
         self._occupancy = Occupancy(hall, taken_or_named)
 
     def add_wishes(self, register: Register) -> None:
-        """Request seats that no other row names for the tickets without one (`Register.spots`).
+        """Fill the gaps in `register.spots`, the requested seats, with seats that no row requests.
 
-        If only named seats remain, the choice is left to the decider, so that earlier rows still come first.
+        If too few such seats remain, the gaps are left to automatic seating, so that earlier rows still get
+        in first.
         """
         wishes = list(register.spots or [None] * len(register.categories))
         pool_by_ticket = {

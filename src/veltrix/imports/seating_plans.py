@@ -91,7 +91,7 @@ class SeatingPlanOperations:
         try:
             if any(row.name.startswith(TABLE_MARK) for row in rows):
                 await self._gateway.require_rules(0, Since.TABLES)
-        except Problem:  # while earlier rules are pinned, tables become rows
+        except Problem:  # the active rules version has no tables, so import them as rows
             rows = [row._replace(name=row.name.removeprefix(TABLE_MARK)) for row in rows]
         try:
             hall = write_hall(parse_sections(_lines(rows)))
@@ -101,7 +101,7 @@ class SeatingPlanOperations:
 
 
 def _fault(error: HallError, row: FileRow) -> FieldFault:
-    """A mistake in a row, with the line of the file instead of that of the hall's text."""
+    """Convert a parser error to a fault that cites the line in the uploaded file, not the generated text."""
     line = max(
         (seat.line for seat in row.seats if error.value in seat.text.split()), default=row.seats[-1].line
     )
@@ -122,6 +122,7 @@ def _lines(rows: list[FileRow]) -> Iterator[str]:
 
 
 def _with_kind(seat: FileSeat) -> str:
+    """Return the seat's text, adding the wheelchair suffix `w` if its price area is for wheelchairs."""
     return re.sub(r"(?<=\d)(?=[ ,]|$)", "w", seat.text) if WHEELCHAIR.fullmatch(seat.area) else seat.text
 
 
@@ -131,7 +132,7 @@ def _in_ascii(area: str) -> str:
 
 
 def _pool_keys(rows: list[FileRow]) -> dict[str, str]:
-    """A different key for each name of a price area."""
+    """Map the name of each price area to a unique key for its capacity pool."""
     names: dict[str, str] = {}
     for area in dict.fromkeys(seat.area for row in rows for seat in row.seats):
         key = re.sub(r"[^a-z0-9]+", "-", _in_ascii(area))[:50].strip("-") or DEFAULT_POOL

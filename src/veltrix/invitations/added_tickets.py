@@ -1,4 +1,8 @@
-"""Adds a ticket to a registration. Organizers can add any ticket, and invited guests can add companions."""
+"""The API operation that adds a ticket to an existing registration.
+
+Organizers can add any ticket. Invited guests, who authenticate with their registration's link, can add only
+the companions that their invitation allows. The API calls tickets `seats` and a ticket type `category`.
+"""
 
 from __future__ import annotations
 
@@ -63,12 +67,12 @@ class AddedTickets:
         command = replace(await self.command(subject, body.category), slot=body.slot)
         return await self._registrations.submit_action(request, "seats", subject, command, body)
 
-    async def command(self, subject: RegistrationAccess, category: str) -> AddTicket:
+    async def command(self, access: RegistrationAccess, category: str) -> AddTicket:
         """Build the `AddTicket` command. Raises `Problem` if the caller uses a link and has no invitation."""
-        if subject.link is None:
-            return AddTicket(subject.registration.id, category)
-        allowance = await self._invitations.allowance(subject.entry.event, subject.registration)
+        if access.link is None:
+            return AddTicket(access.registration.id, category)
+        allowance = await self._invitations.allowance(access.entry.event, access.registration)
         if allowance is None:
             raise Problem("organizers_only")
-        check_access_code(subject, category)
-        return AddTicket(subject.registration.id, category, allowance)
+        check_access_code(access, category)
+        return AddTicket(access.registration.id, category, allowance)

@@ -36,7 +36,7 @@ _SAMPLE_ROWS: Final = 20
 
 
 def read_people(text: str) -> Iterator[PastedPerson]:
-    """Every address, in the order of the text, and the lines that lack one."""
+    """Yield a person for each address in the text, in order, and for each line that has no address."""
     text = text.replace("\r\n", "\n").translate(_PLAIN)
     text = _QUOTED_CELL.sub(lambda cell: cell[0].replace("\n", " "), text)
     lines = _WRAPPED_NAME.sub(r"\1 ", _REPEATED_LINK.sub(r"\1", text)).split("\n")
@@ -112,6 +112,7 @@ def _with_whole_names(lines: Sequence[str]) -> Iterator[str]:
 
 
 def _read_table(lines: Sequence[str], matcher: HeadingMatcher) -> Iterator[PastedPerson]:
+    """Read lines whose first line holds column headings. Extra addresses in a row are marked as skipped."""
     rows, separator = _rows(lines)
     if not rows or len(rows[0]) == 1:
         yield from _read_lines(lines[1:])
@@ -121,21 +122,23 @@ def _read_table(lines: Sequence[str], matcher: HeadingMatcher) -> Iterator[Paste
     fields = guess_fields(matcher, heading[: limits.PASTED_COLUMNS_MAX], samples, names_by_cells=False)
     names = [dict(zip(fields, row, strict=False)).get("name", "") for row in samples]
     is_last_first = last_names_first(names)
-    spare = [_SECOND_ADDRESS.fullmatch(layout_key(text)) for text in heading[: limits.PASTED_COLUMNS_MAX]]
+    extra_address_columns = [
+        _SECOND_ADDRESS.fullmatch(layout_key(text)) for text in heading[: limits.PASTED_COLUMNS_MAX]
+    ]
     for row in rows:
         cells = dict(zip(fields, map(str.strip, row), strict=False))
         address = cells.get("email") or next(
-            (cell.strip() for cell in compress(row, spare) if "@" in cell), ""
+            (cell.strip() for cell in compress(row, extra_address_columns) if "@" in cell), ""
         )
         name = full_name(*(cells.get(field, "") for field in ("name", "first", "last")))
         is_aligned = "@" in address or ("email" in fields and len(row) == len(heading))
         if not is_aligned or "@" not in "".join(row) or ("@" in name and not same_email(name, address)):
             yield from read_line(separator.join(row))
             continue
-        first, *further = addresses_in(_TRAILING_REMARK.sub("", address))
-        name = name or first.rpartition("<")[0]
-        greeted = display_name(name, first, is_last_first=is_last_first)
-        if first:
-            yield PastedPerson(greeted, first, bool(name) and not greeted)
-        further += [cell.strip() for cell in row if "@" in cell and cell.strip() != address]
-        yield from (PastedPerson("", other, left_out=LeftOutReason.FURTHER) for other in further)
+        main_address, *extra_addresses = addresses_in(_TRAILING_REMARK.sub("", address))
+        name = name or main_address.rpartition("<")[0]
+        greeting_name = display_name(name, main_address, is_last_first=is_last_first)
+        if main_address:
+            yield PastedPerson(greeting_name, main_address, bool(name) and not greeting_name)
+        extra_addresses += [cell.strip() for cell in row if "@" in cell and cell.strip() != address]
+        yield from (PastedPerson("", other, left_out=LeftOutReason.FURTHER) for other in extra_addresses)

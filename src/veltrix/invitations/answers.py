@@ -1,7 +1,8 @@
-"""Determines the answers to invitations, and handles declining.
+"""Determines whether invitations were accepted or declined, and handles declining.
 
-Accepting creates a registration, so answers are derived from the guest list and cannot disagree with it. Only
-a decline without a registration is stored.
+Accepting creates a registration, so answers are derived from the event's `GuestList`, an index of its
+registrations by invitation number and by hashed e-mail address (`person`). An answer is stored only when
+somebody declines without having registered.
 """
 
 from __future__ import annotations
@@ -30,17 +31,19 @@ _ANSWERING: Final = ACTIVE | {RegistrationStatus.CANCELLED, RegistrationStatus.E
 
 
 class OpenedInvitation(NamedTuple):
-    """An invitation that was opened by its link. `registrations` are the active ones of the invited address.
-    `is_used`: it cannot be accepted again, even if its tickets have another holder by now."""
+    """An invitation loaded through its link, with its event and its current answer."""
 
     entry: CachedEvent
+    """The cached event."""
     view: EventView
     link: str
     invitation: Invitation
     message: str
     answer: InvitationAnswer
     registrations: list[Registration]
+    """The active registrations of the invited address."""
     is_used: bool
+    """Whether the invitation cannot be accepted again, even if its tickets have been transferred."""
 
     @property
     def cancellable(self) -> Registration | None:
@@ -87,8 +90,10 @@ def may_remind(invitation: Invitation, delivery: InvitationDelivery, now_ms: int
     """Whether an unanswered invitation may get a reminder now."""
     if delivery is InvitationDelivery.UNDELIVERABLE:
         return False
-    has_one_left = invitation.reminders < limits.INVITATION_REMINDERS_MAX and not invitation.is_suppressed
-    return has_one_left and now_ms >= invitation.reminded_ms + limits.INVITATION_REMINDER_GAP_MS
+    has_reminders_left = (
+        invitation.reminders < limits.INVITATION_REMINDERS_MAX and not invitation.is_suppressed
+    )
+    return has_reminders_left and now_ms >= invitation.reminded_ms + limits.INVITATION_REMINDER_GAP_MS
 
 
 class InvitationAnswers:
@@ -110,7 +115,10 @@ class InvitationAnswers:
         self._people = people
         self._store = store
         self.changed_events: dict[str, str] = {}
-        """The events whose answers may have changed, with their organizers, until `reviews.py` takes them."""
+        """Organizer ids by event id, for events whose answers may have changed.
+
+        `reviews.py` consumes them.
+        """
 
     async def guest_list(self, event: str) -> GuestList:
         """Return the event's complete guest list, from which the answers of all invitations are derived."""
@@ -133,6 +141,7 @@ class InvitationAnswers:
         return any(order.status in ACTIVE for order in (await self._look_up(event, invitation))[1])
 
     async def counters(self, event: str) -> Mapping[str, int]:
+        """Return the event's use counters, which record the invitations that have been used."""
         view = await self._queries.event(event)
         return {} if view is None else view.code_uses
 
@@ -151,9 +160,9 @@ class InvitationAnswers:
         is_used = is_invitation_used(view.code_uses, invitation.number)
         if is_used and not any(registration.uses_invitation for registration in registrations):
             answer = InvitationAnswer.YES  # its registration has another address by now
-        entry = await self._event_cache.find(view.event.id)
+        cached_event = await self._event_cache.find(view.event.id)
         link = self._signer.invitation(view.event.id, invitation.number, invitation.person)
-        return OpenedInvitation(entry, view, link, invitation, message, answer, active, is_used)
+        return OpenedInvitation(cached_event, view, link, invitation, message, answer, active, is_used)
 
     async def decline(self, request: HttpRequest, opened: OpenedInvitation) -> None:
         """Decline an invitation.
@@ -177,6 +186,7 @@ class InvitationAnswers:
     async def _look_up(
         self, event: str, invitation: Invitation
     ) -> tuple[InvitationAnswer, list[Registration]]:
+        """Return the invitation's answer, and the registrations with the invitee as contact or guest."""
         guests, registrations = GuestList(), dict[str, Registration]()
         for query in (
             Filter(event, _ANSWERING, person=invitation.person),
@@ -190,15 +200,17 @@ class InvitationAnswers:
     async def _cancel(
         self, request: HttpRequest, opened: OpenedInvitation, registration: Registration
     ) -> None:
-        entry, submitter = opened.entry, self._submitter
-        key = f"{registration.id} version {registration.version} of {entry.event.version}"
+        cached_event, submitter = opened.entry, self._submitter
+        key = f"{registration.id} version {registration.version} of {cached_event.event.version}"
         identity = RequestIdentity("POST /i/{invitation} no", opened.link, key, False, Actor.REGISTRANT)
-        envelope = submitter.envelope(identity, entry, Cancel(registration.id, declines=True), key.encode())
+        envelope = submitter.envelope(
+            identity, cached_event, Cancel(registration.id, declines=True), key.encode()
+        )
         envelope.holder, envelope.version = registration.holder, registration.version
-        await submitter.mail_limit.check_change(envelope, entry.event, registration)
+        await submitter.mail_limit.check_change(envelope, cached_event.event, registration)
         gateway = submitter.gateway
         outcome = await gateway.append_and_wait(
-            envelope, entry.partition, gateway.wait_default_s, request.trace
+            envelope, cached_event.partition, gateway.wait_default_s, request.trace
         )
         if not isinstance(outcome, DecidedCommand):
             raise Problem("overloaded").retry_after(1)

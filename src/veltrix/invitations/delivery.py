@@ -15,7 +15,8 @@ async def deliveries_of(
 ) -> dict[int, InvitationDelivery]:
     """Return the delivery status by invitation number.
 
-    Any accepted mail counts, as all have the same link.
+    An invitation counts as sent if the mail server accepted the first mail or any reminder, because they all
+    contain the same link.
     """
     ids = {mail: direct_mail_id(mail, EMAIL) for invitation in invitations for mail in invitation.mails}
     deliveries = await store.search(Wanted(ids=tuple(ids.values())), None, len(ids)) if ids else []

@@ -87,13 +87,13 @@ class InvitationOperations:
     async def preview(
         self, request: HttpRequest, key: ApiKey, body: UnreadBody[InvitationsIn]
     ) -> InvitationPreview:
-        selection, entry = await _read_body(body), await self._inviting_event(request)
-        recipients = await self._selector.select(key, entry, selection)
+        selection, cached_event = await _read_body(body), await self._inviting_event(request)
+        recipients = await self._selector.select(key, cached_event, selection)
         return InvitationPreview(
             len(recipients.invitations),
             recipients.doubtful + recipients.clear[: limits.INVITATION_PREVIEW_ROWS],
             list(recipients.left_out.values()),
-            await self._quota.left(entry.event.organizer),
+            await self._quota.left(cached_event.event.organizer),
         )
 
     @Operation(
@@ -114,12 +114,15 @@ class InvitationOperations:
         self, request: HttpRequest, key: ApiKey, body: UnreadBody[InvitationsIn]
     ) -> Created[JobOut]:
         """Create invitations. The sending job is stored first, so that they are sent even after a crash."""
-        selection, entry = await _read_body(body), await self._inviting_event(request)
-        event = entry.event
+        selection, cached_event = await _read_body(body), await self._inviting_event(request)
+        event = cached_event.event
         async with self._locks.hold(event.organizer, f"invite-{event.id}") as lock:
-            invitations = (await self._selector.select(key, entry, selection)).invitations
-            first, now_ms = await self._store.next_number(event, len(invitations)), self._clock.now_ms()
-            params = SendingParams(first, first + len(invitations) - 1)
+            invitations = (await self._selector.select(key, cached_event, selection)).invitations
+            first_number, now_ms = (
+                await self._store.next_number(event, len(invitations)),
+                self._clock.now_ms(),
+            )
+            params = SendingParams(first_number, first_number + len(invitations) - 1)
             if params.last > limits.INVITATIONS_PER_EVENT_MAX:
                 raise Problem("too_many_invitations", params={"most": limits.INVITATIONS_PER_EVENT_MAX})
             if lock.lost:
@@ -140,7 +143,7 @@ class InvitationOperations:
                 invitation.host, invitation.answer_by = selection.host, selection.answer_by
             if invitations:
                 await self._reviews.follow(event)
-                await self._store.add(event, first, invitations, selection.message)
+                await self._store.add(event, first_number, invitations, selection.message)
         return job_created(await self._jobs.run_now(job, 0), request.language)
 
     @Operation(
@@ -180,13 +183,15 @@ class InvitationOperations:
 
     async def _inviting_event(self, request: HttpRequest) -> CachedEvent:
         """Load the request's event. Raises `Problem` if nobody could accept an invitation to it."""
-        entry = await self._event_cache.latest((await load_own_event(self._event_cache, request)).event.id)
-        if reason := closed_reason(entry.event, self._clock.now_ms()):
+        cached_event = await self._event_cache.latest(
+            (await load_own_event(self._event_cache, request)).event.id
+        )
+        if reason := closed_reason(cached_event.event, self._clock.now_ms()):
             raise Problem(reason.value)
-        if not await self._series.is_sold_individually(entry.event):
+        if not await self._series.is_sold_individually(cached_event.event):
             raise Problem("only_together")
-        await self._gateway.require_rules(entry.partition, Since.INVITATIONS)
-        return entry
+        await self._gateway.require_rules(cached_event.partition, Since.INVITATIONS)
+        return cached_event
 
 
 async def _read_body(unread: UnreadBody[InvitationsIn]) -> InvitationsIn:

@@ -1,4 +1,9 @@
-"""Includes invitations in a person's data export and erasure, even if the person never registered."""
+"""Includes invitations in a person's data export and erasure, even if the person never registered.
+
+The `DataSubject` is that person, and each of its `presences` holds their data at one event (`entry`). A
+person identified only by a registration link (`by_link`) gets no invitations in their export, because anybody
+can register with any address.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +29,10 @@ class InvitationData(PersonalDataStore):
     async def export(self, subject: DataSubject, export: PersonExport) -> None:
         if subject.email is None or subject.by_link:
             return
-        for entry in subject.searched or [presence.entry for presence in subject.presences]:
-            event = entry.event
-            async for invitation, message in self._find(entry, [subject.email]):
-                if all(kept.event != event.id for kept in export.events):
+        for cached_event in subject.searched or [presence.entry for presence in subject.presences]:
+            event = cached_event.event
+            async for invitation, message in self._find(cached_event, [subject.email]):
+                if all(exported_event.event != event.id for exported_event in export.events):
                     export.events.append(
                         KeptEvent(event.id, event.spec.title.best(), invitation.person, [], [], [])
                     )
@@ -48,9 +53,11 @@ class InvitationData(PersonalDataStore):
             async for invitation, _ in self._find(presence.entry, emails):
                 await self._removal.remove(presence.entry.event, invitation.number)
 
-    async def _find(self, entry: CachedEvent, emails: Collection[str]) -> AsyncIterator[LinkedInvitation]:
-        people = {entry.hashes.person(canonical_email(email) or email) for email in emails}
-        async for block in self._store.blocks(entry.event.organizer, entry.event.id):
+    async def _find(
+        self, cached_event: CachedEvent, emails: Collection[str]
+    ) -> AsyncIterator[LinkedInvitation]:
+        people = {cached_event.hashes.person(canonical_email(email) or email) for email in emails}
+        async for block in self._store.blocks(cached_event.event.organizer, cached_event.event.id):
             for invitation in block.invitations:
                 if invitation.person in people:
                     yield LinkedInvitation(invitation, block.messages[invitation.message])

@@ -19,6 +19,7 @@ class InvitationQuota:
         return (self._clock.now_ms() // limits.DAY_MS + 1) * limits.DAY_MS
 
     async def left(self, organizer: str) -> int:
+        """Return how many more mails the organizer may send today."""
         record = await self._records.get(organizer, str(self.next_day_ms()))
         return max(0, self._settings.current.invitations_per_day - (0 if record is None else record.value))
 
@@ -30,6 +31,7 @@ class InvitationQuota:
             return max(0, min(requested, per_day - (used or 0)))
 
         def counted(used: int | None) -> int | None:
+            """Return the new usage count, or None to leave the record unchanged."""
             return (used or 0) + granted(used) if granted(used) else None
 
         now_ms = self._clock.now_ms()

@@ -29,15 +29,14 @@ _BROKEN_ADDRESS: Final = re.compile(r"\w\.[a-z]{2,}>?$")
 
 
 class PastedPerson(NamedTuple):
-    """A person read from pasted text, with the unvalidated `address` as typed.
-
-    `is_doubtful` asks the organizer to check the name. `left_out` is a reason to skip even a valid address.
-    """
+    """A person read from pasted text, with the unvalidated `address` as typed."""
 
     name: str
     address: str
     is_doubtful: bool = False
+    """Whether the organizer should check the name."""
     left_out: LeftOutReason | None = None
+    """A reason to skip even a valid address. `FURTHER` marks a person's additional address."""
 
 
 def read_line(line: str) -> Iterator[PastedPerson]:
@@ -60,11 +59,11 @@ def with_adjacent_name(
 
 
 def _recipients(text: str, separators: str) -> Iterator[PastedPerson]:
-    """Split at the first of the `separators`, and the parts at the others."""
+    """Yield the people in `text`, splitting at the first separator and then recursively at the others."""
     if not any(separator in text for separator in separators):
         yield from _mailboxes(text)
         return
-    separator, others = separators[0], separators[1:]
+    separator, remaining_separators = separators[0], separators[1:]
     cells, before = _split(text, separator), list[str]()
     is_row = sum("@" in cell for cell in cells) == 1
     is_alternating = "@" not in cells[0] and is_name(cells[0].strip('" '))
@@ -78,7 +77,7 @@ def _recipients(text: str, separators: str) -> Iterator[PastedPerson]:
         entry = cell
         if before and separator in ",|" and _continues(before[-1], cell):
             entry, before = separator.join([*before, cell]), []
-        for position, person in enumerate(_recipients(entry, others)):
+        for position, person in enumerate(_recipients(entry, remaining_separators)):
             if position == 0 and not person.name and (is_row or (is_alternating and before)):
                 yield with_adjacent_name(person, before, cells[index + 1 :] if is_row else ())
                 before = []

@@ -1,4 +1,7 @@
-"""Selects whom a request invites: pasted addresses and people of earlier events, each mailbox once."""
+"""Selects the people to invite from pasted addresses and from opted-in attendees of earlier events.
+
+Addresses that are invalid, repeated, unsubscribed, already invited or already registered are skipped.
+"""
 
 from __future__ import annotations
 
@@ -52,10 +55,14 @@ class _Candidate(NamedTuple):
 
 @dataclass(slots=True)
 class Recipients:
+    """The invitations to create, and the skipped addresses grouped by reason."""
+
     invitations: list[Invitation] = field(default_factory=list)
     left_out: dict[LeftOutReason, LeftOut] = field(default_factory=dict)
     doubtful: list[Invitee] = field(default_factory=list)
+    """The invitees whose name is uncertain or whose address may have a typo."""
     clear: list[Invitee] = field(default_factory=list)
+    """The invitees who need no check by the organizer."""
 
     def invite(self, invitation: Invitation, *, is_name_doubtful: bool) -> None:
         self.invitations.append(invitation)
@@ -87,16 +94,16 @@ class RecipientSelector:
         self._notification = notification
         self._past_attendees = past_attendees
 
-    async def select(self, key: ApiKey, entry: CachedEvent, body: InvitationsIn) -> Recipients:
+    async def select(self, key: ApiKey, cached_event: CachedEvent, body: InvitationsIn) -> Recipients:
         """Select the people to invite and list the skipped ones. Raises `Problem` invalid_body."""
-        event, recipients = entry.event, Recipients()
+        event, recipients = cached_event.event, Recipients()
         registered = (await self._answers.guest_list(event.id)).active
         skip_reasons: dict[str, LeftOutReason] = {}
         async for block in self._store.blocks(event.organizer, event.id):
             skip_reasons |= {
                 mailbox_of(invitation.email): LeftOutReason.INVITED for invitation in block.invitations
             }
-        async for candidates in self._candidates(key, entry, body):
+        async for candidates in self._candidates(key, cached_event, body):
             valid = [
                 (candidate, email)
                 for candidate in candidates
@@ -105,7 +112,7 @@ class RecipientSelector:
             hashes = [self._hashes.of(event.organizer, email) for _, email in valid]
             suppressed = await suppressed_categories(self._notification, event.organizer, hashes)
             for (candidate, email), categories in zip(valid, suppressed, strict=True):
-                person, reason = entry.hashes.person(email), skip_reasons.get(mailbox_of(email))
+                person, reason = cached_event.hashes.person(email), skip_reasons.get(mailbox_of(email))
                 if reason is None and person in registered:
                     reason = LeftOutReason.REGISTERED
                 elif reason is None and not categories.isdisjoint(candidate.categories):
@@ -118,12 +125,12 @@ class RecipientSelector:
                 else:
                     recipients.leave_out(reason, typed)
             if len(recipients.invitations) > limits.INVITATIONS_AT_ONCE_MAX:
-                most = {"most": limits.INVITATIONS_AT_ONCE_MAX}
-                raise invalid_body(FieldFault("/addresses", "too_many_invitees", most))
+                fault_params = {"most": limits.INVITATIONS_AT_ONCE_MAX}
+                raise invalid_body(FieldFault("/addresses", "too_many_invitees", fault_params))
         return recipients
 
     def _email(self, candidate: _Candidate, recipients: Recipients) -> str:
-        """The canonical address; empty if it is left out."""
+        """Return the candidate's canonical address, or record the candidate as skipped and return ""."""
         if candidate.left_out is not None:
             recipients.leave_out(candidate.left_out, candidate.address)
             return ""
@@ -134,13 +141,13 @@ class RecipientSelector:
             return ""
 
     async def _candidates(
-        self, key: ApiKey, entry: CachedEvent, body: InvitationsIn
+        self, key: ApiKey, cached_event: CachedEvent, body: InvitationsIn
     ) -> AsyncIterator[list[_Candidate]]:
         """Yield the candidates in batches, letting other requests run in between."""
-        locale = tag_of(body.locale or entry.event.spec.title.default)
+        locale = tag_of(body.locale or cached_event.event.spec.title.default)
         if locale is None:
             raise invalid_body(FieldFault("/locale", "no_locale"))
-        past_events = await self._past_attendees.load_events(key, entry.event, body.earlier)
+        past_events = await self._past_attendees.load_events(key, cached_event.event, body.earlier)
         pasted = read_people(body.addresses)
         while people := list(islice(pasted, _PASTED_AT_ONCE)):
             yield [
@@ -148,15 +155,16 @@ class RecipientSelector:
                 for name, address, is_doubtful, left_out in people
             ]
             await asyncio.sleep(0)
+        # Past attendees opted in to news, but may have unsubscribed since.
         categories = (
             INVITATIONS,
             NoticeKind.MESSAGE.spec.category,
-        )  # they agreed to news, and may have stopped it
+        )
         for index, past_event in enumerate(past_events):
             ids = await self._past_attendees.opted_in_ids(past_event)
             for start in range(0, len(ids), limits.EARLIER_READ_AT_ONCE):
                 part = ids[start : start + limits.EARLIER_READ_AT_ONCE]
-                contacts = await self._past_attendees.recipients(entry, past_events, index, part)
+                contacts = await self._past_attendees.recipients(cached_event, past_events, index, part)
                 yield [
                     _Candidate(contact.name, contact.email, contact.locale, categories)
                     for contact in contacts

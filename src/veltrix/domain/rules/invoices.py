@@ -1,9 +1,13 @@
 """Rules for issuing the invoice of an order and for keeping it correct.
 
-The buyer asks for the first invoice, when registering or later. While all its tickets are in the billing
-registration, every fact that changes the order's charges also issues a credit note, and usually a new
-invoice. An invoice with tickets of other registrations is corrected only by a command
-(`invoices/reconciler.py`), because other processes may decide those.
+An order is everything that one buyer is charged for. After a ticket transfer or a booking of several
+occurrences it spans several registrations, and its invoices are stored on one of them, the billing
+registration. In this module, `order` is an order id and `after` is the new version of that registration.
+
+The buyer requests the first invoice, when registering (`invoice_wish`) or later. While all tickets are in the
+billing registration, every change to the charges also issues a credit note, and usually a new invoice. An
+invoice that includes tickets of other registrations is corrected only by a command from
+`invoices/reconciler.py`, because those registrations may be owned by other processes.
 """
 
 from __future__ import annotations
@@ -62,19 +66,22 @@ from veltrix.domain.state import EventState
 
 @dataclass(frozen=True, slots=True)
 class _Draft:
-    """What a new invoice has apart from the billing registration's own lines; see `IssueInvoice`."""
+    """The inputs for a new invoice, other than the billing registration's own lines."""
 
     order: str
     prefix: str
     language: str
     box: EncryptedPayload | UnsetType = UNSET
+    """The encrypted invoice recipient. If unset, the recipient of the previous document is used."""
     others: Charged = Charged()  # noqa: RUF009 - it is immutable
+    """The lines and the paid amount from the order's other registrations."""
     others_due_ms: int | None = None
     elsewhere: Sequence[int] = ()
+    """Ticket numbers to omit from the credit note, because another registration corrects them."""
 
 
 def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
-    """Issue an invoice, even for a cancelled event. The order's open one is credited first."""
+    """Issue an invoice, even for a cancelled event. If the order has an open invoice, credit it first."""
     registration = _find_for_buyer(context, body)
     if isinstance(registration, Decided):
         return registration
@@ -115,7 +122,10 @@ def _request_sample_invoice(context: Context, registration: Registration, body: 
 
 
 def _find_for_buyer(context: Context, body: IssueInvoice) -> Registration | Decided:
-    """The billing registration. A link must be that of the order's buyer, who may be a former holder."""
+    """Return the billing registration, or a refusal.
+
+    A registrant must use the link of the order's buyer, who may have transferred the tickets since.
+    """
     stored, envelope = context.event_state.registrations.get(body.registration), context.envelope
     for former in () if stored is None else stored.former_holders or ():
         if (former.order, former.holder) == (body.order, envelope.holder):
@@ -130,7 +140,7 @@ def _find_for_buyer(context: Context, body: IssueInvoice) -> Registration | Deci
 
 
 def _with_order(body: IssueInvoice, registration: Registration, *, is_correction: bool) -> IssueInvoice:
-    """Complete a command that was made for rules 10, and appended just before these were adopted."""
+    """Add the order id to a command that was created for rules version 10, just before an upgrade."""
     order = order_of(registration)
     if is_correction:
         *_, order = order_of_holder(registration, 1), *invoiced_orders(registration)
@@ -169,22 +179,25 @@ def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> 
 
 
 def is_billable(registration: Registration) -> bool:
-    """Whether its tickets must be paid. An online payment that is never completed needs no invoice."""
+    """Return whether the registration can be invoiced: it is confirmed, or held for a bank transfer.
+
+    A hold for an online payment is not invoiced, because the payment may never be completed.
+    """
     if registration.status is RegistrationStatus.HELD and registration.payment is not UNSET:
         return registration.payment.method is PaymentMethod.TRANSFER
     return registration.status is RegistrationStatus.CONFIRMED
 
 
 def _issue_requested(event: EventState, after: Registration, now_ms: int) -> None:
-    """Issue the invoice that the buyer asked for when registering, if all their tickets are here."""
-    wish, order = after.invoice_wish, order_awaiting_invoice(after)
-    if wish is UNSET or order is None or after.has_sample_invoice or not is_billable(after):
+    """Issue the invoice requested at registration, if all of the order's tickets are in `after`."""
+    request, order = after.invoice_wish, order_awaiting_invoice(after)
+    if request is UNSET or order is None or after.has_sample_invoice or not is_billable(after):
         return
-    if wish.together or is_rebooked(after) or transferred_ticket_numbers(after):
+    if request.together or is_rebooked(after) or transferred_ticket_numbers(after):
         return
-    lines, paid_minor = charged_to(order, event.event, after, wish.language)
-    if total_of(lines) and not (wish.receipt and paid_minor < total_of(lines)):
-        _issue(event, after, now_ms, _Draft(order, wish.prefix, wish.language, wish.box))
+    lines, paid_minor = charged_to(order, event.event, after, request.language)
+    if total_of(lines) and not (request.receipt and paid_minor < total_of(lines)):
+        _issue(event, after, now_ms, _Draft(order, request.prefix, request.language, request.box))
 
 
 def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -> None:
@@ -231,7 +244,7 @@ def _issue(event: EventState, after: Registration, now_ms: int, draft: _Draft) -
 
 
 def _credit(event: EventState, after: Registration, draft: _Draft, date: str) -> None:
-    """Add a credit note for the order's open invoice, apart from the lines that others correct."""
+    """Add a credit note for the order's open invoice, omitting the tickets in `draft.elsewhere`."""
     invoice = open_invoice(after, draft.order)
     if invoice is None or not (lines := without_tickets(invoice.lines, draft.elsewhere)):
         return
@@ -258,16 +271,20 @@ def _next_number(event: EventState, after: Registration) -> int:
 
 
 def _range(event: EventState) -> str | UnsetType:
+    """Return the invoice number range that began with the last restore from a backup, if any."""
     return invoice_range(event.counters.restored_ms) if event.counters.restored_ms else UNSET
 
 
 def _inherited_box(after: Registration, previous: Invoice) -> EncryptedPayload | UnsetType:
-    """Return the encrypted payload for the document after `previous`, or `UNSET` if it directly follows."""
+    """Return the encrypted recipient for a document that succeeds `previous`.
+
+    Return `UNSET` if `previous` is the registration's latest document, whose recipient applies implicitly.
+    """
     return UNSET if previous is (after.invoices or ())[-1] else box_of(after, previous)
 
 
 def _holder_of(registration: Registration, order: str) -> int:
-    """The holder version of the order's buyer; 0 if they never held this registration."""
+    """Return the holder version under which the order's buyer held this registration, or 0 if never."""
     if order == order_of(registration):
         return registration.holder
     for former in registration.former_holders or ():
@@ -283,9 +300,10 @@ def _with_service_days(
     service: tuple[str, str],
     earlier: Sequence[Invoice],
 ) -> tuple[tuple[InvoiceLine, ...], str, str]:
-    """All lines, and when the service starts and ends. If some are of other occurrences, each gets its day.
+    """Return all invoice lines, and the start and end of the service period.
 
-    A fee keeps the day that it has on the `earlier` documents, because the occurrence may have moved since.
+    If some lines belong to other occurrences of a series, every line is dated. A cancellation fee keeps its
+    date from the `earlier` documents, because the occurrence may have been rescheduled since.
     """
     lines = (*own_lines, *other_lines)
     earlier_days = {
@@ -308,7 +326,7 @@ def _with_service_days(
 
 
 def _due_ms(spec: EventSpec, registration: Registration, now_ms: int) -> int | None:
-    """When an invoice for tickets that are not held is due. None if it is paid at the door."""
+    """Return the due time of an invoice without a hold deadline, or None if it is paid at the door."""
     if registration.payment is UNSET or registration.payment.method is PaymentMethod.AT_DOOR:
         return None
     transfer, starts_ms = None if spec.payment is None else spec.payment.transfer, spec.starts_ms()

@@ -1,4 +1,9 @@
-"""Finds the registration and the tickets that a command is about, and checks that its sender has access."""
+"""Helpers with which rules look up a command's registration and tickets, and check the sender's access.
+
+The `find_*` functions return either the registration or a refusal (a `Decided`). Registrants authenticate
+with a link that contains a holder version, a counter that each ticket transfer increments.
+`Registration.seats` holds the tickets, and `envelope.seat` is the ticket number of a single-ticket link.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +25,7 @@ from veltrix.domain.rules.context import Context, refused
 
 
 def find_any_registration(context: Context, registration_id: str) -> Registration | Decided:
-    """The registration, even of a cancelled event, or a refusal. Registrants need a valid link."""
+    """Return the registration even if its event is cancelled. Refuse an outdated link or version."""
     registration = context.event_state.registrations.get(registration_id)
     if (
         registration is None
@@ -41,14 +46,14 @@ def find_any_registration(context: Context, registration_id: str) -> Registratio
 
 
 def find_registration(context: Context, registration_id: str) -> Registration | Decided:
-    """Like `find_any_registration`, but only the system may act on a cancelled event."""
+    """Return the registration, but refuse all senders except the system if the event is cancelled."""
     if context.envelope.actor is not Actor.SYSTEM and context.event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
     return find_any_registration(context, registration_id)
 
 
 def find_active_registration(context: Context, registration_id: str) -> Registration | Decided:
-    """Like `find_registration`, but it must be active."""
+    """Return the registration as `find_registration` does, but refuse it unless it is active."""
     registration = find_registration(context, registration_id)
     if isinstance(registration, Decided) or registration.status in ACTIVE:
         return registration
@@ -56,7 +61,7 @@ def find_active_registration(context: Context, registration_id: str) -> Registra
 
 
 def find_for_bookkeeping(context: Context, registration_id: str, detail: str) -> Registration | Decided:
-    """The registration in any status, even of a cancelled event. Registrants are refused with `detail`."""
+    """Return the registration whatever its status or its event's. Refuse registrants with `detail`."""
     registration = context.event_state.registrations.get(registration_id)
     if registration is None or registration.event != context.event.id:
         return unknown_registration(registration_id)
@@ -109,7 +114,7 @@ def payment_of(registration: Registration) -> Payment:
 
 
 def next_version(context: Context, registration: Registration, **changes: object) -> Registration:
-    """A copy of the registration with the next version and these changes. The caller may change more."""
+    """Return a copy of the registration with the next version and `changes`. The caller may modify it."""
     after = registration.following(context.now_ms)
     for name, value in changes.items():
         setattr(after, name, value)

@@ -1,7 +1,8 @@
 """Rules for passes (`card` in stored data): tickets for several visits to the occurrences of a series.
 
-The event that sells a pass counts its visits, because only one process may decide about the last one. A visit
-is taken here first, and then a seat at the occurrence. If there is no seat, the visit is returned.
+Visits are counted at the event that sold the pass, so that a single process decides who gets the last visit.
+A booking first deducts a visit here and then registers at the occurrence (`date` in the command). If the
+occurrence is full, the visit is returned to the pass.
 """
 
 from __future__ import annotations
@@ -83,7 +84,7 @@ def return_visit(context: Context, body: ReturnVisit) -> Decided:
 
 
 def correct_pass(context: Context, body: CorrectPass) -> Decided:
-    """Add or remove visits, or change until when the pass is valid."""
+    """Set the organizer's adjustment to the number of visits (`body.more`) and the pass's expiry time."""
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration

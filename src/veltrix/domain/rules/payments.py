@@ -1,6 +1,8 @@
-"""Rules for money that arrives, for reversing a mistake, and for payments that wait for a decision.
+"""Rules for recording incoming payments, reversing mistaken ones, and flagging unmatched payments.
 
-What a new balance means for seats and holds is in `settlement` and `deadlines`.
+An unmatched payment (`question` in stored data) is a bank statement line that the organizer still has to
+assign. A payer is identified by an order id, `practice` means test mode, and `after` is the new version of
+the registration. `settlement` and `deadlines` decide how the new balance affects seats and holds.
 """
 
 from __future__ import annotations
@@ -43,10 +45,10 @@ from veltrix.domain.rules.transferred_payments import excluded_tickets, forwarda
 
 
 def record_payment(context: Context, body: RecordPayment) -> Decided:
-    """Record money that arrived, and confirm what it pays for.
+    """Record an incoming payment, and confirm the tickets that it pays for.
 
-    What exceeds the amount due pays for tickets that were transferred from this registration, and the rest is
-    owed. Real money makes a test-mode registration a real one.
+    Any excess over the amount due first pays for tickets that were transferred from this registration. The
+    remainder is owed back to the payer. A real payment turns a test-mode registration into a real one.
     """
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):
@@ -84,21 +86,22 @@ def _limit_refusal(registration: Registration, body: RecordPayment) -> Decided |
 
 
 def _received(context: Context, body: RecordPayment, registration: Registration) -> ReceivedPayment:
-    """The payment that a command records. An online payment keeps the id of its checkout."""
+    """Build the payment that the command records. An online payment reuses the id of its checkout."""
     source = body.source or MoneySource.BY_HAND
     is_checkout = source is MoneySource.PROVIDER and is_id(PAYMENT, body.reference)
-    identity = body.payment or (body.reference if is_checkout else payment_id(context.envelope.id))
+    new_payment_id = body.payment or (body.reference if is_checkout else payment_id(context.envelope.id))
     payer = body.payer or _payer(registration, source, body.reference)
     return ReceivedPayment(
-        identity, payer, source, body.reference, context.now_ms, body.day or "", body.amount_minor
+        new_payment_id, payer, source, body.reference, context.now_ms, body.day or "", body.amount_minor
     )
 
 
 def _payer(registration: Registration, source: MoneySource, reference: str) -> str:
-    """Return the order that a payment comes from.
+    """Return the id of the order whose buyer made a payment.
 
-    That is the order that began the checkout, the current holder's at the door, or the order named by the
-    reference. Otherwise it is the first order with money due, or else the latest payer's.
+    An online payment belongs to the order that began the checkout, and a payment at the door to the current
+    holder's order. Other payments belong to the order named by the payment reference, or else to the first
+    order with an amount due, or else to the most recent payer.
     """
     books, checkout = bookkeeper_of(registration), payment_of(registration).opened
     if source is MoneySource.PROVIDER and checkout is not UNSET and checkout.id == reference:
@@ -115,7 +118,7 @@ def _payer(registration: Registration, source: MoneySource, reference: str) -> s
 def _credit(
     context: Context, body: RecordPayment, after: Registration, share: ReceivedPayment, person: str
 ) -> Settlement:
-    """Add a share of the payment to a registration, and give it the seats that are paid then."""
+    """Credit a share of the payment to a registration, and confirm the tickets that are now paid."""
     books = bookkeeper_of(after)
     if share.arrived_minor:
         books.receive(share)
@@ -143,7 +146,7 @@ def _forward(
 ) -> Decided:
     """Pay for the first unpaid transferred ticket, and continue until the money is used up.
 
-    What no ticket can use any more stays with the registration that it arrived for.
+    Any remainder is credited to the registration for which the payment was recorded.
     """
     origin = context.event_state.registrations[body.registration]
     assert origin is not None, "its payment was just recorded"
@@ -216,9 +219,9 @@ def settle_account(context: Context, body: SettleAccount) -> Decided:
 
 
 def question_payment(context: Context, body: QuestionPayment) -> Decided:
-    """Note that an unmatched payment may be for this registration, or that the organizer has decided it.
+    """Flag that an unmatched payment may belong to this registration, or clear the flag once resolved.
 
-    Does nothing if that is already known, or if a new question finds nothing held.
+    A repeated command has no effect. Only registrations with a hold deadline are flagged.
     """
     detail = "only the organizer decides about payments"
     registration = find_for_bookkeeping(context, body.registration, detail)

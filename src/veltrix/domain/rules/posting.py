@@ -1,4 +1,8 @@
-"""Completes each fact about a registration with its reserved seats, account, journal rows and invoice."""
+"""Adds derived data to each fact (a recorded state change) about a registration.
+
+After a rule has produced a fact, `complete_fact` assigns reserved seats, updates the account, computes the
+rows for the accounting journal and corrects the invoice. Individual rules therefore need not do so.
+"""
 
 from __future__ import annotations
 

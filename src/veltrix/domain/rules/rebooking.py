@@ -1,8 +1,11 @@
-"""Rules for moving a registration to another occurrence of a series, which another process may decide.
+"""Rules for moving a registration to another occurrence of a series.
 
-A job first holds seats there. `LeaveOccurrence` then ends the old tickets and hands over their prices and
-money in one decision, and `JoinOccurrence` applies both to the new tickets. Fees and refunds stay with the
+The two occurrences may be owned by different processes, so a background job takes three steps. It first holds
+seats at the new occurrence. `LeaveOccurrence` then cancels the old tickets and moves their prices and
+payments into a `Handover`, which `JoinOccurrence` applies to the new tickets. Fees and refunds stay with the
 old registration, which remains part of the same order.
+
+Fields named `seat` and `seats` hold tickets or ticket numbers. A `Pot` says what money is allocated to.
 """
 
 from __future__ import annotations
@@ -69,7 +72,7 @@ def _release_refunded_buyers(after: Registration) -> None:
 
 
 def hand_over_tickets(event: Event, after: Registration, to: str, numbers: Sequence[int]) -> Handover:
-    """End these tickets in `after`, and remove their prices and money from its account."""
+    """End the tickets with these numbers, and return their prices and money for the registration `to`."""
     settle(event, after)
     books, tickets = bookkeeper_of(after), {ticket.number: ticket for ticket in after.seats}
     if event.status is EventStatus.CANCELLED:
@@ -100,13 +103,15 @@ def _revive_prices(event: Event, after: Registration, books: Bookkeeper, numbers
         charged_minor = sum(books.charges[claim] for claim in _prices(books, ticket))
         books.raise_price(ticket.number, ticket.price_minor - charged_minor)
         for claim in _prices(books, ticket):
-            late = [
+            late_payments = [
                 (position, amount_minor)
                 for position, amount_minor in books.funds.items()
                 if (position.seat, position.pot) == (0, Pot.OWED)
                 and books.payments[position.payment].payer in (books.order, claim.order)
             ]
-            for position, part_minor in in_turn(books.charges[claim] - books.paid_minor(claim), late):
+            for position, part_minor in in_turn(
+                books.charges[claim] - books.paid_minor(claim), late_payments
+            ):
                 books.move(
                     position, Position(position.payment, Pot.PRICE, ticket.number, claim.order), part_minor
                 )
@@ -117,21 +122,24 @@ def _prices(books: Bookkeeper, ticket: Ticket) -> list[Claim]:
 
 
 def _undo_decision(books: Bookkeeper, ticket: Ticket) -> None:
-    """Turn the ticket's fee and its owed money back into its price."""
-    room_minor, fee_minor = ticket.price_minor, ticket.kept_minor or 0
+    """Reallocate the ticket's cancellation fee and pending refund to its price."""
+    uncovered_minor, fee_minor = ticket.price_minor, ticket.kept_minor or 0
     for position, amount_minor in list(books.funds.items()):
         if position.seat == ticket.number and position.pot in (Pot.FEE, Pot.OWED):
-            part_minor = min(amount_minor, room_minor, fee_minor if position.pot is Pot.FEE else room_minor)
+            part_minor = min(
+                amount_minor, uncovered_minor, fee_minor if position.pot is Pot.FEE else uncovered_minor
+            )
             fee_minor -= part_minor if position.pot is Pot.FEE else 0
-            room_minor -= part_minor
+            uncovered_minor -= part_minor
             books.move(position, position._replace(pot=Pot.PRICE, refund=""), part_minor)
             books.charge(Claim(ticket.number, position.order, Pot.PRICE), part_minor)
 
 
 def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
-    """Give the tickets their former prices, terms and money, whatever has become of the registration.
+    """Apply the old tickets' prices, terms and payments to the new registration, whatever its status.
 
-    That ends the job's hold: the registration is confirmed, or is held like any other until it is paid.
+    This ends the rebooking job's temporary hold: the registration is confirmed, or gets a normal payment
+    hold.
     """
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):

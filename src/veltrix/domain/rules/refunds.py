@@ -1,7 +1,12 @@
-"""Rules for refunds: the organizer's decision what is owed, the life of each refund, and chargebacks.
+"""Rules for deciding how much is refunded, for tracking each refund, and for chargebacks.
 
-Providers, bank files and cash share one life cycle. Money is owed, then being sent, then sent. If the refund
-fails, even after it was sent, the money is owed again and waits for the organizer.
+A registration's account allocates every received amount to a `Pot`: it pays a ticket's `PRICE` or a
+cancellation `FEE`, awaits the organizer's decision (`UNDECIDED`), is `OWED` to the payer, or is being
+refunded (`SENDING`). A `Position` identifies such an amount by payment, pot and ticket number (`seat`).
+
+Refunds by payment provider, bank file and cash share one life cycle: owed, sending, sent. If a refund fails,
+even after it was sent, the money is owed again until the organizer acts. The functions modify `after`, the
+new version of the registration, whose `seats` field holds the tickets.
 """
 
 from __future__ import annotations
@@ -117,7 +122,10 @@ def apply_decision(event: Event, after: Registration, decision: ReturnMoney) -> 
 
 
 def _reason(event: Event, body: ReturnMoney, after: Registration) -> str:
-    """The fact's reason. The contact is not notified again of what a mail about a whole series has said."""
+    """Return the reason to record for a refund decision, which determines the mail to the contact.
+
+    If a mail about the whole series has already announced the decision (`told`), it is not announced again.
+    """
     if body.elsewhere:
         return REFUNDED_ELSEWHERE
     if body.keep:
@@ -150,7 +158,7 @@ def refund_day(context: Context, body: RefundDay) -> Decided:
     grant_paid_addons(context, after)
     settle(event, after)
     payment = after.payment
-    assert payment is not UNSET, "only then prices are reduced"
+    assert payment is not UNSET, "only registrations with payment terms get reductions"
     announced_minor = (payment.announced_minor or 0) + max(0, _owed_online_minor(after) - owed_before_minor)
     after.payment = replace(
         payment,
@@ -173,7 +181,7 @@ def pending_day_refunds(event: EventState, command: Command) -> Sequence[RefundD
 
 
 def _owed_online_minor(registration: Registration) -> int:
-    """What a provider will refund to the present holder."""
+    """Return the amount that a payment provider is to refund to the current holder."""
     books = bookkeeper_of(registration)
     return sum(
         amount_minor
@@ -183,7 +191,7 @@ def _owed_online_minor(registration: Registration) -> int:
 
 
 def begin_refund(context: Context, body: BeginRefund) -> Decided:
-    """Set money aside for a provider or a bank to send. Does nothing if the refund is known."""
+    """Reserve money for a refund through a provider or a bank. A repeated refund id has no effect."""
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):
         return registration
@@ -207,7 +215,7 @@ def begin_refund(context: Context, body: BeginRefund) -> Decided:
 
 
 def end_refund(context: Context, body: EndRefund) -> Decided:
-    """Record that a refund was sent, has failed, or was cancelled. Does nothing if that is known."""
+    """Record that a refund was sent, has failed, or was cancelled. A repeated status has no effect."""
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):
         return registration
@@ -234,8 +242,8 @@ def end_refund(context: Context, body: EndRefund) -> Decided:
         if body.status is RefundStatus.CANCELLED and part.pot is Pot.UNDECIDED:
             books.post(position_of(part), part.amount_minor)
         elif body.status is not RefundStatus.SENT:
-            failed = refund.id if body.status is RefundStatus.FAILED else part.refund
-            books.post(position_of(part)._replace(pot=Pot.OWED, refund=failed), part.amount_minor)
+            failed_refund_id = refund.id if body.status is RefundStatus.FAILED else part.refund
+            books.post(position_of(part)._replace(pot=Pot.OWED, refund=failed_refund_id), part.amount_minor)
     if body.status is not RefundStatus.CANCELLED and _use_announcement(after, books, refund):
         body = replace(body, announced=body.announced or body.status is RefundStatus.SENT)
     if body.status is RefundStatus.CANCELLED or (body.status is RefundStatus.FAILED and body.announced):
@@ -246,9 +254,9 @@ def end_refund(context: Context, body: EndRefund) -> Decided:
 
 
 def _use_announcement(after: Registration, books: Bookkeeper, refund: Refund) -> bool:
-    """Deduct a refund from the amount that mails about cancelled days announced.
+    """Deduct a refund from the amount that mails about cancelled days have announced.
 
-    Return whether it is covered.
+    Return whether the whole refund was announced.
     """
     payment = after.payment
     if payment is UNSET or not payment.announced_minor or refund.source is not MoneySource.PROVIDER:
@@ -261,9 +269,10 @@ def _use_announcement(after: Registration, books: Bookkeeper, refund: Refund) ->
 
 
 def _sent_without_id(books: Bookkeeper, body: EndRefund, new_id: str) -> Refund | None:
-    """Find a failed online refund that was recorded as sent without its sender's id, and give it that id.
+    """Find the online refund that has now failed but was recorded under another id, and give it `new_id`.
 
-    It may be a part of what was recorded, because old rules merged some refunds.
+    The refund is matched by reference and amount. Older rules merged some refunds, so the failed amount may
+    have to be split off from a larger recorded refund.
     """
     candidates = [
         refund
@@ -295,23 +304,25 @@ def _sent_without_id(books: Bookkeeper, body: EndRefund, new_id: str) -> Refund 
 def record_refund(context: Context, body: RecordRefund) -> Decided:
     """Record a refund that the organizer has already made.
 
-    It takes what is owed first. Money that is being sent cannot be refunded a second time.
+    Owed money is used first. Money that is being sent cannot be refunded a second time.
     """
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):
         return registration
     after = next_version(context, registration)
     books = bookkeeper_of(after)
-    named = [
+    referenced_payments = [
         paid.id for paid in books.payments.values() if body.reference and paid.reference == body.reference
     ]
-    positions = books.refundable(named)
+    positions = books.refundable(referenced_payments)
     if body.only_seats is not UNSET:
         positions = [position for position in positions if position.seat in body.only_seats]
         if context.has(Fix.DOOR_KEEPS_FEES):  # else a second device would pay out the fee as the same refund
             positions = [position for position in positions if position.pot is not Pot.FEE]
     if body.payments or body.source is MoneySource.PROVIDER:
-        positions = [position for position in positions if position.payment in (body.payments or named)]
+        positions = [
+            position for position in positions if position.payment in (body.payments or referenced_payments)
+        ]
     if sending_minor := sum(minor for key, minor in books.funds.items() if key.pot is Pot.SENDING):
         positions = [position for position in positions if position.pot in (Pot.OWED, Pot.UNDECIDED)]
         available_minor = sum(books.funds[position] for position in positions)
@@ -321,11 +332,11 @@ def record_refund(context: Context, body: RecordRefund) -> Decided:
     parts = _withdraw(context, after, books, body, positions)
     if isinstance(parts, Decided):
         return parts
-    identity, source = refund_id(context.envelope.id), books.payments[parts[0].payment].source
+    new_refund_id, source = refund_id(context.envelope.id), books.payments[parts[0].payment].source
     if source is MoneySource.PROVIDER or body.source is MoneySource.TRANSFER:
         source = body.source  # otherwise money is returned the way it came
-    books.refunds[identity] = Refund(
-        identity, RefundStatus.SENT, source, body.reference, context.now_ms, body.day, parts
+    books.refunds[new_refund_id] = Refund(
+        new_refund_id, RefundStatus.SENT, source, body.reference, context.now_ms, body.day, parts
     )
     after.external_ref = body.reference or after.external_ref
     decided = _conclude(context, after, books, FactKind.REGISTRATION_PAYMENT_RECORDED, _sent_reason(body))
@@ -335,9 +346,10 @@ def record_refund(context: Context, body: RecordRefund) -> Decided:
 def record_dispute(context: Context, body: RecordDispute) -> Decided:
     """Record the state of a chargeback.
 
-    Until the dispute is lost, only money that would be refunded anyway is offset, so tickets stay paid.
-    Afterwards the fees that it paid are waived, and the prices are due again until the organizer decides.
-    Money that returns to a course cancelled midway also awaits a decision, because some days took place.
+    While the dispute is open, the chargeback is offset only against owed or undecided money, so the tickets
+    stay paid. Once the dispute is lost, fees that the payment covered are waived, and ticket prices are due
+    again until the organizer decides. If money comes back for a multi-day event that was cancelled midway,
+    the organizer must also decide about it, because some days took place.
     """
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):

@@ -1,7 +1,11 @@
-"""The rule for a new registration: it gets seats, joins the waitlist, becomes an application or a draw entry,
-or is refused.
+"""The rule that decides a `Register` command.
 
-In stored fields, `seats` holds tickets and `categories` their ticket types.
+The new registration is confirmed, held for payment, waitlisted or refused, or it becomes an application for
+approval or an entry in a draw. Each `*_refusal` function returns a refusal, or None if its check passes.
+
+Stored fields keep older names: `seats` holds tickets, `categories` ticket type keys, `spots` requested seats
+and `box` encrypted personal data. `device` is set for a box office sale, `visit` when a pass pays for the
+ticket, and `booking` when several occurrences of a series are bought together.
 """
 
 from __future__ import annotations
@@ -77,8 +81,8 @@ from veltrix.domain.waitlist_promotion import can_seat, could_ever_fit, give_sea
 def register(context: Context, body: Register) -> Decided:
     """Decide a new registration.
 
-    Accepting an invitation cancels the applications with the same address, because anybody could have
-    submitted those.
+    Accepting an invitation cancels any applications with the same e-mail address, because anybody could have
+    submitted an application under that address.
     """
     if body.invitation is UNSET:
         return by_device(body.device, _register(context, body, ()))
@@ -260,18 +264,23 @@ def _total_refusal(body: Register, registration: Registration) -> Decided | None
 
 
 def _limit_unpaid(context: Context, body: Register, registration: Registration) -> Decided | None:
-    """Refuse a new registration beyond its allowances, or make it provisional if it can be settled within
-    minutes. The dates of a booking have no mail of their own that could confirm them."""
+    """Enforce the limits on unpaid tickets per mailbox and per client network.
+
+    A registration over its network's share is marked provisional if it can be confirmed within minutes, by
+    online payment or by a verification mail. The registrations of a booking get no such mail.
+    """
     origin, payment = registration.origin, registration.payment
     if origin is UNSET or payment is UNSET:
         return None
     priced = priced_tickets(registration)
     if refusal := mailbox_refusal(context, origin.mailbox, priced):
         return refusal
-    is_quick = payment.method is PaymentMethod.ONLINE or (body.verifiable is True and body.booking is UNSET)
-    if is_quick and exceeds_network_share(context, origin, priced):
+    can_confirm_quickly = payment.method is PaymentMethod.ONLINE or (
+        body.verifiable is True and body.booking is UNSET
+    )
+    if can_confirm_quickly and exceeds_network_share(context, origin, priced):
         registration.origin = replace(origin, provisional=True)
-    return network_refusal(context, origin, priced, provisional=is_quick)
+    return network_refusal(context, origin, priced, provisional=can_confirm_quickly)
 
 
 def _waitlist_refusal(context: Context, body: Register) -> Decided | None:
@@ -282,8 +291,9 @@ def _waitlist_refusal(context: Context, body: Register) -> Decided | None:
 
 
 def _bank_transfer_refusal(context: Context, body: Register, registration: Registration) -> Decided | None:
-    """Refuse a registrant's bank transfer for a booking, which earlier rules allow only for a whole
-    course.
+    """Refuse a registrant's bank transfer for a booking under rules before `Fix.BOOKING_BY_TRANSFER`.
+
+    Those versions allow it only for a course, a series whose occurrences are sold together.
     """
     payment = registration.payment
     may_transfer = body.course or context.has(Fix.BOOKING_BY_TRANSFER)
@@ -295,7 +305,7 @@ def _bank_transfer_refusal(context: Context, body: Register, registration: Regis
 
 
 def _record_refusal(context: Context, body: Register, refusal: Decided) -> Decided:
-    """The refusal, with a fact that holds the refused registration."""
+    """Return the refusal together with a fact that records the refused registration."""
     registration = _new_registration(context, body, RegistrationStatus.REFUSED, ())
     fact = context.fact(FactKind.REGISTRATION_REFUSED, registration, reason=refusal.refusal)
     return Decided([fact], refusal.refusal, refusal.detail)
@@ -340,7 +350,7 @@ def _build_registration(context: Context, body: Register, status: RegistrationSt
         registration.seats += tuple(ordered_addons(context, registration, body))
     code = None
     if body.access_code is not None and spec.codes_by_category:
-        registration.access_code = None  # it counts for each ticket instead
+        registration.access_code = None  # the code's uses are counted per ticket instead
         code = find_code(spec, body.access_code)
     if code is not None or spec.quantity_discounts or spec.prorated:
         _apply_discounts(context, body, code, registration)
@@ -352,7 +362,10 @@ def _build_registration(context: Context, body: Register, status: RegistrationSt
 def _arrange(
     context: Context, tickets: Sequence[Ticket], arrangement: Arrangement, stated_minor: int
 ) -> None:
-    """Take what the arrangement covers off the prices. An amount paid elsewhere is recorded in full."""
+    """Reduce the prices by the amount that the organizer's special payment arrangement covers.
+
+    An amount that was paid elsewhere is recorded in full, even if it exceeds the prices.
+    """
     covered = {ticket.number: ticket.price_minor for ticket in tickets}
     is_total = arrangement is Arrangement.PAID_ELSEWHERE or stated_minor > sum(covered.values())
     if stated_minor and is_total and any(covered.values()) and context.has(Fix.ONE_ADMISSION):
@@ -366,11 +379,11 @@ def _arrange(
 
 def _tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
     tickets: list[Ticket] = []
-    chosen, has_group = iter(body.prices or ()), False
+    chosen_prices, has_group = iter(body.prices or ()), False
     for number, key in enumerate(body.categories, context.event_state.next_seat):
         ticket_type = context.event.spec.category(key)
         assert ticket_type is not None, "an unknown category is refused"
-        chosen_minor = next(chosen, None)
+        chosen_minor = next(chosen_prices, None)
         price_minor = price_with(None, ticket_type, chosen_minor) if body.visit is UNSET else 0
         if chosen_minor is not None and states_prices(context, body):
             price_minor = chosen_minor
@@ -392,14 +405,14 @@ def _tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
 
 
 def _new_payment(context: Context, body: Register) -> Payment | UnsetType:
-    """The chosen or the default payment method, with the refund terms that apply now."""
+    """Return the payment terms: the chosen or default method, and the refund terms that apply now."""
     if body.payment is not UNSET:
         method = body.payment
     elif body.device is not UNSET:
         method = PaymentMethod.AT_DOOR
     elif methods := offered_methods(context):
         method = methods[0]
-    elif bank_transfers_ended(context):  # organizers can still register people who owe one
+    elif bank_transfers_ended(context):  # organizers can still register people who will pay by transfer
         method = PaymentMethod.TRANSFER
     else:
         return UNSET
@@ -418,7 +431,10 @@ def _new_payment(context: Context, body: Register) -> Payment | UnsetType:
 def _apply_discounts(
     context: Context, body: Register, code: AccessCode | None, registration: Registration
 ) -> None:
-    """Lower the prices to those of `price_lines`. Stated prices stay, and so do free visits of a pass."""
+    """Lower the ticket prices to the discounted prices that `price_lines` computes.
+
+    Prices that the command states explicitly are kept, and tickets paid with a pass stay free.
+    """
     attendees = [[ticket, *active_addons(registration, ticket.number)] for ticket in registration.tickets()]
     choices = [
         TicketChoice(ticket.category, tuple(addon.category for addon in addons), ticket.price_minor)

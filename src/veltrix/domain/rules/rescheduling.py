@@ -21,28 +21,31 @@ from veltrix.domain.state import EventState
 
 
 def follow_event(context: Context, body: FollowEvent) -> Decided:
+    """Adapt one order's tickets and hold deadline to the event's new time."""
     event, order = context.event, context.event_state.registrations.get(body.registration)
     if order is None or order.event != event.id or order.status not in SEATED:
         return accepted()
-    if (followed := rescheduled_order(event, order)) == order:
+    if (updated := rescheduled_order(event, order)) == order:
         return accepted()
-    kind, after = FactKind.REGISTRATION_CHANGED, next_version(context, order, seats=followed.seats)
-    if followed.hold_deadline_ms and followed.hold_deadline_ms != order.hold_deadline_ms:
+    kind, after = FactKind.REGISTRATION_CHANGED, next_version(context, order, seats=updated.seats)
+    if updated.hold_deadline_ms and updated.hold_deadline_ms != order.hold_deadline_ms:
         kind = FactKind.REGISTRATION_HOLD_EXTENDED
-        set_next_deadline(after, followed.hold_deadline_ms)
+        set_next_deadline(after, updated.hold_deadline_ms)
     return accepted(context.fact(kind, after, reason=RESCHEDULED))
 
 
 def pending_commands(event: EventState, command: Command) -> Sequence[Command]:
-    """Return the job commands that may still be pending for this command's order and must be decided
-    first.
+    """Return the commands that must be decided before `command`.
+
+    They are the updates for a rescheduling or a cancelled day that a background job may not yet have sent for
+    the same order.
     """
     refunds = pending_day_refunds(event, command)
-    order = (
+    order_id = (
         event.seat_owners.get(command.seat)
         if isinstance(command, CheckIn)
         else getattr(command, "registration", "")
     )
-    if not order or not event.event.moves.rescheduled_ms or isinstance(command, FollowEvent):
+    if not order_id or not event.event.moves.rescheduled_ms or isinstance(command, FollowEvent):
         return refunds
-    return [FollowEvent(order, event.event.version), *refunds]
+    return [FollowEvent(order_id, event.event.version), *refunds]

@@ -21,6 +21,7 @@ _RANGE_CHARS: Final = 6  # a different name for each second of 23 years
 
 
 def mark_restored(context: Context, body: MarkRestored) -> Decided:
+    """Record the restore once, and advance the next ticket number by `body.skip_seats`."""
     event = context.event_state
     if body.restored_ms == event.counters.restored_ms:
         return accepted()
@@ -31,7 +32,7 @@ def mark_restored(context: Context, body: MarkRestored) -> Decided:
 
 
 def invoice_range(restored_ms: int) -> str:
-    """What stands between prefix and number on invoices after this restore, such as `GJ4K7P-`."""
+    """Return the text between prefix and number on invoices issued after this restore, such as `GJ4K7P-`."""
     seconds, name = restored_ms // 1000, ""
     for _ in range(_RANGE_CHARS):
         seconds, digit = divmod(seconds, len(_ALPHABET))

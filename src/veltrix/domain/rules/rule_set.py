@@ -1,4 +1,8 @@
-"""The interface through which the decider uses one version of the rules."""
+"""The interface to one version of the business rules.
+
+The decider turns each logged command into facts (recorded state changes). Replaying the log must give the
+same facts, so the rules are versioned and the decider calls them only through a `RuleSet`.
+"""
 
 from __future__ import annotations
 
@@ -14,32 +18,33 @@ from veltrix.domain.rules.context import Context
 from veltrix.domain.state import EventState
 
 Step = Callable[[Context, Any], Decided]
-"""Decides the type of command that it is listed under."""
+"""A function that decides one type of command."""
 
 Steps = dict[type[Command], Step]
 
 
 class Promotions(Protocol):
-    """Returns up to `most` promotions from the waitlist; see `waitlist.promotion.promotions`."""
+    """Returns up to `most` promotions from the waitlist; see `waitlist_promotion.promotions`."""
 
     def __call__(self, event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]: ...
 
 
 @dataclass(frozen=True, slots=True)
 class RuleSet:
-    """One version of the rules.
-
-    `complete_fact` adds what follows from a fact of an event, such as a corrected invoice, just before the
-    fact is applied. It sees promotions too, and gets the log time. `limits` is the module with the version's
-    limits. `promotes_in_rounds`: a promotion can make others due, because its add-ons then join the waitlist.
-    `preceding` lists what is decided before a command of an event with days, as if it had arrived first.
-    `ends_lapsed`: `promotions` also cancels lapsed tickets, so time alone can make it due.
-    """
+    """The functions and limits that make up one version of the rules."""
 
     steps: Steps
     promotions: Promotions
     complete_fact: Callable[[EventState, Fact, int], None]
+    """Adds derived data, such as a corrected invoice, just before a fact is applied.
+
+    It is also called for waitlist promotions. The last argument is the decision time in milliseconds.
+    """
     limits: ModuleType
+    """The module that defines this version's limits."""
     promotes_in_rounds: bool = True
+    """Whether a promotion can trigger more, because the order's add-ons then join the waitlist."""
     preceding: Callable[[EventState, Command], Sequence[Command]] | None = None
+    """Returns the commands to decide before a given command, as if they had arrived first."""
     ends_lapsed: bool = False
+    """Whether `promotions` also cancels lapsed tickets, and so may have work merely because time passed."""

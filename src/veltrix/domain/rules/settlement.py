@@ -1,7 +1,9 @@
 """Confirms the tickets and add-ons that a registration's balance pays for.
 
-Money confirms a hold first, and then held add-ons in their order. Money that arrives after a hold has expired
-gets the seats back if they are still free. The functions change `after`, a new version of the registration.
+A hold reserves seats until a payment deadline. A payment first confirms the held tickets, and then the held
+add-ons one by one. A payment that arrives after the hold has expired reinstates the registration if its seats
+are still free. The functions modify `after`, the new version of the registration, whose `seats` field holds
+both tickets and add-ons.
 """
 
 from __future__ import annotations
@@ -51,8 +53,10 @@ def settle_payment(context: Context, after: Registration, amount_minor: int, per
 
 
 def confirm_if_paid(context: Context, after: Registration, reason: str | None = None) -> list[Fact]:
-    """The additional fact that confirms a hold, if a change of its seats or prices has left it paid.
-    Tickets for cancelled days must be cancelled first."""
+    """Return a fact that confirms the hold if a change of tickets or prices has left it fully paid.
+
+    A hold that still contains tickets for cancelled days is not confirmed.
+    """
     if not is_paid_hold(after) or tickets_on_cancelled_days(context.event.spec, after):
         return []
     confirmed = next_version(context, after, status=RegistrationStatus.CONFIRMED)
@@ -68,7 +72,7 @@ def is_paid_hold(registration: Registration) -> bool:
 
 
 def firm_total_minor(registration: Registration) -> int:
-    """What must be paid before held add-ons: the price of all other tickets, and cancellation fees."""
+    """Return the total price, including cancellation fees but excluding add-ons with their own hold."""
     price_minor = sum(
         ticket.price_minor
         for ticket in registration.seats
@@ -78,7 +82,9 @@ def firm_total_minor(registration: Registration) -> int:
 
 
 def waive_shortfall(after: Registration) -> None:
-    """Lower prices until the money covers them: the unpaid parts, the last ticket first."""
+    """Waive the unpaid part of each price, starting with the last ticket, until the balance covers the
+    total.
+    """
     if after.status not in SEATED and after.status is not RegistrationStatus.EXPIRED:
         return
     paid = Counter[int]()
@@ -107,7 +113,7 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
     return (
         registration.status is RegistrationStatus.EXPIRED
         and person == registration.person
-        and registration.visit is UNSET  # otherwise its pass has got the visit back
+        and registration.visit is UNSET  # on expiry, the visit was returned to its pass
         and event.status in (EventStatus.OPEN, EventStatus.CLOSED)
         and context.now_ms < event.spec.ends_ms()
         and readmit(context, trial, SalesChannel.RESERVATION) is None

@@ -110,6 +110,7 @@ _STEPS: Final[Steps] = {
 
 
 def rules_of(version: int) -> RuleSet:
+    """Build the rule set of a rules version, omitting commands that were introduced later."""
     steps = {kind: step for kind, step in _STEPS.items() if NEW_COMMANDS.get(kind, BASE_RULES) <= version}
     ends_lapsed = version >= Fix.ONE_ADMISSION.since
     return RuleSet(

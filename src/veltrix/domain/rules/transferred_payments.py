@@ -1,6 +1,7 @@
-"""Forwards money to tickets that were transferred before they were paid.
+"""Forwards payments to tickets that were transferred to another person before they were paid.
 
-What arrives for a registration beyond its amount due pays for the registrations that were split off from it.
+A transferred ticket (`passed_on`) is split off into a new registration, the recipient. The buyer may still
+pay the full amount to the original registration, `origin`. Any excess there then pays for the recipients.
 """
 
 from __future__ import annotations
@@ -24,10 +25,10 @@ from veltrix.domain.state import EventState
 def passed_on_from(
     event: EventState, origin: Registration, depth: int = 0, excluded: Container[int] = ()
 ) -> Iterator[tuple[str, Registration | None]]:
-    """The ids and registrations that were split off from `origin`, recursively; None if one is not loaded.
+    """Yield the id and registration of every recipient split off from `origin`, recursively.
 
-    Tickets whose numbers are `excluded` are left out. Processing loads these registrations before a
-    payment is decided, under every rules version.
+    The registration is None if it is not in memory. Ticket numbers in `excluded` are skipped. The processing
+    service loads these registrations before it decides a payment, under every rules version.
     """
     for ticket in origin.seats if depth < limits.PASSED_ON_FOLLOWED else ():
         if (
@@ -44,9 +45,9 @@ def passed_on_from(
 
 
 def excluded_tickets(origin: Registration, body: RecordPayment) -> tuple[int, ...]:
-    """Return the transferred tickets that this payment does not cover.
+    """Return the numbers of the transferred tickets that this payment must not pay for.
 
-    Online payments cover only their checkout.
+    An online payment covers only the tickets of its checkout, whose id is in `body.question`.
     """
     if body.source is not MoneySource.PROVIDER:
         return ()
@@ -67,7 +68,7 @@ def forwardable_minor(
 def unpaid_recipients(
     context: Context, origin: Registration, excluded: Container[int]
 ) -> Iterator[tuple[Registration, int]]:
-    """The registrations split off from `origin` that can take a payment, with what is unpaid of them."""
+    """Yield each recipient that can accept a payment, with its unpaid amount."""
     for _, recipient in passed_on_from(context.event_state, origin, excluded=excluded):
         if recipient is None or (
             recipient.account and len(recipient.account.payments) >= limits.PAYMENTS_MAX
@@ -78,7 +79,7 @@ def unpaid_recipients(
 
 
 def _payable_minor(context: Context, registration: Registration) -> int:
-    """What is unpaid of the tickets that the registration has, waits for, or can get back."""
+    """Return the unpaid amount of a held, confirmed, waitlisted or reinstatable registration, or else 0."""
     if context.event.status is EventStatus.CANCELLED:
         return 0
     paid_minor = registration.spendable_minor()

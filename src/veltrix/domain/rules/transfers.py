@@ -1,6 +1,11 @@
-"""The rule for transferring tickets to another person, and for correcting the contact's address.
+"""The rule for transferring tickets to another person, and for correcting the contact's e-mail address.
 
-Both raise holder versions, which invalidates the links and ticket codes that were issued before.
+Registrations and tickets have a holder version (`holder`), a counter that is part of their links and ticket
+codes. Both operations increment it, which invalidates the links and codes issued before. After a transfer,
+the previous holder keeps their order, that is, their charges, payments and invoices.
+
+In stored fields, `seats` holds the tickets, `seat` is a ticket number, `box` is encrypted personal data, and
+`person` is the keyed hash that identifies a person.
 """
 
 from __future__ import annotations
@@ -102,9 +107,12 @@ def splits_off(registration: Registration, number: int) -> bool:
 
 
 def may_transfer(spec: EventSpec, registration: Registration, seat: int | None) -> bool:
-    """Whether its holder may transfer this ticket, or all. An approval is for those who applied."""
-    tickets = [ticket.category for ticket in registration.tickets() if seat in (None, ticket.number)]
-    return spec.passing_on and registration.status not in UNDECIDED and not spec.needs_approval_for(tickets)
+    """Return whether the holder may transfer ticket number `seat`, or all tickets if it is None.
+
+    Tickets that need approval cannot be transferred, because the approval is personal.
+    """
+    type_keys = [ticket.category for ticket in registration.tickets() if seat in (None, ticket.number)]
+    return spec.passing_on and registration.status not in UNDECIDED and not spec.needs_approval_for(type_keys)
 
 
 def _transferred(context: Context, body: Transfer, before: Registration, after: Registration) -> Fact:
@@ -171,7 +179,7 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
         origin=registration.origin,
         visit=registration.visit if context.has(Fix.TRANSFER_KEEPS_VISIT) else UNSET,
     )
-    # Its id is the same as that of a registration that a restore has lost.
+    # A registration with this id may have been lost in a restore, so skip the holder versions it used.
     received.holder, received.holder_skips = next_holder(0, UNSET, context.event_state.counters.holder_floor)
     received.set_tickets(
         tuple(
@@ -216,11 +224,11 @@ def _leave_order(
     after: Registration,
     books: Bookkeeper,
     tickets: Sequence[Ticket],
-    order: str,
+    new_order: str,
 ) -> Buyer:
-    """Leave the previous holder their order and their open checkout, and return where to find them.
+    """Keep the existing order and open checkout with the previous holder, and return that `Buyer`.
 
-    Of the transferred `tickets`, only those that are unpaid and on no invoice go to the new holder's `order`.
+    The charges for the transferred `tickets` move to `new_order` only if they are unpaid and not invoiced.
     """
     if not body.invoiced and not is_invoiced(before, books.order):
         unpaid = {
@@ -228,7 +236,7 @@ def _leave_order(
             for claim, amount_minor in books.charges.items()
             if claim.pot is Pot.PRICE and books.paid_minor(claim) < amount_minor
         }
-        books.reassign(unpaid & {ticket.number for ticket in tickets}, order)
+        books.reassign(unpaid & {ticket.number for ticket in tickets}, new_order)
     if after.payment is not UNSET and (checkout := after.payment.opened) is not UNSET:
         after.payment = replace(after.payment, opened=replace(checkout, payer=checkout.payer or books.order))
     return Buyer(books.order, before.id, before.holder)
@@ -304,23 +312,23 @@ def _correct_address(context: Context, body: Transfer) -> Decided:
 
 
 def _correct_former_holder(context: Context, body: Transfer) -> Decided:
-    """Give a former holder another address, and a version that ends the link to their order."""
+    """Correct a former holder's address, and invalidate their order link with a new holder version."""
     registration = find_any_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
-    formers = registration.former_holders or ()
+    former_holders = registration.former_holders or ()
     if context.by_registrant and not body.follows:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer corrects a former holder")
-    if all(former.order != body.order for former in formers):
+    if all(former.order != body.order for former in former_holders):
         return refused(Refusal.UNKNOWN_REGISTRATION, f"no former holder has the order {body.order}")
     floor = _CORRECTED_FORMER_HOLDER + context.event_state.counters.holder_floor
-    holder = max(floor, *(former.holder for former in formers)) + 1
+    holder = max(floor, *(former.holder for former in former_holders)) + 1
     after = next_version(context, registration)
     after.former_holders = tuple(
         replace(former, holder=holder, person=body.person, box=body.box)
         if former.order == body.order
         else former
-        for former in formers
+        for former in former_holders
     )
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=FORMER_HOLDER_CORRECTED)
     fact.previous = registration
@@ -342,7 +350,7 @@ def _corrected_ticket(context: Context, ticket: Ticket, mailed: Sequence[Ticket]
 
 
 def with_new_code(context: Context, ticket: Ticket) -> Ticket:
-    """The ticket with its next holder version, for the same attendee."""
+    """Return the ticket with a new holder version, and thus a new code, for the same attendee."""
     claimed = ticket.box is not None and not ticket.is_transferred
     return replace(_with_next_holder(context, ticket), claimed=claimed or UNSET)
 

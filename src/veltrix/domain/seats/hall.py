@@ -1,6 +1,7 @@
-"""A seating plan, and how it is read from its text, which `docs/api/seating.md` specifies.
+"""The model of a seating plan (`Hall`), and the parser for its text format (see `docs/api/seating.md`).
 
-Events store the text, so its meaning belongs to the rules version.
+Every seat belongs to a pool, the capacity from which ticket types are sold. Events store the plan as text, so
+parsing it differently would change replayed decisions and requires a new rules version.
 """
 
 from __future__ import annotations
@@ -72,7 +73,10 @@ class Row:
         return self.name.startswith(TABLE_MARK)
 
     def companions(self) -> dict[Seat, Seat]:
-        """The companion seats by their wheelchair space, which is the left one if there is a choice."""
+        """Map each wheelchair space to its companion seat.
+
+        A seat between two spaces prefers the left space.
+        """
         companions: dict[Seat, Seat] = {}
         for position, cell in enumerate(self.cells):
             if cell is None or cell.kind is not SeatKind.COMPANION:
@@ -94,18 +98,19 @@ class Section:
 
 
 class Hall:
-    """A plan with its indexes. It is shared, and never changed."""
+    """A seating plan with lookup tables. Instances are cached and shared, so they must not be modified."""
 
     def __init__(self, sections: Iterable[Section]) -> None:
         self.sections = tuple(sections)
         self.rows = [row for section in self.sections for row in section.rows]
         self.tables = [index for index, row in enumerate(self.rows) if row.is_table]
         self.spots: dict[str, Seat] = {}
+        """All seats by their key."""
         self.places: dict[str, tuple[int, int]] = {}
-        """Each seat's index in `rows`, and in the cells of that row."""
+        """Maps a seat's key to its row index and its position in that row."""
         self.capacities: dict[str, int] = {}
         self.for_sale: dict[str, dict[int, int]] = {}
-        """By pool and index of the row, a bit for each cell that is for sale."""
+        """Maps a pool and a row index to a bit mask of the positions that are for sale."""
         for index, row in enumerate(self.rows):
             for position, seat in enumerate(row.cells):
                 if seat is not None:
@@ -139,8 +144,10 @@ class Hall:
         return 0 < companions == self.capacities.get(WHEELCHAIR_POOL)
 
     def groups(self, keys: Iterable[str]) -> list[list[Seat]]:
-        """The known seats among these, in groups that sit side by side or at one table. Companion seats
-        separate nobody."""
+        """Group the given seats into runs that are adjacent or at one table.
+
+        Unknown keys are ignored, and a companion seat between two seats does not break a run.
+        """
         groups: list[list[Seat]] = []
         last_index = last_position = -1
         for (index, position), key in sorted((self.places[key], key) for key in keys if key in self.places):

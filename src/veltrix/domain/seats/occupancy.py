@@ -1,8 +1,11 @@
 """Tracks the taken seats of a hall and chooses seats for a party.
 
-The cheapest group of free neighbours wins. Costs are in half seats from the middle of the best row, or from
-the party's wish. Ties go to the first row of the plan, then to the left. All of this belongs to the rules
-version. A row's free seats are the bits of an integer, so a search takes a few operations for each row.
+Each run of adjacent free seats has a cost: its distance, in half seat widths, from the middle of the best row
+or from an anchor (the seats that the party requested or already has). The cheapest run wins, and ties go to
+the earlier row, then to the left. The free seats of a row are stored as a bit mask, so searching a row takes
+only a few operations.
+
+Replaying the log must assign the same seats, so any change to the algorithm requires a new rules version.
 """
 
 from __future__ import annotations
@@ -22,6 +25,8 @@ _LONE_SEAT_COST: Final = 12
 
 
 class _Group(NamedTuple):
+    """A run of `size` adjacent seats that begins at position `start` of the row with index `row`."""
+
     row: int
     start: int
     size: int
@@ -78,14 +83,15 @@ class Occupancy:
         near: Sequence[str] = (),
         firsts: Sequence[int] = (),
     ) -> list[str]:
-        """Return a seat for each ticket, given its pool and its wish. `near` has the rest of the party.
-        Tickets with equal `firsts` (`groups.first_seats`) are seated together before the others.
+        """Return a seat key for each ticket, without marking the seats as taken.
 
-        Wheelchair spaces are chosen first, and the other pools nearby. Nothing is taken yet. Raises
+        `pools` and `wishes` give each ticket's pool and requested seat. `near` lists the seats that the party
+        already has. Tickets with the same value in `firsts` form a group ticket, and are seated together
+        before single tickets. Wheelchair spaces are chosen first, and other seats close to them. Raises
         `ValueError` if a pool has too few free seats.
         """
         places, chosen = self.hall.places, dict[int, str]()
-        known = {ticket: wish for ticket, wish in enumerate(wishes) if wish and wish in places}
+        valid_wishes = {ticket: wish for ticket, wish in enumerate(wishes) if wish and wish in places}
         seated = [key for key in near if key in places]
         groups = [first if firsts.count(first) > 1 else None for first in firsts]
         parts = list(zip_longest(pools, groups))
@@ -95,7 +101,7 @@ class Occupancy:
             tickets = [ticket for ticket, part in enumerate(parts) if part == (pool, group)]
             party = [*seated, *chosen.values()]
             anchor = self._span(party) if party else None
-            if wished := {ticket: known[ticket] for ticket in tickets if ticket in known}:
+            if wished := {ticket: valid_wishes[ticket] for ticket in tickets if ticket in valid_wishes}:
                 anchor, party = self._span(list(wished.values())), []
                 available = {key for key in wished.values() if self.hall.offers(key, pool)} - self.taken
                 if len(available.difference(chosen.values())) == len(wished):
@@ -119,8 +125,11 @@ class Occupancy:
         return [chosen[ticket] for ticket in range(len(pools))]
 
     def _at_one_table(self, free: dict[int, int], size: int, anchor: _Group | None) -> list[str]:
-        """The free seats of a table with room: the party's own, or else the fullest one, so that whole tables
-        stay free for groups."""
+        """Return the free seats of a table with room for `size` people, or an empty list.
+
+        The party's own table is preferred, and then the fullest table, so that empty tables remain for
+        groups.
+        """
         tables = [row for row in self.hall.tables if free.get(row, 0).bit_count() >= size]
         if not tables:
             return []

@@ -1,4 +1,7 @@
-"""Keeps an event's pools and its seating plan in agreement, so that everybody who gets in has a seat."""
+"""Keeps an event's pools (capacities shared by ticket types) consistent with its seating plan.
+
+Sales are limited by the pools, so each pool of the plan must have exactly the capacity of its seats.
+"""
 
 from __future__ import annotations
 
@@ -11,15 +14,15 @@ from veltrix.domain.seats.hall import Hall, HallError, Seat, hall_of
 
 
 def with_hall_capacities(spec: EventSpec, before: EventSpec | None) -> EventSpec:
-    """Add the plan's pools, and set their capacities. An area that the plan has lost sells nothing more."""
+    """Return the spec with the plan's pools and capacities. A pool removed from the plan gets capacity 0."""
     try:
         hall = hall_of(spec)
     except HallError:
         return spec  # `check_hall` reports the mistake
     if hall is None:
         return spec
-    old = (hall_of(before) if before else None) or hall
-    capacities = {pool.key: 0 if pool.key in old.capacities else pool.capacity for pool in spec.pools}
+    old_hall = (hall_of(before) if before else None) or hall
+    capacities = {pool.key: 0 if pool.key in old_hall.capacities else pool.capacity for pool in spec.pools}
     if len(capacities) < len(spec.pools):
         return spec  # a repeated key is reported too
     return replace(spec, pools=tuple(PoolSpec(*pool) for pool in (capacities | hall.capacities).items()))
@@ -56,7 +59,7 @@ def check_taken_seats(
 
 
 def _first_removed_seat(before: Hall, after: Hall, seats: Collection[str]) -> Seat | None:
-    """The first of these seats, or of their companion seats, that the new plan takes away."""
+    """Return the first of `seats`, or of their companion seats, that the new plan no longer offers."""
     for key, seat in before.spots.items():
         if key in seats and not after.offers(key, seat.pool):
             return seat

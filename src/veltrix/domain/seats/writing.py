@@ -29,7 +29,7 @@ def write_hall(sections: Iterable[Section]) -> str:
 
 
 def _write_cells(row: Row) -> tuple[str, str]:
-    """The pool in which the row begins, if that matters, and the text after its name."""
+    """Return the pool of the row's first ordinary seat ("" if it has none), and the text for its cells."""
     first_pool = pool = next(
         (seat.pool for seat in row.cells if seat and seat.kind not in WHEELCHAIR_KINDS), ""
     )
@@ -47,6 +47,7 @@ def _write_cells(row: Row) -> tuple[str, str]:
 
 
 def _ranges(names: list[str], steps: tuple[int, ...]) -> Iterator[str]:
+    """Compress consecutive names into ranges such as `1-10` or `1-9/2`, trying each of `steps`."""
     first = 0
     while first < len(names):
         last, text = first, names[first]

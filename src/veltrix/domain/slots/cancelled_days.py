@@ -1,4 +1,7 @@
-"""What a cancelled day means for its daily limit, and for the tickets that have no other day."""
+"""The effects of cancelling one day of a multi-day event on capacity and on day tickets.
+
+A day's attendance limit is a pool (a shared capacity) with the same key as the day.
+"""
 
 from __future__ import annotations
 

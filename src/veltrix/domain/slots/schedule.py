@@ -1,4 +1,10 @@
-"""The schedule of a ticket, which pages, mails, documents, calendars and the door all read."""
+"""Computes a ticket's schedule: the periods in which the ticket is valid.
+
+A period is the whole event, one day of a multi-day event, or a slot (a bookable time, such as a workshop).
+Consecutive slots form a row. A ticket type with `valid_days == ()` is valid only for its slots. Pages, mails,
+documents, calendars and check-in all use these functions. `Registration.seats` holds tickets and add-ons, and
+`category` is a ticket type.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +19,12 @@ from veltrix.domain.slots.timetable import Slot, find_slot
 
 
 class ScheduleEntry(NamedTuple):
-    """A period for which a ticket is valid: a `slot`, a day, or the whole event, whose key is empty.
-    `seat` is the ticket or the add-on that it comes from."""
+    """One period in which a ticket is valid."""
 
     period: Day
+    """The times of the slot, the day or the whole event. For the whole event, the key is empty."""
     seat: Ticket
+    """The ticket or add-on that grants admission in this period."""
     slot: Slot | None = None
 
     @property
@@ -26,7 +33,10 @@ class ScheduleEntry(NamedTuple):
 
 
 def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Ticket) -> list[ScheduleEntry]:
-    """The ticket's own slot, else its days, else the event; then its add-ons' slots that have a place."""
+    """Return the ticket's own periods, followed by the slots of its granted or held add-ons.
+
+    The ticket's own periods are its slot if it has one, otherwise its days, otherwise the whole event.
+    """
     ticket_type = spec.category(ticket.category)
     if own_entry := slot_entry(spec, ticket):
         entries = [own_entry]
@@ -61,7 +71,7 @@ def slot_entry(spec: EventSpec, ticket: Ticket) -> ScheduleEntry | None:
 def party_schedule(
     spec: EventSpec, registration: Registration, numbers: Collection[int] = ()
 ) -> list[ScheduleEntry]:
-    """The entries of the tickets with these numbers, or of all active ones: each once, the earliest first."""
+    """Return the merged, sorted schedule of the tickets in `numbers`, by default of all active tickets."""
     entries: dict[str, ScheduleEntry] = {}
     for ticket in [
         ticket for ticket in registration.seats if ticket.number in numbers
@@ -86,7 +96,7 @@ def slots_span(entries: Sequence[ScheduleEntry]) -> Day | None:
 
 
 def as_scheduled(spec: EventSpec, entries: Sequence[ScheduleEntry]) -> EventSpec:
-    """The event with only the times of a schedule, even if all its days are cancelled."""
+    """Return the event spec narrowed to the times of `entries`, even if those days are all cancelled."""
     if span := slots_span(entries):
         return spec.on_day(span)
     keys = {entry.day for entry in entries}
@@ -97,7 +107,7 @@ def as_scheduled(spec: EventSpec, entries: Sequence[ScheduleEntry]) -> EventSpec
 
 
 def scheduled_for(registration: Registration, spec: EventSpec, numbers: Collection[int] = ()) -> EventSpec:
-    """The event with the times of the tickets with these numbers, or of all active ones."""
+    """Return the event spec narrowed to the times of the tickets in `numbers`, by default all active ones."""
     return as_scheduled(spec, party_schedule(spec, registration, numbers))
 
 
@@ -109,20 +119,29 @@ def has_only_cancelled_days(scheduled: EventSpec) -> bool:
     return bool(scheduled.days) and not scheduled.scheduled_days()
 
 
-def admissions(spec: EventSpec, door: CheckInList, registration: Registration, ticket: Ticket) -> int | None:
-    """How often a check-in list admits the ticket: 0 is any number, and None is never. The list of a row
-    admits it once for each of its slots there."""
-    if not door.admits(registration.admitted_to(ticket.number)):
+def admissions(
+    spec: EventSpec, check_in_list: CheckInList, registration: Registration, ticket: Ticket
+) -> int | None:
+    """Return how often a check-in list admits the ticket: 0 means unlimited, and None means never.
+
+    The check-in list of a slot row admits the ticket once for each slot that the ticket has in that row.
+    """
+    if not check_in_list.admits(registration.admitted_to(ticket.number)):
         return None
     entries = ticket_schedule(spec, registration, ticket)
-    if any(row.key == door.key for row in spec.slot_rows):
-        return sum(entry.slot.row.key == door.key for entry in entries if entry.slot) or None
-    is_other_day = spec.day(door.key) is not None and all(entry.day != door.key for entry in entries)
-    return None if is_other_day else door.times
+    if any(row.key == check_in_list.key for row in spec.slot_rows):
+        return sum(entry.slot.row.key == check_in_list.key for entry in entries if entry.slot) or None
+    is_other_day = spec.day(check_in_list.key) is not None and all(
+        entry.day != check_in_list.key for entry in entries
+    )
+    return None if is_other_day else check_in_list.times
 
 
 def ticket_type_days(spec: EventSpec, ticket_type: TicketType | None) -> list[Day] | None:
-    """The days that admit a ticket with any add-ons, cancelled days too. None if days do not limit it."""
+    """Return the days, including cancelled days, on which the ticket type or any of its add-ons is valid.
+
+    Return None if the ticket type is not restricted by day.
+    """
     if (
         not ticket_type
         or ticket_type.addon_to is not None
@@ -137,13 +156,13 @@ def ticket_type_days(spec: EventSpec, ticket_type: TicketType | None) -> list[Da
 
 
 def has_no_day_left(spec: EventSpec, ticket_type: TicketType, now_ms: int) -> bool:
-    """Whether the event goes on, but on no day of this ticket."""
+    """Return whether the event has upcoming days, but the ticket type is valid on none of them."""
     days, coming = ticket_type_days(spec, ticket_type), spec.coming_days(now_ms)
     return days is not None and bool(coming) and set(coming).isdisjoint(days)
 
 
 def overlapping_slots(spec: EventSpec, registration: Registration, ticket: Ticket) -> list[Slot]:
-    """The slots of a ticket's other add-ons at the time of this add-on, which a moved row can cause."""
+    """Return the slots of sibling add-ons that overlap this add-on's slot, as after a row is rescheduled."""
     if not (ticket.active and ticket.addon and (own_slot := find_slot(spec, ticket.slot))):
         return []
     others = (
@@ -178,7 +197,7 @@ def tickets_without_slot(spec: EventSpec, registration: Registration) -> list[Ti
 
 
 def stranded_tickets(spec: EventSpec, registration: Registration) -> set[int]:
-    """The numbers of those `tickets_without_slot` whose slot the organizer has cancelled."""
+    """Return the numbers of the slot-only tickets that a cancelled slot has left without any slot."""
     closed = closed_slots(spec, registration)
     affected = {
         ticket.addon.ticket for ticket in registration.seats if ticket.addon and ticket.slot in closed

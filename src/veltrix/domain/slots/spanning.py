@@ -17,7 +17,7 @@ _MINUTE_MS = 60_000
 
 
 def outer_slots(spec: EventSpec, day: str | None) -> list[Slot]:
-    """The first and the last open slot of each row on this day, or of an event without days."""
+    """Return the first and last open slot of each row on `day`, which is None for an event without days."""
     slots = []
     for item in spec.programme:
         if (row := item.slots) and row.day == day:
@@ -28,7 +28,7 @@ def outer_slots(spec: EventSpec, day: str | None) -> list[Slot]:
 
 
 def spanning(spec: EventSpec) -> EventSpec:
-    """The event, lasting until its last slot ends. A day lasts at most until the next one starts."""
+    """Extend the event, or each of its days, to the end of its last slot, but not into the next day."""
     if not spec.slot_rows:
         return spec
     if not spec.days:

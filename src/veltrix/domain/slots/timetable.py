@@ -1,4 +1,8 @@
-"""Derives an event's time slots from its programme. They are never stored one by one."""
+"""Computes an event's time slots (bookable times, such as appointments) from its programme.
+
+A programme item may have a `SlotRow`, which describes consecutive slots of equal length. Only the row is
+stored. A slot's key is `<row key>/<number>`, and `category` is the key of a ticket type.
+"""
 
 from __future__ import annotations
 
@@ -85,13 +89,15 @@ def item_slots(spec: EventSpec, item: ProgrammeItem, numbers: Sequence[int] = ()
 
 
 def item_period(spec: EventSpec, item: ProgrammeItem) -> Day:
-    """The day of an item's slots, or else the whole event, whose key is empty."""
+    """Return the day of the item's slots, or else the whole event as a `Day` with an empty key."""
     day = spec.day(item.slots.day) if item.slots else None
     return day or Day("", spec.starts_local, spec.ends_local)
 
 
 def is_night(clock: str, starts_local: str) -> bool:
-    """Whether a time of day usually means the night after a day with this start."""
+    """Return whether the time `clock` (HH:MM) falls after midnight for a day that begins at
+    `starts_local`.
+    """
     return clock < min(MORNING, starts_local[11:16])
 
 
@@ -111,7 +117,7 @@ def item_date(spec: EventSpec, item: ProgrammeItem) -> date:
 
 
 def pool_capacities(spec: EventSpec) -> dict[str, int]:
-    """The organizer's pools, followed by one for each slot."""
+    """Return the capacity of every pool by key: the organizer's pools, and one pool for each slot."""
     return {pool.key: pool.capacity for pool in spec.pools} | {
         slot.key: slot.capacity for slot in event_slots(spec)
     }
@@ -134,7 +140,7 @@ def moved_rows(before: EventSpec, after: EventSpec) -> list[str]:
 
 
 def clashing_slot(slot: Slot, others: Iterable[Slot]) -> Slot | None:
-    """The first of a ticket's other add-on slots that rules this one out."""
+    """Return the first open slot in `others` that overlaps `slot` or shares its one-slot-per-ticket row."""
     for other in others:
         if not other.is_closed and (
             slot.overlaps(other) or (slot.row.once and other.row.key == slot.row.key)
@@ -143,12 +149,12 @@ def clashing_slot(slot: Slot, others: Iterable[Slot]) -> Slot | None:
     return None
 
 
-def is_on_days_of(spec: EventSpec, ticket: str, slot: Slot) -> bool:
-    """Whether a ticket of this type is valid on the slot's day. One without days goes with any slot."""
-    ticket_type = spec.category(ticket)
+def is_on_days_of(spec: EventSpec, type_key: str, slot: Slot) -> bool:
+    """Return whether the ticket type is valid on the slot's day. A slot-only type is valid on any day."""
+    ticket_type = spec.category(type_key)
     if slot.row.day is None or (ticket_type is not None and ticket_type.valid_days == ()):
         return True
-    return spec.day_admits(slot.row.day, (ticket,))
+    return spec.day_admits(slot.row.day, (type_key,))
 
 
 def has_no_slot_left(spec: EventSpec, category: str, now_ms: int) -> bool:

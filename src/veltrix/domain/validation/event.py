@@ -1,7 +1,11 @@
-"""Validates an event's specification, and changes of it.
+"""Validates an event's specification, and changes to it.
 
-Each fault names the field and the problem. Registration validates first, to report
-all faults at once; the decider validates again, because only it knows the current state.
+Each `Fault` has a field path, an error code and the parameters of its message. The HTTP API validates first,
+to report all faults at once. The rules validate again when the command is decided, because only then is the
+current state known.
+
+In the specification, `categories` are ticket types, `card` holds the terms of a multi-visit pass, a pool is a
+capacity shared by ticket types, and `after` names the previous price step of a ticket type.
 """
 
 from __future__ import annotations
@@ -48,7 +52,7 @@ _LOCAL = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d)?")
 _CLOCK = re.compile(r"(?:[01]\d|2[0-3]):[0-5]\d", re.ASCII)
 _HTTPS_URL = re.compile(r'https://[\w-]+(?:\.[\w-]+)*(?::\d{1,5})?(?:[/?#][^\s"<>\\]*)?')
 _CURRENCY = re.compile(r"[A-Z]{3}")
-# Names of the zone database that are no place: the machine's own zone, and clocks that count leap seconds.
+# Zone database names that are not geographic, such as the machine's own zone and leap-second clocks.
 _NO_PLACE = re.compile(r"localtime$|posixrules$|Factory$|posix/|right/")
 _SYSTEM_ERRORS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EIO)
 _INSTANT_MAX_MS = 253_402_300_799_999
@@ -84,7 +88,7 @@ def check_change(
 ) -> list[Fault]:
     """Return the faults of changing `old` into `new`.
 
-    A published event keeps its ticket types, pools and slots.
+    Ticket types, pools and slots cannot be removed from a published event.
     """
     faults = check_spec(new, pools_most)
     if new.form.version < old.form.version:
@@ -170,7 +174,7 @@ def is_time_zone(name: str) -> bool:
 
 
 def check_period(prefix: str, period: Day, zone: str) -> Iterator[Fault]:
-    readable = 0
+    parsed_count = 0
     for name, local in (("starts_local", period.starts_local), ("ends_local", period.ends_local)):
         try:
             if not _LOCAL.fullmatch(local):
@@ -179,10 +183,10 @@ def check_period(prefix: str, period: Day, zone: str) -> Iterator[Fault]:
         except (ValueError, OverflowError):
             yield Fault(prefix + name, "no_local_time", {"given": local})
         else:
-            readable += 1
+            parsed_count += 1
             if not 0 <= at_ms <= _INSTANT_MAX_MS:
                 yield Fault(prefix + name, "time_out_of_range", {"given": local})
-    if readable == 2 and period.ends_ms(zone) <= period.starts_ms(zone):
+    if parsed_count == 2 and period.ends_ms(zone) <= period.starts_ms(zone):
         yield Fault(f"{prefix}ends_local", "ends_before_start")
 
 
@@ -467,7 +471,7 @@ def _check_approval(spec: EventSpec) -> Iterator[Fault]:
 
 
 def _check_draw(spec: EventSpec) -> Iterator[Fault]:
-    """Validate the draw. Price steps by quantity are ruled out, as the drawn place would decide the price."""
+    """Validate the draw. Quantity-based price steps are rejected, because luck would decide the price."""
     draw = spec.draw
     if draw is None:
         return
@@ -505,7 +509,7 @@ def check_entered_draw(event: Event, new: EventSpec, now_ms: int) -> list[Fault]
         return [Fault("draw.beacon", "draw_fixed")]
     if after.closes_ms != before.closes_ms and event.draw_phase(now_ms) is not DrawPhase.OPEN:
         return [Fault("draw.closes_ms", "draw_closed")]
-    if after.closes_ms < before.closes_ms:  # unverified entries hear of no change
+    if after.closes_ms < before.closes_ms:  # unverified entrants would not be notified
         return [Fault("draw.closes_ms", "draw_earlier")]
     is_running = event.draw_phase(now_ms) in (DrawPhase.CLOSED, DrawPhase.DRAWING)
     if before.proves_winners and is_running and new.pools != event.spec.pools:
@@ -620,22 +624,24 @@ def _check_check_in_lists(spec: EventSpec) -> Iterator[Fault]:
         yield Fault(
             "check_in_lists", "many_entries", {"count": len(lists), "most": limits.CHECK_IN_LISTS_MAX}
         )
-    if len({entry.key for entry in lists}) != len(lists):
+    if len({check_in_list.key for check_in_list in lists}) != len(lists):
         yield Fault("check_in_lists", "list_twice")
-    for entry in lists:
-        name = f"check_in_lists.{entry.key}"
-        if not _KEY.fullmatch(entry.key):
-            yield Fault("check_in_lists", "key_characters", {"given": entry.key})
-        yield from _check_text(f"{name}.title", entry.title, limits.TEXT_MAX_CHARS)
-        for key in entry.categories:
+    for check_in_list in lists:
+        name = f"check_in_lists.{check_in_list.key}"
+        if not _KEY.fullmatch(check_in_list.key):
+            yield Fault("check_in_lists", "key_characters", {"given": check_in_list.key})
+        yield from _check_text(f"{name}.title", check_in_list.title, limits.TEXT_MAX_CHARS)
+        for key in check_in_list.categories:
             if spec.category(key) is None:
                 yield Fault(f"{name}.categories", "not_a_category", {"given": key})
-        if not 0 <= entry.times <= limits.CHECK_INS_PER_TICKET_MAX:
+        if not 0 <= check_in_list.times <= limits.CHECK_INS_PER_TICKET_MAX:
             yield Fault(
-                f"{name}.times", "list_times", {"given": entry.times, "most": limits.CHECK_INS_PER_TICKET_MAX}
+                f"{name}.times",
+                "list_times",
+                {"given": check_in_list.times, "most": limits.CHECK_INS_PER_TICKET_MAX},
             )
-        if entry.window is not None:
-            yield from _check_window(f"{name}.window", entry.window)
+        if check_in_list.window is not None:
+            yield from _check_window(f"{name}.window", check_in_list.window)
 
 
 def _check_programme(spec: EventSpec) -> Iterator[Fault]:
@@ -661,7 +667,9 @@ def _check_programme(spec: EventSpec) -> Iterator[Fault]:
 def _check_slot_row(name: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]:
     if not _KEY.fullmatch(row.key):
         yield Fault(f"{name}.key", "key_characters", {"given": row.key})
-    list_keys = [other.key for other in spec.slot_rows] + [entry.key for entry in spec.check_in_lists]
+    list_keys = [other.key for other in spec.slot_rows] + [
+        check_in_list.key for check_in_list in spec.check_in_lists
+    ]
     if list_keys.count(row.key) > 1 or spec.day(row.key):
         yield Fault(f"{name}.key", "slot_key_taken", {"given": row.key})
     for field, value, maximum in (

@@ -9,14 +9,19 @@ from veltrix.domain.events.faults import Fault
 
 
 def check_admits(spec: EventSpec) -> Iterator[Fault]:
+    """Yield the faults in `admits`, the number of people that one ticket of each type admits.
+
+    Consecutive price steps must agree, and add-ons and passes (`card`) admit exactly one person. A donation
+    cannot have pools, days, slots, questions or add-ons.
+    """
     max_people = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
-    for_attendees = spec.timed_ticket_types.union(
+    types_needing_attendee = spec.timed_ticket_types.union(
         *(question.asked_with for question in spec.form.questions),
         *(ticket_type.addon_to or () for ticket_type in spec.categories),
     )
     for ticket_type in spec.categories:
-        name, earlier = f"categories.{ticket_type.key}.admits", spec.category(ticket_type.after or "")
-        if earlier and ticket_type.addon_to is None and earlier.admits != ticket_type.admits:
+        name, previous_step = f"categories.{ticket_type.key}.admits", spec.category(ticket_type.after or "")
+        if previous_step and ticket_type.addon_to is None and previous_step.admits != ticket_type.admits:
             yield Fault(name, "admits_of_step")
         if ticket_type.admits == 1:
             continue
@@ -25,6 +30,8 @@ def check_admits(spec: EventSpec) -> Iterator[Fault]:
         elif not 0 <= ticket_type.admits <= max_people:
             yield Fault(name, "admits_many", {"most": max_people})
         elif not ticket_type.admits and (
-            ticket_type.pools or ticket_type.valid_days is not None or ticket_type.key in for_attendees
+            ticket_type.pools
+            or ticket_type.valid_days is not None
+            or ticket_type.key in types_needing_attendee
         ):
             yield Fault(name, "admits_nobody")

@@ -1,7 +1,7 @@
-"""The English messages that decisions record for an invalid event.
+"""The English messages that are stored when a command is refused because the event is invalid.
 
-A replay must produce the same text, so these messages never change. Users see localized messages instead.
-Unlisted codes are recorded as they are, so a new fault needs no entry.
+Replaying the command log must produce the same text, so these messages never change. Users see localized
+messages instead. A fault code that is not listed is stored as it is, so new faults need no entry.
 """
 
 from __future__ import annotations

@@ -31,25 +31,29 @@ def assign_seats(event: EventState, before: Registration | None, after: Registra
     if after.status not in SEATED:
         return
     occupancy, spec = event.occupancy, event.event.spec
-    seated = {ticket.number: ticket for ticket in before.seats if before.seat_of(ticket)} if before else {}
+    previously_seated = (
+        {ticket.number: ticket for ticket in before.seats if before.seat_of(ticket)} if before else {}
+    )
     changed: dict[int, Ticket] = {}
-    tickets, pools, near = [], [], []
+    tickets, pools, kept_seats = [], [], []
     for ticket in after.tickets():
         pool = occupancy.hall.pool_of(spec.category(ticket.category)) if occupancy else None
-        old = seated.get(ticket.number)
+        previous = previously_seated.get(ticket.number)
         if occupancy is None or pool is None:
             if ticket.spot:
                 changed[ticket.number] = replace(ticket, spot=UNSET, wished_spot=UNSET)
-        elif old and old.spot and occupancy.hall.offers(old.spot, pool):
-            near.append(old.spot)
-            if ticket.spot != old.spot:
-                changed[ticket.number] = replace(ticket, spot=old.spot, wished_spot=old.wished_spot)
+        elif previous and previous.spot and occupancy.hall.offers(previous.spot, pool):
+            kept_seats.append(previous.spot)
+            if ticket.spot != previous.spot:
+                changed[ticket.number] = replace(ticket, spot=previous.spot, wished_spot=previous.wished_spot)
         else:
             tickets.append(ticket)
             pools.append(pool)
     if occupancy and tickets:
-        wishes = [None if ticket.number in seated else ticket.spot or None for ticket in tickets]
-        seats = occupancy.choose(pools, wishes, near, [ticket.part_of or ticket.number for ticket in tickets])
+        wishes = [None if ticket.number in previously_seated else ticket.spot or None for ticket in tickets]
+        seats = occupancy.choose(
+            pools, wishes, kept_seats, [ticket.part_of or ticket.number for ticket in tickets]
+        )
         for ticket, wish, seat in zip(tickets, wishes, seats, strict=True):
             changed[ticket.number] = replace(
                 ticket, spot=seat, wished_spot=wish if wish and wish != seat else UNSET

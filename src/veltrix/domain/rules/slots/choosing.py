@@ -1,4 +1,8 @@
-"""Decides which time slot a new or moved ticket asks for, and whether that slot is offered."""
+"""Chooses and validates the time slot of a new or changed ticket.
+
+A slot is a bookable time within an event, such as an appointment, and a row is a sequence of consecutive
+slots. `category` is the key of a ticket type.
+"""
 
 from __future__ import annotations
 
@@ -18,21 +22,23 @@ from veltrix.domain.slots.timetable import Slot, clashing_slot, event_slots, fin
 
 
 def chosen_slot(
-    context: Context, category: str, wanted: str | UnsetType | None, assigns_to: int = 0
+    context: Context, category: str, requested_key: str | UnsetType | None, party_size: int = 0
 ) -> str | Decided | None:
-    """Return the key of the ticket's slot, or None if its type has none. A type's only slot is implied.
+    """Return the key of the ticket's slot, a refusal, or None if the ticket type has no slots.
 
-    A party of `assigns_to` tickets that names no slot gets the earliest one that has room and is not over.
+    If no slot is requested and only one is offered, that slot is used. If several are offered and
+    `party_size` is not 0, the earliest slot that has not ended is used, preferring slots with room for the
+    whole party.
     """
     event, spec = context.event_state, context.event.spec
-    if wanted:
-        slot = find_slot(spec, wanted)
+    if requested_key:
+        slot = find_slot(spec, requested_key)
     elif not (slots := event_slots(spec, category)):
         return None
     elif len(offered := [slot for slot in slots if _is_offered(context, slot)]) == 1:
         slot = offered[0]
-    elif assigns_to and (coming := [slot for slot in offered if context.now_ms < slot.ends_ms]):
-        slot = min(coming, key=lambda slot: (event.pools[slot.key].free < assigns_to, slot.starts_ms))
+    elif party_size and (coming := [slot for slot in offered if context.now_ms < slot.ends_ms]):
+        slot = min(coming, key=lambda slot: (event.pools[slot.key].free < party_size, slot.starts_ms))
     else:
         return refused(Refusal.SLOT_NOT_OFFERED, f"category {category!r} needs a slot")
     if slot is None or category not in slot.row.categories:
@@ -47,15 +53,15 @@ def _is_offered(context: Context, slot: Slot) -> bool:
 
 
 def with_chosen_slots(context: Context, body: Register) -> Register | Decided:
-    """Return the command with every slot filled in.
+    """Return the command with every slot filled in, or a refusal.
 
-    Tickets from the door, an import or a pass get a default.
+    Tickets from the box office, an import or a pass are assigned a slot if they request none.
     """
     party = len(body.categories) if not context.by_registrant or body.visit is not UNSET else 0
     items = [(key, party) for key in body.categories] + [(addon.category, 0) for addon in body.addons or ()]
-    wanted, slots = iter(body.slots or ()), []
-    for type_key, assigns_to in items:
-        slot = chosen_slot(context, type_key, next(wanted, None), assigns_to)
+    requested_keys, slots = iter(body.slots or ()), []
+    for type_key, party_size in items:
+        slot = chosen_slot(context, type_key, next(requested_keys, None), party_size)
         if isinstance(slot, Decided):
             return slot
         slots.append(slot)
@@ -68,15 +74,19 @@ def ordered_slot(body: Register, index: int) -> str | UnsetType:
 
 
 def ticket_kinds(body: Register) -> tuple[str, ...]:
+    """Return a key for each ordered ticket that combines its ticket type and its slot, if any."""
     return body.categories if body.slots is UNSET else tuple(map(seat_kind, body.categories, body.slots))
 
 
-def slot_conflict(spec: EventSpec, ticket: str, other_keys: Sequence[str], slot: Slot) -> str | None:
-    """Why a ticket of this type, whose add-ons have these other slots, cannot have this one."""
+def slot_conflict(spec: EventSpec, type_key: str, other_keys: Sequence[str], slot: Slot) -> str | None:
+    """Return why a ticket cannot have an add-on in `slot`, or None if it can.
+
+    `other_keys` are the slots of the ticket's other add-ons.
+    """
     if len(other_keys) >= limits.TIMED_ADDONS_PER_TICKET_MAX:
         return f"a ticket can have {limits.TIMED_ADDONS_PER_TICKET_MAX} slots"
-    if not is_on_days_of(spec, ticket, slot):
-        return f"{ticket!r} is not valid on the day of slot {slot.key!r}"
+    if not is_on_days_of(spec, type_key, slot):
+        return f"{type_key!r} is not valid on the day of slot {slot.key!r}"
     other = clashing_slot(slot, filter(None, (find_slot(spec, key) for key in other_keys)))
     if other is None:
         return None
