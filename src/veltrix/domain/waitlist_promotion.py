@@ -33,7 +33,7 @@ from veltrix.domain.state import EventState
 from veltrix.domain.waitlist import Need, split_key
 
 _Readmit = Callable[[Registration], object]
-"""Prices the new version of a party before it is seated."""
+"""Prices the new version of a party before it is seated. Rules that do so also seat its add-ons with it."""
 
 
 def can_seat(event: EventState, need: Need) -> bool:
@@ -262,6 +262,7 @@ def promotions(
             kind, after = FactKind.REGISTRATION_PROMOTED, waiting.following(now_ms)
             if readmit:
                 readmit(after)
+                after.seats = tuple(_with_free_addons(event, after, heads, free))
             give_seats(event, after, now_ms)
         else:
             kind, after = FactKind.ADDON_PROMOTED, _with_promoted_addon(event, waiting, addon, now_ms)
@@ -270,6 +271,25 @@ def promotions(
         if addon is None and after.waits():
             break  # its add-ons must join the waitlist first, in order of arrival
     return facts
+
+
+def _with_free_addons(
+    event: EventState, party: Registration, heads: dict[Need, tuple[int, str]], free: dict[str, int]
+) -> Iterator[Ticket]:
+    """Yield a promoted party's tickets, and seat the add-ons ordered with them that nobody earlier waits for.
+
+    A separate promotion would change the amount to pay and replace the invoice right after both were sent.
+    """
+    draw = event.event.draw
+    for ticket in party.seats:
+        if ticket.active and ticket.addon and not ticket.has_place and ticket.addon.arrival == party.arrival:
+            need = event.need_of((ticket.kind,))
+            claimed = {pool for other, head in heads.items() if head[0] < party.arrival for pool, _ in other}
+            if has_room(free, need) and claimed.isdisjoint(dict(need)) and not (draw and draw.reserves(need)):
+                take_seats(free, need)
+                yield replace(ticket, addon=replace(ticket.addon, status=AddOnStatus.GIVEN))
+                continue
+        yield ticket
 
 
 def _fitting_needs(event: EventState, now_ms: int) -> list[Need]:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 SYNONYMS: Final = (
-    "discount code, voucher, voucher code, coupon, coupon code, promo, promo code, promotion code",
+    "discount code, voucher, voucher code, coupon, coupon code, promo, promo code, promotion code, "
+    "sponsor code",
     "draw, lottery, raffle, ballot",
     "single sign-on, SSO, OpenID, OIDC",
     "update, upgrade",
@@ -18,7 +19,10 @@ SYNONYMS: Final = (
     "seating plan, seat map, seating chart, floor plan",
     "series, recurring",
     "pass, season ticket, punch card",
-    "extra, add-on, addon, merchandise",
+    "extra, add-on, addon, merchandise, T-shirt",
+    "time slot, wave, start wave",
+    "group ticket, team ticket, relay team",
+    "bank statement, reconcile, reconciliation",
     "box office, point of sale, POS",
     "check-in, checkin",
     "bank transfer, wire transfer",

@@ -65,6 +65,7 @@ class RulesMachine(RuleBasedStateMachine):
         """Version that limits which features the generated events and commands use."""
         self.model = (Naive if self.rules_version < VERSION_4 else NaiveTicketing)(self.promotions_max)
         self.model.sells_after_the_end = self.rules_version < 13
+        self.model.promotes_with_addons = self.rules_version >= 13
         self.asker = CommandGenerator(self.partition, [])
         self.replica = PartitionState(0)
         self.decided: set[str] = set()

@@ -185,18 +185,16 @@ def test_addon_waitlist_position_dates_from_the_request(partition: Partition):
     assert addons(partition.registration(ben.id)) == {"rust": AddOnStatus.WAITING}
 
 
-def test_an_addon_is_given_only_once_its_ticket_has_a_seat(partition: Partition):
-    """While the ticket waits, others get the place in the workshop. Then both are given in one decision."""
+@pytest.mark.parametrize(("rules", "later_facts"), [(12, [FactKind.ADDON_PROMOTED]), (13, [])])
+def test_an_addon_is_given_only_once_its_ticket_has_a_seat(rules, later_facts):
+    """From rules 13, one fact gives both, so that the buyer gets one amount to pay and one invoice."""
+    partition = under_rules(rules)
     event = partition.create(conference(1, places=2))
     first = partition.registered(event)
     waiting = with_workshop(partition, event)
     assert partition.state_of(event).pools["rust"].taken == 0
     cancelled = partition.submit(commands.Cancel(first), event)
-    assert kinds(cancelled) == [
-        FactKind.REGISTRATION_CANCELLED,
-        FactKind.REGISTRATION_PROMOTED,
-        FactKind.ADDON_PROMOTED,
-    ]
+    assert kinds(cancelled) == [FactKind.REGISTRATION_CANCELLED, FactKind.REGISTRATION_PROMOTED, *later_facts]
     assert addons(partition.registration(waiting.id)) == {"rust": AddOnStatus.GIVEN}
 
 

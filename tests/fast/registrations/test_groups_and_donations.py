@@ -13,6 +13,7 @@ from tests.support.matrix.shop import Client
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.platform import EVENT, person, running_platform
 from tests.support.site.ticket_form import details, fetch_html, registrations, total, words
+from tests.support.slots import EVENING, item
 from veltrix.domain.rules.billing import charged_to
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
@@ -198,3 +199,37 @@ async def test_a_buyer_of_several_tables_sees_which_table_is_given_back():
         path, _ = await order(platform, event, "table", "table")
         text = words(await fetch_html(platform, path.replace("/v1/registrations", "/r") + "/cancel"))
         assert re.findall(r"Table · Table (\d), seats 1\N{EN DASH}4", text) == ["1", "2"]
+
+
+@pytest.mark.parametrize(
+    ("code", "prices"), [({"uses": 1}, [1000, 1500]), ({"categories": ["gift"]}, [500, 3000])]
+)
+async def test_a_discount_code_applies_to_a_donation_only_if_it_names_the_donation(code, prices):
+    """A general code neither lowers the donation nor spends its last use on it."""
+    codes = [{"code": "SPONSOR", "discount": {"percent": 50}} | code]
+    async with running_platform() as platform:
+        event = await platform.open_event(**GALA, access_codes=codes)
+        body = {"seats": [{"category": "gift"}, {"category": "std"}], "access_code": "SPONSOR"}
+        registration = (await platform.register(event, person() | body)).json()["registration"]
+        assert [seat["price"]["amount_minor"] for seat in registration["seats"]] == prices
+
+
+ONE_ENTRY_TIME = EVENING | GALA | {"programme": [item("entry", "19:00", "std", count=1, capacity=2)]}
+
+
+async def test_a_waiting_donation_is_cancelled_with_the_last_ticket_of_its_order():
+    """People on the waitlist are told that they pay only if they get a ticket."""
+    async with running_platform() as platform:
+        event = await platform.open_event(**ONE_ENTRY_TIME | {"waitlist": {"size": 5}})
+        await order(platform, event, "std")
+        path, _ = await order(platform, event, "std", "std", "gift", name="Bob")
+        await platform.organizer.post(f"/v1/events/{event}/slots/cancel", json={"slots": ["entry/1"]})
+        assert (await platform.public.get(path)).json()["registration"]["status"] == "cancelled"
+
+
+async def test_the_event_page_promises_no_more_tickets_than_the_entry_times_have():
+    async with running_platform() as platform:
+        event = await platform.open_event(**ONE_ENTRY_TIME | {"categories": [SINGLE, GIFT]})
+        page = words(await fetch_html(platform, f"/e/{event}"))
+        assert "2 left" in page
+        assert "8 left" not in page

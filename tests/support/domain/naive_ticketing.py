@@ -157,6 +157,8 @@ class NaiveTicketing(Naive):
 
     sells_after_the_end = True
     """Before rules 13, buyers could still change their ticket type after the event."""
+    promotes_with_addons = False
+    """From rules 13, a party gets its free add-ons in the same promotion."""
 
     def _handlers(self) -> dict[type[commands.Command], Any]:
         return super()._handlers() | {commands.ChooseAddOn: self._choose, commands.RecordPayment: self._pay}
@@ -188,6 +190,8 @@ class NaiveTicketing(Naive):
                 skipped.setdefault(alike, (other.registration.id, pool, other.needs[pool], event.free(pool)))
             registration, kind = waiter.registration, FactKind.REGISTRATION_PROMOTED
             if waiter.addon is None:
+                if self.promotes_with_addons:
+                    self._give_free_addons(event, registration)
                 self._seat(event, registration)
             else:
                 kind = FactKind.ADDON_PROMOTED
@@ -196,6 +200,19 @@ class NaiveTicketing(Naive):
                 registration.version += 1
             facts.append(ModelFact(kind, registration.id, tuple(skipped.values())[:SKIPPED_SHOWN]))
         return facts
+
+    def _give_free_addons(self, event: ModelEvent, registration: ModelRegistration) -> None:
+        registration.status = Status.CONFIRMED
+        earlier = [waiter for waiter in waiters(event) if waiter.arrival < registration.arrival]
+        for waiter in waiters(event):
+            if (
+                waiter.addon
+                and waiter.registration is registration
+                and waiter.arrival == registration.arrival
+                and event.has_room(waiter.needs)
+                and not any(other.needs & waiter.needs for other in earlier)
+            ):
+                waiter.addon.addon = "given"
 
     # -- holds and money -------------------------------------------------------------------------
 

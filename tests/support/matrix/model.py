@@ -67,6 +67,8 @@ class Model:
         usable = [self._usable_part(seat) for seat in seats]
         if not any(usable) or (usable != seats and Rule.DROPS_LAPSED_PARTS not in self._differences):
             return None
+        if self._cell.way is Way.WAITLIST and all(seat["category"] == DONATION for seat in usable if seat):
+            return None
         tickets = [self._ticket(seat) for seat in usable if seat]
         # Tickets that the buyer did not give up still count for a quantity discount.
         total = self._total(tickets, len(seats))
@@ -174,7 +176,9 @@ class Model:
 
     def _uses_code(self, seat: Json) -> bool:
         is_added = seat["category"] == TESTED and Rule.NO_CODE_FOR_NEW_TICKET in self._differences
-        return "access_code" in self._order and not is_added
+        is_discount = any("discount" in code for code in self._sale.event.get("access_codes", ()))
+        is_exempt = is_added or (is_discount and seat["category"] == DONATION)
+        return "access_code" in self._order and not is_exempt
 
     def _share(self, seat: Json) -> Fraction:
         """Return the part of a ticket's days that is charged. A recorded past visit costs the full price."""

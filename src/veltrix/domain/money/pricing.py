@@ -221,7 +221,9 @@ def _covered_tickets(
     """
     keys = code_uses(spec, tickets)
     covered = [
-        index for index, type_keys in keys.items() if any(applied.code.opens((key,)) for key in type_keys)
+        index
+        for index, type_keys in keys.items()
+        if any(is_code_used_for(spec, applied.code, key) for key in type_keys)
     ]
     if applied.left is None or applied.left >= len(covered):
         return covered
@@ -229,14 +231,22 @@ def _covered_tickets(
     return sorted(covered, key=lambda index: locked.isdisjoint(keys[index]))[: max(0, applied.left)]
 
 
+def is_code_used_for(spec: EventSpec, code: AccessCode, key: str) -> bool:
+    """Whether a ticket of this type counts as a use of the code. A general discount code skips donations."""
+    return code.unlocks((key,)) if spec.is_donation(key) else code.opens((key,))
+
+
 def price_with(code: AccessCode | None, ticket_type: TicketType, chosen_minor: int | None = None) -> int:
-    """Return the list price or chosen price of one ticket, discounted if the code applies to its type."""
+    """Return the list price or chosen price of one ticket, discounted if the code applies to its type.
+
+    A donation is discounted only by a code that names it.
+    """
     full_minor = (
         ticket_type.price_minor if chosen_minor is None or ticket_type.minimum_minor is None else chosen_minor
     )
     if code is None or code.discount is None or not code.opens((ticket_type.key,)):
         return full_minor
-    return code.discount.applied(full_minor)
+    return code.discount.applied(full_minor) if ticket_type.admits or code.categories else full_minor
 
 
 def sells_at(ticket_type: TicketType, price_minor: int) -> bool:

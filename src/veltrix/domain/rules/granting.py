@@ -125,17 +125,17 @@ def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> 
 
 def _leave_waitlist(event: EventState, order: Registration, now_ms: int) -> Fact:
     """Cancel a fully lapsed order, or else its first lapsed ticket, because a fact can name only one
-    ticket.
+    ticket. Donations end with the last ticket, because nobody pays without getting a seat.
     """
     lapsed = {
         number for number, until_ms in event.lapses.waiting_tickets(order).items() if until_ms <= now_ms
     }
     kind, ticket_number = FactKind.REGISTRATION_CANCELLED, None
-    if any(ticket.number not in lapsed for ticket in order.tickets()):
+    if any(ticket.number not in lapsed and not ticket.donation for ticket in order.tickets()):
         kind, ticket_number = FactKind.REGISTRATION_SEAT_CANCELLED, min(lapsed)
         lapsed = {other.number for other in order.seats if ticket_number in (other.number, other.part_of)}
     after = order.following(now_ms)
-    _cancel_without_fee(after, lapsed)
+    _cancel_without_fee(after, lapsed if ticket_number else {ticket.number for ticket in order.seats})
     reason = called_off_reason(event.event.spec, order, lapsed) or LAPSED
     return Fact(kind, order.event, event.event.organizer, after, seat=ticket_number, reason=reason)
 

@@ -431,6 +431,8 @@ def _check_turn(
         yield f"is promoted in an event that is {model.event.status}"
     addon = next((ticket.addon for ticket in after.seats if ticket.number == fact.seat), UNSET)
     arrival = after.arrival if addon is UNSET else addon.arrival
+    if addon is UNSET:
+        need = model.need_of(after.tickets())  # a party waits without its add-ons
     for other in model.waiting.values():
         if other.need == need and other.arrival < arrival:
             yield f"is promoted before {other.registration}, which came earlier and needs the same"

@@ -17,6 +17,7 @@ from veltrix.domain.events.event import EventSpec, EventStatus, TicketType, Wait
 from veltrix.domain.money.pricing import (
     AppliedCode,
     first_step,
+    is_code_used_for,
     price_steps,
     price_with,
     prorated,
@@ -191,7 +192,7 @@ class TicketTypeViewBuilder:
                 step.key: pools
                 for step, pools in steps_on_sale(self._spec, ticket_type.key, self._now_ms, self._code)
             },
-            self._code is not None and self._code.opens((ticket_type.key,)),
+            self._code is not None and is_code_used_for(self._spec, self._code, ticket_type.key),
             ticket_type.addon_to is None and self._spec.needs_approval_for((ticket_type.key,)),
             ticket_type.admits,
         )

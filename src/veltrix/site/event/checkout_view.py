@@ -34,6 +34,7 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.refund_terms import discount_text
 from veltrix.ports.queries import EventView
+from veltrix.series.occupancy import free_seats_for
 from veltrix.site.common.event_view import EventPageView
 from veltrix.site.common.forms import (
     QUANTITY_PREFIX,
@@ -282,7 +283,10 @@ class Checkout:
         steps = [step.key for step in price_steps(self._spec, ticket_type.key, self._code)]
         later = next((ticket for ticket in self.page.tickets if [ticket.key] == steps[1:2]), None)
         note, most = ticket_type.note, self.page.seats_most
-        if ticket_type.offer is TicketTypeAvailability.FREE and ticket_type.free > limits.FEW_TICKETS_LEFT:
+        if ticket_type.offer is TicketTypeAvailability.FREE and (
+            ticket_type.free > limits.FEW_TICKETS_LEFT
+            or ticket_type.free > free_seats_for(self.view, ticket_type.key)  # its entry times have fewer
+        ):
             note = ""
         if self.page.closed or ticket_type.offer not in ON_SALE:
             most = 0
