@@ -1,6 +1,10 @@
-"""The business rules as pure code: events, commands, decisions and facts.
+"""The business rules as pure code.
+
+A command requests a change; deciding it yields facts that record what happened.
 
 Nothing here does I/O, reads a clock, or generates random numbers. Time, randomness and secrets are arguments,
 so the same code runs in a service, in an audit and in the simulator.
-Read the modules in this order: `event`, `registration`, `commands`, `facts`, `outcomes`, `state`, `decider`.
+
+Read the modules in this order: `events.event`, `orders.registration`, `commands`, `facts`, `outcomes`,
+`state`, `decider`.
 """

@@ -1,7 +1,7 @@
-"""Circuit breakers and rate limits of the destinations that notices are sent to.
+"""Circuit breakers and rate limits for the delivery of notices (mails and webhooks).
 
-A destination is a webhook endpoint, or the mail server that takes all mails. These pure functions compute its
-next state from its answers; the current time is an argument.
+A destination (`Target`) is a webhook endpoint or the mail server. These pure functions return its next state
+after a delivery attempt; the current time is an argument.
 """
 
 from __future__ import annotations
@@ -27,22 +27,22 @@ class TargetState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The state of a destination. Nothing is sent before `blocked_until_ms`; if the breaker is open, one
-    probe then.
-
-    `since_ms` is when it left the closed state. `failures` counts consecutive failures, `opened` how often in
-    a row the breaker opened. `version` rises with every change: if two processes change the same state, only
-    one succeeds.
-    """
+    """The circuit breaker state of a destination."""
 
     name: str
     state: TargetState = TargetState.CLOSED
     since_ms: int = 0
+    """When the breaker last left or returned to the closed state, or was disabled."""
     why: str = ""
+    """The reason why the breaker opened or the destination was disabled."""
     failures: int = 0
+    """The number of consecutive failures."""
     opened: int = 0
+    """How many times in a row the breaker has opened."""
     blocked_until_ms: int = 0
+    """Nothing is sent before this time. An open breaker then allows one probe."""
     version: int = 0
+    """A counter for optimistic locking, which rises with every change."""
 
 
 def succeeded(target: Target, now_ms: int) -> Target:
@@ -139,5 +139,5 @@ def send_allowance(paced_ms: float, now_ms: int, rate_per_s: float, burst: int) 
 
 
 def paced(paced_ms: float, now_ms: int, rate_per_s: float, sent: int) -> float:
-    """The new time up to which the rate is used, after sending so many."""
+    """Return the new `paced_ms` (see `send_allowance`) after `sent` notices were sent."""
     return max(paced_ms, now_ms) + sent * 1000 / rate_per_s

@@ -1,8 +1,8 @@
-"""Access codes: what a code is valid for, and how often it was used.
+"""Looks up an event's access codes and counts their uses.
 
-A code is named by its keyed hash, or as `BATCH/NUMBER` if it belongs to a batch of single-use codes. Uses of
-a batch are bits, 48 to a number, because the counters are written with every registration. Invitations are
-counted like the codes of a batch.
+A code's name is its keyed hash, or `BATCH/NUMBER` if it belongs to a batch of single-use codes. The counters
+are written with every registration, so a batch's uses are stored compactly, as bitmaps of 48 codes per
+integer. Invitations are counted like the codes of a batch.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def locked_ticket_types(spec: EventSpec) -> frozenset[str]:
 
 
 def codes_of_rebooked(registration: Registration) -> list[str]:
-    """The uses that a registration keeps after its tickets have moved to another date."""
+    """Return the codes that still count as used here after tickets were rebooked to another occurrence."""
     codes = [ticket.code for ticket in registration.seats if ticket.rebooked]
     return [code for code in (*codes, registration.access_code) if code] if codes else []
 

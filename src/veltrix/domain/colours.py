@@ -26,7 +26,7 @@ RGB = tuple[int, int, int]
 
 
 class Shades(NamedTuple):
-    """A colour for light and dark pages, each with the colour of text on it."""
+    """A colour's variants for light and dark pages. Each `_ink` is the colour of text on that variant."""
 
     light: str
     light_ink: str

@@ -1,8 +1,10 @@
-"""Creates and verifies links, ticket codes and receipts. They are computed and never stored.
+"""Creates and verifies the signed tokens in links, ticket codes and receipts. Tokens are never stored.
 
-Each is `prefix + base32(payload | tag)`. The 80-bit tag is an HMAC-SHA256 of the payload, its purpose and the
-holder version. Only the ledger knows that version; a transfer raises it, which invalidates all older strings.
-Base32 (RFC 4648) in one letter case lets people read them aloud.
+Each token is `prefix + base32(payload | tag)`. The 80-bit tag is an HMAC-SHA256 of the payload, its purpose
+and the holder version (`holder`). The holder version is a counter stored with the registration; each ticket
+transfer raises it, which invalidates all older tokens. Most tokens are therefore parsed first (`read_*`) and
+verified after a lookup (`verify_*`). `seat` is a ticket's number. Base32 (RFC 4648) in one letter case lets
+people read tokens aloud.
 """
 
 from __future__ import annotations
@@ -53,14 +55,15 @@ _BY_CONTACT: Final = 1 << 31
 
 
 class Offer(NamedTuple):
-    """The content of an offer to take over a ticket, until a time in hours since the epoch. The tag must
-    still be verified. `by_contact`: the registration's contact made it, and not the ticket's attendee."""
+    """A parsed offer to transfer a ticket. The tag must still be verified."""
 
     registration: str
     seat: int
     until_h: int
+    """The expiry time, in hours since the epoch."""
     tag: bytes
     by_contact: bool = False
+    """Whether the registration's contact made the offer, rather than the ticket's attendee."""
 
 
 class Preview(NamedTuple):
@@ -217,8 +220,10 @@ class Signer:
         return hmac.compare_digest(link.tag, self._seat_links.of(raw, holder))
 
     def order_link(self, registration: str, holder: int) -> str:
-        """The link of somebody who transferred the registration, which they held with this holder version. It
-        shows their order, and no tickets."""
+        """Return the link for a former holder who has transferred the registration.
+
+        The link shows their order but no tickets. `holder` is the holder version that they had.
+        """
         raw = raw_of(registration)
         return ORDER_LINK_PREFIX + _encode(raw + self._order_links.of(raw, holder)).lower()
 
@@ -427,7 +432,7 @@ def _encode(raw: bytes) -> str:
 
 
 def _decode(text: str, prefix: str, size: int) -> bytes | None:
-    """The payload. Accepts only the spelling that `_encode` produces, in either letter case."""
+    """Decode a token into `size` bytes; None unless it is spelled as `_encode` would, in either case."""
     head, body = text[: len(prefix)], text[len(prefix) :]
     if len(body) != -(-size * 8 // 5) or head.lower() != prefix.lower():
         return None

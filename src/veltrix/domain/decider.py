@@ -1,8 +1,12 @@
-"""`judge` turns a command at an offset into a decision, by the rules version of its partition.
+"""Decides commands: `judge` accepts or refuses one command from a partition of the command log.
 
-A decision consists of pure steps: promotions and day refunds that are still due, the command itself, and
-promotions into the seats that it freed. `evolve` applies their facts in between. A step reads the state and
-returns facts or a refusal. It changes nothing, so after an exception the state is as the last fact left it.
+The result is a decision and its facts, the recorded changes that `evolve` applies to the partition's state.
+Each partition uses a numbered version of the business rules, so that replaying its log gives the same
+results.
+
+A decision runs these steps: waitlist promotions and refunds of cancelled days that are still due, the command
+itself, and promotions into the seats that the command freed. A step only reads the state and returns facts or
+a refusal, so after an exception the state is as the last applied fact left it.
 """
 
 from __future__ import annotations
@@ -43,11 +47,12 @@ class RulesUnknown(Exception):
 
 @dataclass(slots=True)
 class Judgement:
-    """A decision with its facts, in order. `more`: another command must continue promotions or a draw."""
+    """A decision with its facts, in order."""
 
     decision: Decision
     facts: list[Fact]
     more: bool = False
+    """Whether a `ContinuePromotions` command is needed to finish waitlist promotions or a draw."""
 
 
 def _adopt_rules(context: Context, body: AdoptRules) -> Decided:
@@ -63,7 +68,7 @@ def _correct_time(context: Context, body: CorrectTime) -> Decided:
 
 
 def _with_partition_steps(rules: RuleSet, version: int) -> RuleSet:
-    """The rules with the steps for commands about the partition itself."""
+    """Return the rules with added handlers for the commands that concern the whole partition."""
     steps: Steps = {**rules.steps, AdoptRules: _adopt_rules}
     if version >= Since.TIME_CORRECTION:
         steps[CorrectTime] = _correct_time
@@ -98,9 +103,10 @@ shorter."""
 
 
 def log_time(previous_ms: int, append_ms: int, stamp_ms: int | None) -> int:
-    """The time that counts for a command: t(n) = max(t(n-1), min(append time, edge stamp + 5 s)).
+    """Return the time at which a command is decided: max(previous, min(append time, stamp + 5 s)).
 
-    It does not advance without a valid stamp, so a broker with a wrong clock cannot change it alone.
+    `append_ms` is the log broker's clock, and `stamp_ms` the clock of the service that accepted the request.
+    Log time does not advance without a valid stamp, so a broker with a wrong clock cannot change it alone.
     """
     if stamp_ms is None or stamp_ms < 0 or append_ms <= previous_ms:
         return previous_ms
@@ -153,7 +159,8 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     if event is not None and (event.event.spec.days or event.event.moves.rescheduled_ms):
         due += _decide_preceding(rules, state, event, envelope, offset, now_ms)
     decided = _decide(step, state, event, envelope, offset, now_ms)
-    offering = isinstance(envelope.body, ContinuePromotions)  # it continues an offer
+    # whether to offer free seats to the waitlist
+    offering = isinstance(envelope.body, ContinuePromotions)
     for fact in decided.facts:
         _apply(rules, state, event, fact, now_ms)
         offering = offering or fact.kind in FREEING
@@ -187,8 +194,7 @@ def refuse_record(
     detail: str,
     envelope: Envelope | None = None,
 ) -> Judgement:
-    """The decision for a record that is not a valid command, or whose decision failed. The offset moves
-    on."""
+    """Refuse a log record that is invalid or whose decision raised an error, and advance the offset."""
     decision = Decision(
         partition=state.partition,
         offset=offset,
@@ -238,7 +244,10 @@ def _decide(
 def _decide_preceding(
     rules: RuleSet, state: PartitionState, event: EventState, envelope: Envelope, offset: int, now_ms: int
 ) -> list[Fact]:
-    """Decide and apply the commands that come first. Their facts stand even if this one is refused."""
+    """Run the implicit commands that must precede this command, such as pending day refunds.
+
+    Their facts remain even if the command itself is refused.
+    """
     facts: list[Fact] = []
     for command in rules.preceding(event, envelope.body) if rules.preceding else ():
         context = Context(state, event, envelope, arrival_number(state.generation, offset), now_ms, False)
@@ -249,7 +258,7 @@ def _decide_preceding(
 
 
 def _correct(state: PartitionState, stamp_ms: int | None, body: CorrectTime, append_ms: int) -> int:
-    """The corrected log time. If it goes back, events that were over may give away seats again."""
+    """Return the corrected log time. If time moves back, mark all waitlists to be checked again."""
     now_ms = corrected_time(state.log_time_ms, append_ms, stamp_ms, body.ledger_ms)
     if now_ms < state.log_time_ms:
         for event in state.events.values():
@@ -267,7 +276,7 @@ def _needs_no_event(envelope: Envelope) -> bool:
 def _first_decision(
     partition: int, rules_version: int, envelope: Envelope, offset: int, now_ms: int, decided: Decided
 ) -> Decision:
-    """The record of a command's first decision, without the numbers of its facts."""
+    """Build the decision for a command seen for the first time. The caller adds the fact sequence numbers."""
     body, first_fact = envelope.body, decided.facts[0] if decided.facts else None
     if decided.refusal is None:
         box = getattr(body, "box", None)
@@ -282,7 +291,7 @@ def _first_decision(
         subject = first_fact.registration.id
         second = decided.facts[min(1, len(decided.facts) - 1)]
         if second.kind is FactKind.REGISTRATION_RECEIVED and second.registration is not None:
-            subject = second.registration.id  # by which the ledger finds the registrations of a person
+            subject = second.registration.id  # lets the ledger find the recipient's new registration
     else:
         subject = first_fact.event
     return Decision(  # positional arguments take half the time, and every command gets a decision
@@ -307,7 +316,8 @@ def _first_decision(
 def _repeated(
     state: PartitionState, envelope: Envelope, offset: int, now_ms: int, before: Decision
 ) -> Decision:
-    same = before.fingerprint == envelope.fingerprint
+    """Build the decision for a command id that was already decided as `before`."""
+    is_same_request = before.fingerprint == envelope.fingerprint
     key_id = unused_keys(envelope)
     if (
         key_id is not None
@@ -317,7 +327,7 @@ def _repeated(
     return Decision(
         partition=state.partition,
         offset=offset,
-        outcome=Outcome.DUPLICATE if same else Outcome.KEY_REUSED,
+        outcome=Outcome.DUPLICATE if is_same_request else Outcome.KEY_REUSED,
         log_time_ms=now_ms,
         rules_version=state.rules_version,
         command=envelope.id,
@@ -333,7 +343,7 @@ def _repeated(
 
 
 def unused_keys(envelope: Envelope) -> str | None:
-    """The keys of all payloads in a command that was not accepted, separated by `KEY_SEPARATOR`."""
+    """Return the encryption key ids of a command that was not accepted, joined by `KEY_SEPARATOR`."""
     if envelope.box is None:
         return None
     keys, body = [envelope.box.key_id], envelope.body
@@ -353,6 +363,11 @@ def _promote(
     *,
     offering: bool,
 ) -> list[Fact]:
+    """Apply and return up to `limit` facts that promote waitlisted orders.
+
+    `event.settled` remembers that the last attempt found nothing. `offering` forces a new attempt, because
+    seats were freed or the waitlist changed.
+    """
     if event is None or not event.waiting.parties or not limit:
         return []
     may_lapse = rules.ends_lapsed and event.lapses.are_possible

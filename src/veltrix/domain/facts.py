@@ -1,7 +1,9 @@
-"""Facts: what happened. Only facts change state.
+"""Facts, the recorded results of deciding commands (domain events). Only facts change state.
 
-A fact about a registration contains the whole registration after it. So `evolve` just replaces the old state,
-consumers need no history, and the ledger's row is a copy of the last fact.
+A fact about a registration contains the registration's whole new state. So `evolve` just replaces the old
+state, consumers need no history, and the database row is a copy of the last fact. The string constants below
+are values of `Fact.reason`. A notice is a message sent because of a fact, and an entry is a registration's
+participation in a draw (ticket lottery).
 """
 
 from __future__ import annotations
@@ -127,9 +129,9 @@ DRAWN: Final = "drawn"
 """The reason why an entry is confirmed, held or waitlisted."""
 
 SILENT_CHANGE: Final = "silent"
-"""Among the changed fields of an event, if the organizer chose not to notify attendees."""
+"""A marker in an event's list of changed fields: the organizer chose not to notify attendees."""
 DRAW_TIME: Final = "draw.closes_at"
-"""Among the changed fields of an event, beside `draw`, if the time of its draw has moved."""
+"""A marker added to `draw` in an event's list of changed fields if the draw's closing time has moved."""
 
 ENTRY_WITHDRAWN: Final = "entry_withdrawn"
 """The reason of a cancellation that ended an undecided entry."""
@@ -193,7 +195,7 @@ TICKET_ADDED: Final = "ticket_added"
 """The reason of a change by which the organizer added a ticket."""
 
 REFUND: Final = "refund"
-"""The reason of a recorded payment by which money went back, or is on its way."""
+"""The reason of a payment fact that records a completed or pending refund."""
 
 MISTAKEN: Final = "mistaken"
 """The reason of a recorded payment that takes back what was recorded by mistake."""
@@ -216,7 +218,7 @@ ACCOUNT_SETTLED: Final = "account_settled"
 """The reason of a change that removed the unpaid charges for a cancelled event. It leads to no notice."""
 
 REFUND_FAILED: Final = "refund_failed"
-"""The reason of a recorded payment: money that was to go back could not be returned."""
+"""The reason of a payment fact that records a failed refund."""
 
 MONEY_RETURNS: Final = "money_returns"
 """The reason of a change by which the organizer decided to give money back. It leads to no notice."""
@@ -246,7 +248,7 @@ WITHDRAWN: Final = "withdrawn"
 """The reason of a cancellation by which somebody withdrew from the contract, as the law allows."""
 
 CALLED_OFF: Final = "called_off"
-"""The reason of a confirmation by money that came after the event was cancelled. Nobody is invited to it."""
+"""The reason of a confirmation caused by a payment for an already cancelled event. No tickets are mailed."""
 
 SLOT_CANCELLED: Final = "slot_cancelled"
 """The reason of a cancellation because the ticket's time slot does not take place."""
@@ -258,10 +260,10 @@ LAPSED: Final = "lapsed"
 """The reason of a cancellation because a waitlisted ticket can no longer be used."""
 
 MOVED_ROW: Final = "slots."
-"""Among the changed fields of an event, it precedes the key of a row of slots with a new time or place."""
+"""The prefix, in an event's list of changed fields, of the key of a slot row with a new time or place."""
 
 RESCHEDULED: Final = "rescheduled"
-"""An order has followed its event to a new time."""
+"""The reason of a change that applied an event's rescheduling to an order."""
 
 TICKET_CLAIMED: Final = "ticket_claimed"
 """The reason of a change by which an attendee entered their own name and address, by their ticket's link."""
@@ -276,8 +278,7 @@ PASSED_ON: Final = "passed_on"
 
 @dataclass(frozen=True, slots=True)
 class Skipped:
-    """A waitlisted registration that a promotion skipped: it needs `needs` seats of `pool`, `free` are
-    free."""
+    """A waitlisted registration that a promotion skipped: it `needs` more seats in `pool` than are `free`."""
 
     registration: str
     pool: str
@@ -287,13 +288,7 @@ class Skipped:
 
 @dataclass(slots=True)
 class Fact:
-    """One thing that happened. `kind` determines which fields are set.
-
-    `skipped` names up to `limits.SKIPPED_SHOWN` parties that a promotion skipped, one for each party size.
-    `seat` is a ticket's number. `previous_person` is set by a transfer, so that both people are notified.
-    `charges` and `entries` are its rows of the journal. After `restored_ms`, `seat` is the event's next one.
-    The `reason` of a fact about one day of an event, a reminder too, is that day's key.
-    """
+    """A recorded change. `kind` determines which fields are set."""
 
     kind: FactKind
     event: str
@@ -301,13 +296,18 @@ class Fact:
     registration: Registration | None = None
     event_after: Event | None = None
     seat: int | None = None
+    """A ticket's number. If `restored_ms` is set, it is the event's next ticket number."""
     person: str | None = None
     previous: Registration | None = None
+    """The registration before the change. A transfer sets it, so that both people can be notified."""
     reason: str | None = None
+    """Why the change happened. For a fact or reminder about one day of an event, it is that day's key."""
     scan_id: str | None = None
     skipped: tuple[Skipped, ...] = ()
+    """Up to `limits.SKIPPED_SHOWN` waitlisted orders that a promotion skipped, one for each party size."""
     rules_version: int | None = None
     charges: tuple[Charge, ...] = ()
+    """The charges that this fact adds to the bookkeeping journal, along with its `entries`."""
     entries: tuple[Entry, ...] = ()
     restored_ms: int | None = None
     device: str | None = None
@@ -316,8 +316,10 @@ class Fact:
 
 @dataclass(slots=True)
 class NumberedFact:
-    """A fact with its position. `seq` has no gaps in a partition, from 1; `offset` and `command` caused
-    it."""
+    """A fact with its sequence number `seq`, which counts from 1 without gaps within a partition.
+
+    `offset` and `command` are the log position and id of the command that caused the fact.
+    """
 
     partition: int
     seq: int

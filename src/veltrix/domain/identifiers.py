@@ -72,8 +72,10 @@ def entity_id(prefix: str, time_ms: int, partition: int, command: str) -> str:
 
 
 def received_id(registration: str, ticket_number: int) -> str:
-    """The id of the registration that a ticket becomes when it is passed on. A ticket leaves its registration
-    only once."""
+    """Return the id of the new registration for a transferred ticket.
+
+    The id is unique because a ticket leaves its registration only once.
+    """
     digest = _ENTITY_DIGESTS[REGISTRATION].copy()
     digest.update(f"{registration}/{ticket_number}".encode())
     return registration[: len(REGISTRATION) + _HEX_CHARS // 2] + digest.hexdigest()
@@ -111,8 +113,10 @@ def split_arrival(arrival: int) -> tuple[int, int]:
 
 
 def first_offset(generation: int) -> int:
-    """The first offset of a log of this generation. Offsets continue to rise when a log is replaced, so that
-    a ledger that outlives its log never gets an offset twice."""
+    """Return the first offset of a log generation. The generation rises when the command log is replaced.
+
+    Offsets keep rising across generations, so a database that outlives its log never sees an offset twice.
+    """
     return generation << _FIRST_SHIFT
 
 

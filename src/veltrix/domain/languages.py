@@ -42,9 +42,9 @@ def spelled(tag: str) -> str:
 
 
 def best_tag(wanted: Iterable[str], offered: Iterable[str]) -> str | None:
-    """The offered tag that suits a reader best who prefers these languages, in this order.
+    """Return the offered tag that best matches `wanted`, which is in order of preference.
 
-    None if none of them is offered. Letter case does not matter.
+    Return None if no wanted language is offered. Letter case does not matter.
     """
     tags = tuple(offered)
     for tag in wanted:
@@ -56,20 +56,24 @@ def best_tag(wanted: Iterable[str], offered: Iterable[str]) -> str | None:
 
 @lru_cache(maxsize=4_096)
 def _closest(wanted: str, offered: tuple[str, ...]) -> str | None:
-    """The tag of the same language with the most in common with the wanted one; the first of several."""
+    """Return the offered tag of the same language that is closest to `wanted`. The first tag wins a tie."""
     if wanted in offered:
         return wanted
     parts = _parts(wanted)
     best, best_score = None, (False, False, -1)
     for tag in offered:
-        others = _parts(tag)
-        if others[0] != parts[0]:
+        offered_parts = _parts(tag)
+        if offered_parts[0] != parts[0]:
             continue
         shared = next(
-            (index for index, (part, other) in enumerate(zip(parts, others, strict=False)) if part != other),
-            min(len(parts), len(others)),
+            (
+                index
+                for index, (part, other) in enumerate(zip(parts, offered_parts, strict=False))
+                if part != other
+            ),
+            min(len(parts), len(offered_parts)),
         )
-        score = _script(parts) == _script(others), shared == len(others), shared
+        score = _script(parts) == _script(offered_parts), shared == len(offered_parts), shared
         if score > best_score:
             best, best_score = tag, score
     return best

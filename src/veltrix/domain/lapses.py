@@ -1,4 +1,8 @@
-"""Tracks when waiting tickets lapse, which is when their days or their time slot are over or cancelled."""
+"""Tracks when waitlisted tickets lapse: when their days or their time slot are over or cancelled.
+
+The rules use this to remove unusable tickets from the waitlist. `Registration.seats` holds an order's tickets
+and add-ons, and a ticket's `kind` combines its type and time slot.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +64,10 @@ class Lapses:
         }
 
     def watch(self, order: Registration, waiting_parties: int) -> None:
-        """Note the new version of an order. A queue that is mostly outdated is discarded."""
+        """Queue an order's new version.
+
+        If most queue entries are stale, drop the queue so that it is rebuilt.
+        """
         if self._queue is not None and (entry := self._queue_entry(order)):
             heappush(self._queue, entry)
             if len(self._queue) > 2 * waiting_parties:

@@ -141,7 +141,7 @@ PAGE_CACHE_MAX_BYTES: Final = 32 * 1024 * 1024
 PAGE_SHARED_S: Final = 3
 """How long proxies may keep a public page. An organizer behind one sees a change this much later."""
 PAGE_RETRY_MAX_S: Final = 60
-"""A page that is refused for at most so long waits and reloads."""
+"""A refused page reloads automatically if the requested wait is at most this long."""
 STALE_AFTER_WAIT_S: Final = 1.0
 """How long a public page waits for the database before it uses the last known values."""
 EVENTS_PRELOADED_MAX: Final = 500  # the open events that end first
@@ -162,11 +162,11 @@ EVENT_PAGE_FRESH_S: Final = 10.0
 """After how long the page of an unchanged event is rendered again, for its deadlines."""
 SERIES_PAGE_FRESH_S: Final = 1.0
 TICKET_COUNTDOWN_MS: Final = 24 * 3_600_000
-"""While other tickets are on sale, an event's page counts down to a later one only for so long."""
+"""The longest countdown to a ticket type's sale that an event page shows while others are on sale."""
 CHECKOUT_VIEW_FRESH_S: Final = 1.0
-"""How old the free seats may be that the second step of the checkout is rendered with."""
+"""The maximum age of the free-seat counts shown in the second checkout step."""
 FEW_TICKETS_LEFT: Final = 20
-"""From so many down, the event page says how many tickets are left."""
+"""The event page shows the number of remaining tickets once it is at most this number."""
 LISTED_PICTURES_MAX: Final = 50
 """Later events of a public list get their default cover, which needs no lookup."""
 NEEDS_REMEMBERED: Final = 1_000
@@ -340,7 +340,7 @@ WITHDRAWAL_DAYS: Final = 14  # Directive 2011/83/EU, Article 9
 PAYMENT_FOLLOWED_DAYS: Final = 400  # a refund may be asked for until long after the event
 PAYMENT_UNSETTLED_POLL_DAYS: Final = 2  # with a dispute, or a refund that waits for balance
 PASTED_VALUE_MAX_CHARS: Final = 200
-"""An amount, IBAN, BIC, colour or code, with whatever was copied along."""
+"""The length of a pasted amount, IBAN, BIC, colour or code, including surrounding text."""
 CODE_SPLIT_MAX_CHARS: Final = 24
 """In an entered access code up to this length, a missing separator is tried at every position."""
 PROVIDER_SECRET_MAX_CHARS: Final = 300
@@ -357,10 +357,10 @@ PROVIDER_STEP_S: Final = 2.0  # how long all steps of a payment may take without
 PROVIDER_RETRY_S: Final = 10
 PROVIDER_TIMEOUT_S: Final = 120.0  # for a whole request, even if its response keeps arriving
 REQUESTED_POLL_PAUSE_S: Final = 1.0  # between two polls of one payment that visitors cause
-CONFIRMATION_PAUSES_S: Final = (0.1, 0.2, 0.4, 0.8)  # of a buyer who returns just after the webhook
+CONFIRMATION_PAUSES_S: Final = (0.1, 0.2, 0.4, 0.8)  # if a buyer returns just after the webhook
 REQUESTED_POLLS_QUEUE_S: Final = 1.0  # how much of the provider's time such polls may fill
 ACCOUNT_PAYMENTS_TRIED: Final = 5  # to tell whether a new key belongs to a known account
-ACCOUNTS_REPLACED_MAX: Final = 20  # whose keys are kept for refunds
+ACCOUNTS_REPLACED_MAX: Final = 20  # former provider accounts whose keys are kept for refunds
 ACCOUNT_CHECK_PATIENCE_MS: Final = 60_000  # for a webhook, a dispute or a fee after a test payment
 ACCOUNT_CHECK_EXCHANGES_MAX: Final = 200  # in a transcript
 ACCOUNT_CHECK_ITEMS_MAX: Final = 20  # of each list in a transcript
@@ -385,17 +385,17 @@ OWN_ACCOUNTS_CACHED_MAX: Final = 1_000
 REFUND_FILE_MAX_PEOPLE: Final = 2_000
 ENTERED_ACCOUNTS_KEPT: Final = 20  # for each order, as the history of its refund account
 PAYMENT_DAY_S: Final = 24 * 3600  # shorter in simulations
-PAYMENT_MINUTE_S: Final = 60  # likewise
+PAYMENT_MINUTE_S: Final = 60  # also shorter in simulations
 NEARLY_PAID_PERCENT: Final = 90
 HOLD_AFTER_QUESTION_DAYS: Final = 3
 HOLD_AFTER_RESTORE_DAYS: Final = 7
 RESTORE_SKIPPED_SEATS_MIN: Final = 10_000
-RESTORE_SKIPPED_SEATS_PER_S: Final = 5  # of the event's age
+RESTORE_SKIPPED_SEATS_PER_S: Final = 5  # ticket numbers skipped per second of the event's age
 RESTORE_SKIPPED_SEATS_MAX: Final = 900_000_000  # forms and wallets take nine digits
 RESTORE_SKIPPED_KEYS: Final = 2**30  # at least
 RESTORE_HOLDER_FLOOR_MIN: Final = 1_000  # replaying a log depends on both
 RESTORE_HOLDER_FLOOR_MAX: Final = 900_000_000  # wallets take nine digits
-RESTORE_PAUSES_LISTED_MAX: Final = 200  # further ones appear as these are resumed
+RESTORE_PAUSES_LISTED_MAX: Final = 200  # more are listed as these are resumed
 STAMP_S: Final = 60.0  # after a crash, a database that lags by less may go unnoticed
 WAL_TRUNCATE_RETRY_S: Final = 2.0
 LITESTREAM_ARCHIVE_MAX_BYTES: Final = 128 * 1024 * 1024
@@ -461,7 +461,7 @@ INVOICES_BY_BUYER_MAX: Final = 10  # documents per order; then only the organize
 INVOICES_ASKED_MAX: Final = 100  # documents per order; then only automatic corrections are issued
 TAX_PARTS_MAX: Final = 5
 INVOICE_ADDRESS_ABOVE_MINOR: Final = {"EUR": 25_000, "GBP": 25_000, "CHF": 40_000}
-"""What an invoice may be for without the buyer's address: the limits of German, British and Swiss law."""
+"""The highest invoice total that needs no buyer address under German, British and Swiss law."""
 INVOICE_LINE_MAX_CHARS: Final = 200
 INVOICE_NOTE_MAX_CHARS: Final = 1_000
 INVOICE_PREFIX_MAX_CHARS: Final = 20
@@ -713,7 +713,7 @@ DRAFT_FIELDS_MAX: Final = 200
 DRAFTS_SHOWN: Final = 10
 PREVIEW_DAYS: Final = 365  # how long the link to a draft works at most
 EVENTS_SHOWN: Final = 48  # on a page of the console
-COMPARED_EVENTS_MAX: Final = 50  # to choose from
+COMPARED_EVENTS_MAX: Final = 50  # events offered for comparison
 LISTED_SCANNED_MAX: Final = 5_000  # events of an organizer that the public list looks at
 LISTED_PAST_DAYS: Final = 90  # how long the calendar keeps events that are over
 
@@ -922,7 +922,7 @@ PASTED_HEADINGS_MAX: Final = 10  # lines that are tested for beginning a table
 INVITATION_REMINDERS_MAX: Final = 2
 INVITATION_REMINDER_GAP_MS: Final = 24 * 3_600_000
 INVITATION_REVIEW_POLL_S: Final = 5.0  # the longest delay before a reply's webhook is queued
-INVITATION_REVIEW_MS: Final = 3_600_000  # the same if its fact was lost
+INVITATION_REVIEW_MS: Final = 3_600_000  # the longest delay if the reply's fact was missed
 
 # -- messages of organizers ----------------------------------------------------------------------
 MESSAGE_MAX_CHARS: Final = 20_000  # less than a template's, which has room for the footer

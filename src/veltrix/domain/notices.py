@@ -1,15 +1,18 @@
-"""Decides which notices follow from a fact, and who gets them.
+"""Decides which notices (mails) a fact causes, and who gets them. A fact is a recorded change.
 
-A fact concerns the contact of its registration, and the attendees with their own encrypted data: those who
-were registered with their own address, and those to whom a single ticket was transferred. Attendees whom the
-contact only named get no notices. A person who is contact and attendee gets the contact's notice.
+A fact about a registration concerns its contact, and each attendee with their own encrypted data (`box`):
+attendees registered with their own address, and recipients of a single transferred ticket. Attendees whom the
+contact only named get no notices. A person who is both contact and attendee gets the contact's notice. A fact
+about an event can cause a fan-out, a notice to the event's whole audience.
 
-Money does not follow a transferred ticket: it concerns its payer, and an invoice its buyer. A previous holder
-gets one notice whenever the journal rows of a fact change what they have paid, are owed, have undecided or
-lose as a fee (`buyer_notices`). A cancelled event has no rows; its fan-out includes them.
+After a ticket transfer, notices about money still go to the payer, and invoices to the buyer. A previous
+holder gets one notice whenever a fact's journal entries change their payments, refunds or fees
+(`buyer_notices`). Cancelling an event writes no entries, so its fan-out includes previous holders.
 
-Refusals cause no notice, because the response already reported them. Neither do check-ins, because the person
-is present, nor the creation, opening or closing of an event. Its end concerns only open applications.
+Refusals cause no notice, because the response already reported them. Neither do check-ins, nor creating,
+opening or closing an event. When an event ends, only applicants without a decision are notified.
+
+`Registration.seats` holds the tickets, and `Fact.seat` is a ticket's number.
 """
 
 from __future__ import annotations
@@ -112,10 +115,10 @@ class BuyerNotice(NamedTuple):
     buyer: Buyer
 
 
-# For the contact. The kind for a promotion depends on its result; a transfer concerns two people, see below.
+# The contact's notice for each kind of fact. Promotions and transfers are refined in `_holders`.
 _CONTACT_NOTICES: Final = {kind.spec.fact: kind for kind in NoticeKind if kind.spec.fact}
 
-# For an entry with a place in the drawn order. Late entries get the usual notices.
+# Replacement notices for entries ranked in a draw (lottery). Late entries get the usual notices.
 _DRAW_RESULTS: Final = {
     NoticeKind.CONFIRMED: NoticeKind.DRAW_WON,
     NoticeKind.HELD: NoticeKind.DRAW_WON_HELD,
@@ -278,9 +281,10 @@ def _kinds_by_payer(fact: Fact, registration: Registration, account: Account) ->
 
 
 def _kind_of_change(entries: Sequence[Entry]) -> NoticeKind | None:
-    """The most important net change of one payer's money; None if it only pays for other tickets now.
+    """Return the notice for the most important net change in one payer's journal entries.
 
-    What a provider owes is not announced, because the refund and its notice follow at once.
+    Return None if the money only moved between tickets. A refund owed through a payment provider is not
+    announced, because the refund and its own notice follow at once.
     """
     pots, announced_minor = Counter[Pot](), 0
     for entry in entries:
@@ -303,9 +307,7 @@ def _kind_of_change(entries: Sequence[Entry]) -> NoticeKind | None:
 
 
 def _is_others_payment(fact: Fact, account: Account) -> bool:
-    """Whether the fact records only payments of previous holders that do not affect the ticket prices
-    paid.
-    """
+    """Return whether the fact only records previous holders' money that pays no ticket price."""
     return (
         fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED
         and bool(fact.entries)
@@ -415,12 +417,12 @@ def fan_out(fact: Fact) -> NoticeKind | None:
         return None
     changed = set((fact.reason or "").split(","))
     if changed & ANNOUNCED_CHANGES and SILENT_CHANGE not in changed:
-        return NoticeKind.EVENT_CHANGED  # to entrants, it says the time of the draw too
+        return NoticeKind.EVENT_CHANGED  # this mail also tells entrants the time of the draw
     return NoticeKind.DRAW_MOVED if DRAW_TIME in changed else None
 
 
 def changes_only_join_url(fact: Fact) -> bool:
-    """Whether a change of an event is news only to holders of a valid ticket."""
+    """Return whether the join URL is the only announced change, which concerns only valid ticket holders."""
     return (ANNOUNCED_CHANGES | {DRAW_TIME}).intersection((fact.reason or "").split(",")) == {"join_url"}
 
 
@@ -433,7 +435,7 @@ def day_of(fact: Fact, spec: EventSpec) -> Day | None:
 
 
 def only_moved_rows(fact: Fact) -> set[str]:
-    """The keys of the rows of slots that a change moved, unless it is silent or news to everybody."""
+    """Return the keys of the moved rows of time slots; empty if the change is silent or goes to everybody."""
     changed = set((fact.reason or "").split(","))
     if fact.kind is not FactKind.EVENT_CHANGED or changed & ANNOUNCED_CHANGES or SILENT_CHANGE in changed:
         return set()
@@ -564,8 +566,11 @@ def is_waitlist_offer(fact: Fact) -> bool:
 
 
 def is_combinable(kind: str, fact: Fact, registration: Registration, *, is_rebooked: bool) -> bool:
-    """Whether the combined mail can replace a notice. Offers and paid tickets are exempt, except for
-    the mails of a rebooking: one payment could cause any number of them."""
+    """Return whether a notice may be replaced by the combined mail, which limits the mails to one mailbox.
+
+    Offers of seats and notices about paid orders are sent individually. Rebooked orders are an exception,
+    because one payment could cause any number of rebooking mails.
+    """
     is_offer = fact.kind is FactKind.REGISTRATION_PROMOTED or fact.reason == DRAWN or registration.approved
     if is_offer or kind not in _COMBINABLE:
         return False
@@ -586,8 +591,11 @@ def is_receipt(kind: str, fact: Fact) -> bool:
 
 
 def everyone(registration: Registration, kind: NoticeKind) -> list[Addressee]:
-    """Everyone who belongs to a registration: its contact, and the attendees with their own data. The
-    attendees of an application or an entry do not know of it."""
+    """Return the contact and the attendees with their own data as addressees.
+
+    For an undecided application or draw entry, return only the contact; its attendees have not been told of
+    it.
+    """
     recipients = [_contact(kind, registration)]
     if registration.status in UNDECIDED:
         return recipients
@@ -643,7 +651,7 @@ def _has_new_invoice(registration: Registration, order: str) -> bool:
 
 
 def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
-    """The attendees with their own data whose ticket the fact concerns, or an add-on of it."""
+    """Yield the attendees with their own data whose ticket or add-on the fact concerns."""
     concerned = next((ticket for ticket in registration.seats if ticket.number == fact.seat), None)
     ticket = fact.seat
     if concerned is not None and concerned.addon is not UNSET:
@@ -656,21 +664,23 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
         registration.status is RegistrationStatus.HELD or fact.kind in _HOLD_ENDED
     )
     expired = _expired_addons(registration) if fact.kind is FactKind.ADDON_EXPIRED else frozenset()
-    tickets = {ticket}
+    ticket_numbers = {ticket}
     if (
         fact.kind in (FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_MOVED)
         and fact.reason != SPOTS_CHANGED
     ):
-        tickets.update(ticket.number for ticket in registration.seats if ticket.part_of == fact.seat)
+        ticket_numbers.update(ticket.number for ticket in registration.seats if ticket.part_of == fact.seat)
     if fact.reason == SPOTS_CHANGED and fact.previous is not None:
-        tickets.update(dict(registration.spots().items() - fact.previous.spots().items()))
-    for seat in registration.seats:
-        if seat.box is None or (is_brief_hold and seat.person is not UNSET):
+        ticket_numbers.update(dict(registration.spots().items() - fact.previous.spots().items()))
+    for attendee_ticket in registration.seats:
+        if attendee_ticket.box is None or (is_brief_hold and attendee_ticket.person is not UNSET):
             continue
-        if seat.number in expired:
-            yield _attendee(NoticeKind.ADDON_EXPIRED, registration, seat)
-        elif kind is not None and (seat.active if ticket is None else seat.number in tickets):
-            yield _attendee(kind, registration, seat)
+        if attendee_ticket.number in expired:
+            yield _attendee(NoticeKind.ADDON_EXPIRED, registration, attendee_ticket)
+        elif kind is not None and (
+            attendee_ticket.active if ticket is None else attendee_ticket.number in ticket_numbers
+        ):
+            yield _attendee(kind, registration, attendee_ticket)
 
 
 def _expired_addons(registration: Registration) -> frozenset[int]:

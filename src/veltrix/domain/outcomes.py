@@ -1,4 +1,9 @@
-"""The result of a command: accepted with facts, or refused for one of a fixed list of reasons."""
+"""The result of a command: accepted with facts (recorded changes), or refused for one of a list of reasons.
+
+Commands are read as records from a log, and one `Decision` is stored for each log offset. In the published
+refusal codes, `seat` is a ticket, `category` a ticket type, `spot` a reserved seat, `card` a pass and
+`practice` test mode.
+"""
 
 from __future__ import annotations
 
@@ -139,14 +144,7 @@ class Decided:
 
 @dataclass(slots=True)
 class Decision:
-    """The ledger's record of one offset.
-
-    `first_seq` and `facts` are the first number and the count of its facts. `own_seq` is the fact that
-    answers the command; promotions may come before and after it. `original` is the offset of the first
-    decision, if this one is a duplicate. `subject` is the registration or event that it is about: the new
-    registration if one ticket was given away. `key_id` is the key of the record's encrypted payload. If the
-    record was not accepted, it names the keys of all payloads: see `split_keys`.
-    """
+    """The stored result of the command at one offset of the log."""
 
     partition: int
     offset: int
@@ -160,10 +158,21 @@ class Decision:
     organizer: str = ""
     event: str = ""
     subject: str = ""
+    """The id of the registration or event concerned; for a single transferred ticket, the new
+    registration.
+    """
     person: str | None = None
     key_id: str | None = None
+    """The key of the command's encrypted payload, or of all payloads if not accepted (see `split_keys`)."""
     fingerprint: str = ""
     first_seq: int = 0
+    """The sequence number of the decision's first fact."""
     facts: int = 0
+    """The number of facts."""
     own_seq: int | None = None
+    """The sequence number of the command's own first fact.
+
+    Waitlist promotions may come before and after it.
+    """
     original: int | None = None
+    """The offset of the first decision, if the command id was decided before."""

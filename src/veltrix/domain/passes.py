@@ -1,6 +1,8 @@
-"""Passes (`card` in stored data): tickets for several visits to occurrences of a series, chosen later.
+"""Computes the visits, validity and refunds of passes, which are tickets for several visits to a series.
 
-The event that sells a pass counts its visits. Each visit is a registration of its own, see `PassVisit`.
+A pass is bought at a separate event of the series, and its registration counts the used visits in the stored
+field `card`. Each visit is another registration, at the visited occurrence (see `PassVisit`). A withdrawal is
+the buyer's statutory right to cancel the purchase.
 """
 
 from __future__ import annotations
@@ -30,7 +32,9 @@ def _terms_of(spec: EventSpec, ticket: Ticket) -> PassTerms | None:
 
 
 def pass_terms_of(spec: EventSpec, registration: Registration) -> list[PassTerms]:
-    """The terms of each pass that a registration has, or had before it transferred them all."""
+    """Return the terms of each active pass in a registration, or of its former passes if no ticket is
+    active.
+    """
     tickets = registration.active_tickets() or registration.seats
     return [terms for ticket in tickets if (terms := _terms_of(spec, ticket)) is not None]
 
@@ -61,36 +65,45 @@ def _bought_ms(registration: Registration) -> int:
 
 
 def split_passes(spec: EventSpec, remaining: Registration, received: Registration) -> None:
-    """Let a pass that is transferred from `remaining` keep its purchase time, validity and used visits.
+    """Divide the pass state after a pass was transferred from `remaining` to `received`.
 
-    The passes that stay bear the used visits and the corrections as far as they can.
+    The transferred pass keeps its purchase time and validity. Used visits and the organizer's adjustment
+    (`Pass.more`) are counted against the remaining passes first; only the excess moves to `received`.
     """
     if not pass_terms_of(spec, received):
         return
     state = state_of(remaining)
-    bought = sum(terms.visits for ticket in remaining.active_tickets() if (terms := _terms_of(spec, ticket)))
-    staying_more = max(state.more, -bought) if bought else 0
-    staying_uses, moving_uses = state.uses[: bought + staying_more], state.uses[bought + staying_more :]
+    remaining_visits = sum(
+        terms.visits for ticket in remaining.active_tickets() if (terms := _terms_of(spec, ticket))
+    )
+    staying_adjustment = max(state.more, -remaining_visits) if remaining_visits else 0
+    staying_uses, moving_uses = (
+        state.uses[: remaining_visits + staying_adjustment],
+        state.uses[remaining_visits + staying_adjustment :],
+    )
     received.card = Pass(
         moving_uses,
-        state.more - staying_more,
+        state.more - staying_adjustment,
         state.until_ms,
         _bought_ms(remaining),
         pass_ids(remaining)[: limits.FORMER_HOLDERS_MAX] if moving_uses else UNSET,
     )
     if remaining.card is not UNSET:
-        remaining.card = replace(state, uses=staying_uses, more=staying_more)
+        remaining.card = replace(state, uses=staying_uses, more=staying_adjustment)
 
 
 def valid_until_ms(spec: EventSpec, registration: Registration) -> int:
-    """When a registration's passes expire: at the end of the day, so many months after the purchase."""
+    """Return when the passes expire: at the end of the day `PassTerms.months` after the purchase.
+
+    An expiry time set by the organizer takes precedence.
+    """
     state = state_of(registration)
     if state.until_ms is not UNSET:
         return state.until_ms
     months = max((terms.months for terms in pass_terms_of(spec, registration)), default=0)
-    bought = _day(_bought_ms(registration), spec.time_zone)
-    year, month = divmod(bought.year * _MONTHS + bought.month - 1 + months, _MONTHS)
-    day = min(bought.day, monthrange(year, month + 1)[1])
+    purchase_date = _day(_bought_ms(registration), spec.time_zone)
+    year, month = divmod(purchase_date.year * _MONTHS + purchase_date.month - 1 + months, _MONTHS)
+    day = min(purchase_date.day, monthrange(year, month + 1)[1])
     return _end_ms(date(year, month + 1, day), spec.time_zone)
 
 
@@ -114,12 +127,12 @@ def withdrawal_ends_ms(spec: EventSpec, registration: Registration) -> int:
 
 
 def may_withdraw(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
-    bought = registration.status in ACTIVE and bool(pass_terms_of(spec, registration))
-    return bought and now_ms < withdrawal_ends_ms(spec, registration)
+    has_active_pass = registration.status in ACTIVE and bool(pass_terms_of(spec, registration))
+    return has_active_pass and now_ms < withdrawal_ends_ms(spec, registration)
 
 
 def with_used_visits_charged(spec: EventSpec, registration: Registration) -> tuple[Ticket, ...]:
-    """The tickets after a withdrawal: the fee is the price of the used visits, as far as it was paid."""
+    """Return the tickets with their withdrawal fees: the price of the used visits, up to the amount paid."""
     used, all_visits = len(state_of(registration).uses), visits_of(spec, registration)
     left_minor = registration.spendable_minor()
     tickets = list(registration.seats)
@@ -174,5 +187,5 @@ def _day(at_ms: int, zone: str) -> date:
 
 
 def _end_ms(day: date, zone: str) -> int:
-    """When a day is over."""
+    """Return the local midnight at the end of `day`, in ms since the epoch."""
     return instant_ms(f"{day + timedelta(days=1)}T00:00", zone)

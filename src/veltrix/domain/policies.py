@@ -1,6 +1,7 @@
-"""Which sales policies each channel may override, and until when it offers a ticket.
+"""Defines which sales restrictions apply to each sales channel, and until when a channel offers a ticket.
 
-No channel can override a cancelled day or slot, a full pool or a taken seat.
+The public checkout obeys every `Policy`; `OVERRIDES` lists the exemptions of the other channels. No channel
+can override a cancelled day or time slot, a full capacity pool or a taken seat.
 """
 
 from __future__ import annotations
@@ -14,12 +15,13 @@ from veltrix.domain.slots.schedule import ticket_type_days
 from veltrix.domain.slots.timetable import Slot, find_slot
 
 CANCELLED_MS: Final = 0
+"""The "offered until" time of a ticket whose days or slot are cancelled; it is always in the past."""
 UNLIMITED_MS: Final = 2**63
-"""The end of an offer that only the event's end limits."""
+"""The "offered until" time of a ticket that is available until the event ends."""
 
 
 class SalesChannel(StrEnum):
-    """The way in which a ticket or an add-on gains its place."""
+    """The way in which a ticket or add-on is sold or given a seat."""
 
     CHECKOUT = auto()
     """A buyer orders, or changes an order."""
@@ -44,18 +46,21 @@ class Policy(StrEnum):
     TICKET_LIMITS = auto()
     """The most tickets for an order, and for a person."""
     EVENT_WINDOW = auto()
+    """The event's sales period is running."""
     CATEGORY_WINDOW = auto()
+    """The ticket type's sales period is running."""
     WITHDRAWAL = auto()
     """The organizer has not taken the ticket type off sale."""
     ACCESS_CODE = auto()
     INVITATION = auto()
     SELECTION = auto()
-    """People apply for a ticket, or enter a draw."""
+    """Buyers must apply for approval or enter the lottery, if the event requires it."""
     LIST_PRICE = auto()
-    """Nobody states a price, makes an arrangement, or pays less than the minimum."""
+    """The list price applies: no custom price, payment arrangement or amount below the minimum."""
     TRANSFER_CALENDAR = auto()
     """A bank transfer must be able to arrive in time."""
     BEGUN_SLOT = auto()
+    """The ticket's time slot has not begun."""
     PAST_PERIOD = auto()
     """The ticket's last day or its slot is not over."""
     LATE_JOINER_PRICE = auto()
@@ -112,7 +117,7 @@ def offered_until_ms(spec: EventSpec, kind: str, channel: SalesChannel, *, all_d
     slot_day = spec.day(slot.row.day) if slot else None
     days = [slot_day] if slot_day else ticket_type_days(spec, spec.category(key))
     if days is None or (not days and channel is not SalesChannel.CHECKOUT):
-        return UNLIMITED_MS  # staff also issue tickets that only a list without a day admits
+        return UNLIMITED_MS  # staff may issue tickets valid only for a separate check-in list
     ends_ms = [day.ends_ms(spec.time_zone) for day in days if not day.cancelled]
     if not ends_ms:
         return CANCELLED_MS

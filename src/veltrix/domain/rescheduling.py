@@ -42,9 +42,10 @@ def shifted_times(period: Day | EventSpec, shift: timedelta, zone: str) -> tuple
 
 
 def rescheduled(spec: EventSpec, starts_local: str, ends_local: str, now_ms: int) -> EventSpec:
-    """The event at a new time. Everything follows the start, unless the hours only get longer.
+    """Return the event's settings at a new time, with days, programme and deadlines shifted like the start.
 
-    Raises `ValueError` or `OverflowError` if a resulting time cannot be expressed.
+    Nothing is shifted if the new period contains the old period. Raises `ValueError` or `OverflowError` if a
+    resulting time cannot be expressed.
     """
     is_longer = starts_local <= spec.starts_local and spec.ends_local <= ends_local
     shift = timedelta() if is_longer else time_between(spec.starts_local, starts_local)
@@ -63,9 +64,9 @@ def _shifted_item(
     starts = datetime.fromisoformat(existing_time(item_start(before, item) + shift, after.time_zone))
     moved = replace(item, time=f"{starts:%H:%M}")
     period = item_period(after, item)
-    is_usually_next = is_night(moved.time, period.starts_local)
+    default_next_date = is_night(moved.time, period.starts_local)
     later_days = (starts.date() - item_date(after, item)).days
-    if not period.key and later_days != is_usually_next:
+    if not period.key and later_days != default_next_date:
         moved, later_days = replace(moved, day=item.day + later_days), 0
     if later_days not in (0, 1) or moved.day < 1:
         raise ValueError("the item would be on a date that its day does not have")
@@ -73,11 +74,14 @@ def _shifted_item(
         shift_days = (item_date(after, moved) - item_date(before, item)).days
         weekdays = sorted((weekday - 1 + shift_days) % 7 + 1 for weekday in row.weekdays)
         moved = replace(moved, slots=replace(row, weekdays=tuple(weekdays)))
-    return replace(moved, next_date=None if later_days == is_usually_next else bool(later_days))
+    return replace(moved, next_date=None if later_days == default_next_date else bool(later_days))
 
 
 def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> EventSpec:
-    """Shift sale and check-in windows. Running sales continue; withdrawn types and ended steps stay."""
+    """Shift the sale and check-in windows.
+
+    A sale that has opened stays open. Ticket types taken off sale and expired price steps are not shifted.
+    """
 
     def shifted_ms(at_ms: int) -> int:
         return round(
@@ -123,15 +127,15 @@ def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> Eve
 
 
 def with_following_slots(before: EventSpec, spec: EventSpec) -> EventSpec:
-    """Shift the programme of a day or event that has moved as a whole and left some of its slots outside."""
+    """Shift the programme along with a moved day or event, if time slots would otherwise fall outside it."""
     if spec.programme != before.programme:
         return spec
     shifts = {}
     for key in {row.day for row in spec.slot_rows}:
         old, new = before.day(key) or before, spec.day(key) or spec
         shift = time_between(old.starts_local, new.starts_local)
-        is_whole = shift == time_between(old.ends_local, new.ends_local)
-        if is_whole and _slots_outside(spec, key) - _slots_outside(before, key):
+        keeps_duration = shift == time_between(old.ends_local, new.ends_local)
+        if keeps_duration and _slots_outside(spec, key) - _slots_outside(before, key):
             shifts[key or ""] = shift
     try:
         programme = tuple(
@@ -155,8 +159,10 @@ def _slots_outside(spec: EventSpec, key: str | None) -> set[str]:
 
 
 def rescheduled_order(event: Event, order: Registration) -> Registration:
-    """The order after the event's last rescheduling: with its used tickets valid again if the organizer chose
-    so, and with the deadline that its bank transfer has at the new time. The version stays."""
+    """Return a copy of the order, with the same version, adjusted to the event's last rescheduling.
+
+    Used tickets become valid again if the organizer chose that, and a bank transfer's deadline is recomputed.
+    """
     spec, moves, after = event.spec, event.moves, copy(order)
     after.seats = tuple(
         replace(ticket, checked_in_ms=None, visits=UNSET)

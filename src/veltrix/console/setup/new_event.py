@@ -1,4 +1,7 @@
-"""Reads the fields that the forms for new events and for copies share, and creates the event."""
+"""Parses the fields shared by the console's forms for creating and copying an event, and creates it.
+
+The field `kind` selects a preset from `KINDS`, which supplies defaults such as capacity and duration.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ from veltrix.web.problems import Problem
 
 _TAKEN_MAX: Final = 20
 _NIGHT: Final = timedelta(hours=16)
-"""An event that seems to end before it begins ends on the next day, unless it would be longer than this."""
+"""The longest duration for which an end time before the start time is taken to mean the next day."""
 WAYS_TO_PAY: Final = ("online", "transfer", "at_door")
 ACCOUNT_FIELDS: Final = ("account_holder", "iban", "bic")
 
@@ -53,15 +56,14 @@ def validate_basics(fields: Fields, words: Mapping[str, Any]) -> dict[str, str]:
 
 
 def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
-    """The request body for the form. The first language of its texts is that of the page, unless the event
-    has others."""
+    """Build the API request body that creates an event from the submitted form."""
     title, price = fields.get("title", ""), _price(fields)
     languages = languages_of(fields)
     kind = fields["kind"] if fields.get("kind") in KINDS else USUAL
     times, zone = times_of(fields), fields.get("time_zone", "")
     is_online = fields.get("join_url", "").strip() and not fields.get("venue", "").strip()
-    usual_seats = limits.ONLINE_SEATS if is_online else KINDS[kind].seats
-    seats = parse_count(fields["seats"]) if fields.get("seats", "").strip() else usual_seats
+    default_seats = limits.ONLINE_SEATS if is_online else KINDS[kind].seats
+    seats = parse_count(fields["seats"]) if fields.get("seats", "").strip() else default_seats
     body: dict[str, Any] = {
         "slug": short_name(title) or "event",
         "title": {"default": languages[0], "values": {languages[0]: title}},
@@ -75,12 +77,12 @@ def event_of(fields: Fields, now: datetime) -> dict[str, Any]:
     if join_url := fields.get("join_url", "").strip():
         body["join_url"] = join_url
     if is_online and not price["amount_minor"]:
-        body["one_per_email"] = True  # whoever has lost the link registers again
+        body["one_per_email"] = True  # people who lose the link tend to register again
     if price["amount_minor"]:
         body["payment"] = payment_of(fields)
         if re.fullmatch(r"\d{1,4}", fields.get("tax_bp", ""), re.ASCII):
-            for ticket in body["categories"]:
-                ticket["tax_percent"] = int(fields["tax_bp"]) / 100
+            for ticket_type in body["categories"]:
+                ticket_type["tax_percent"] = int(fields["tax_bp"]) / 100
     return body
 
 
@@ -99,10 +101,10 @@ def payment_of(fields: Fields) -> dict[str, Any]:
 
 
 def languages_of(fields: Fields) -> list[str]:
-    """The event's languages, first the one that its texts are written in: that of the page, if possible."""
+    """Return the selected languages. The page's language comes first if it is among them."""
     chosen = [language for language in LANGUAGES if fields.get(f"language.{language}")]
-    page = fields.get("lang", LANGUAGES[0])
-    return sorted(chosen, key=lambda language: language != page) or [page]
+    page_language = fields.get("lang", LANGUAGES[0])
+    return sorted(chosen, key=lambda language: language != page_language) or [page_language]
 
 
 def times_of(fields: Fields) -> dict[str, str]:

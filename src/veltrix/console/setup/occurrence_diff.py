@@ -1,4 +1,8 @@
-"""Formats the changed settings of an occurrence as readable old and new values."""
+"""Formats changed event settings as old and new values for the console's confirmation pages.
+
+The values come from a merge patch, or from comparing an occurrence (one event of a series) with the later
+occurrences. In the API's JSON, `categories` are the ticket types and `pools` are their capacity limits.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +52,7 @@ def changes_in(visitor: Visitor, event: Mapping[str, Any], patch: Mapping[str, A
 
 
 class _ValueFormatter:
-    """Writes values of an event in the member's language."""
+    """Formats an event's setting values in the language of the signed-in user."""
 
     def __init__(self, visitor: Visitor, event: Mapping[str, Any]) -> None:
         self._visitor = visitor
@@ -86,7 +90,10 @@ class _ValueFormatter:
         return str(value.get("size", ""))
 
     def _payment_methods(self, payment: Mapping[str, Any]) -> Iterable[str]:
-        """The ways to pay. A merge patch leaves out those that are not offered."""
+        """Yield a label for each enabled payment method.
+
+        After a merge patch, disabled methods may have no key.
+        """
         words, transfer = self.words, payment.get("transfer")
         if payment.get("online"):
             yield words["online"]

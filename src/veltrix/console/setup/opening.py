@@ -1,4 +1,8 @@
-"""Previews a draft and opens its sale. Only the console enforces the checklist; the API does not."""
+"""Console pages that preview a draft event and open its ticket sale.
+
+Before opening, the organizer must complete a checklist of missing settings. Only the console enforces the
+checklist; the API does not.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +39,7 @@ class OpeningPages:
 
     @console_page("GET", "/events/{event}/preview", "preview", Scope.READ)
     async def preview(self, visitor: Visitor) -> Sendable:
-        """The event's page as it will be."""
+        """Show the draft's public page as buyers will see it."""
         event = await read_event(visitor)
         body = msgspec.json.encode(copy_request_body(event_json(event)))
         query, headers = {"event": event.id}, {"accept-language": visitor.language}
@@ -48,6 +52,10 @@ class OpeningPages:
 
     @console_form("/events/{event}/opening", "openEvent", Scope.WRITE)
     async def open(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        """Open the sale if the checklist is complete.
+
+        With the field `link`, change the preview link instead.
+        """
         event = await read_event(visitor)
         if fields.get("link"):
             return await change_preview_link(visitor, fields["link"])
@@ -64,8 +72,8 @@ class OpeningPages:
                 return refusal
             await visitor.api.post(f"/v1/events/{event.id}/open", key=f"{fields.get('key', '')}+")
             if fields.get("all") and event.series:
-                drafts = fields | {"event": event.id, "what": "open"}
-                return await change_dates(visitor, event.series, drafts)
+                series_fields = fields | {"event": event.id, "what": "open"}
+                return await change_dates(visitor, event.series, series_fields)
         return visitor.redirect(
             f"/console/events/{event.id}", "event_planned" if checklist.opens else "event_open"
         )
@@ -73,16 +81,18 @@ class OpeningPages:
 
 async def _dialog(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
     event = await read_event(visitor)
-    drafts, subject = None, event
+    drafts, checklist_event = None, event
     if event.series and fields.get("all"):
         path = f"/v1/series/{event.series}/changes"
         drafts = await visitor.api.read(LaterDates, path, event=event.id, what="open")
-        subject = msgspec.structs.replace(event, id=event.series)  # so that each step changes all dates
+        checklist_event = msgspec.structs.replace(
+            event, id=event.series
+        )  # so that each step changes all dates
     return visitor.page(
         "opening.html",
         problem,
         event=event,
-        checklist=await checklist_of(visitor, subject),
+        checklist=await checklist_of(visitor, checklist_event),
         found=drafts,
         fields=fields,
         mistakes=visitor.faults(problem).values(),

@@ -1,4 +1,8 @@
-"""Saves what the opening form of release 0.7 sends: seller, VAT and refunds. Each has its own dialog now."""
+"""Saves the seller, VAT and refund fields of release 0.7's form for opening a sale.
+
+Each of these settings now has its own dialog; this module handles submissions of the old form. The field
+`returning` says whether buyers may cancel their tickets.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +48,10 @@ async def _save_seller(visitor: Visitor, event_id: str, fields: Fields) -> None:
 
 
 def _taxed(event: EventOut, ticket_type: dict[str, Any], rate: object) -> dict[str, Any]:
-    """Apply `rate` to a paid ticket type with the event's highest rate. A rate of 0 removes all VAT."""
+    """Return the ticket type with `rate` applied, if it is paid and has the event's highest VAT rate.
+
+    A rate of 0 removes the VAT from any ticket type.
+    """
     if not rate:
         parts = [part | {"tax_percent": 0} for part in ticket_type["tax_parts"]]
         return ticket_type | {"tax_percent": 0, "tax_parts": parts}

@@ -1,4 +1,8 @@
-"""The programme in the settings of an event: a row of fields for each item, such as `r2.title`."""
+"""Converts an event's programme (agenda) to and from the fields of the settings form.
+
+Each item is a numbered row of fields, such as `r2.title`. `r2.was` holds the item's index in the stored
+programme. An item's `next_date` says that its time is after midnight.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +52,7 @@ def items(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dic
         }
         if submitted["time"] != before.get("time"):
             rows[row].pop("next_date", None)
-    order = sorted(
+    sorted_rows = sorted(
         rows,
         key=lambda row: (
             rows[row]["day"],
@@ -58,7 +62,7 @@ def items(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dic
     )
     field_by_pointer = {
         f"/programme/{index}/{name}": f"r{row}.{name}"
-        for index, row in enumerate(order)
+        for index, row in enumerate(sorted_rows)
         for name in (*_NAMES, "day")
     }
-    return {"programme": [rows[row] for row in order]}, field_by_pointer
+    return {"programme": [rows[row] for row in sorted_rows]}, field_by_pointer

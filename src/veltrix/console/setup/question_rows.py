@@ -1,6 +1,8 @@
-"""The questions in the settings of an event: a row of fields for each, such as `q2.label`.
+"""Converts an event's registration questions to and from the fields of the settings form.
 
-Known questions are identified by `q2.key`.
+Each question is a numbered row of fields, such as `q2.label`. Within a row, `key` identifies an existing
+question, `place` is its sort position, `gone` deletes it, and `each` asks it once per ticket (API scope
+`seat`). `only_if` holds the key of another question, followed by the answers that reveal this question.
 """
 
 from __future__ import annotations
@@ -23,12 +25,12 @@ from veltrix.formatting.number_parsing import (
 _ROW: Final = re.compile(r"q(\d{1,3})\.label", re.ASCII)
 _WITH_CHOICES: Final = (QuestionKind.CHOICE.value, QuestionKind.MULTIPLE.value)
 _LIMITS: Final = {"minimum": "number", "maximum": "number", "min_age": "date", "max_age": "date"}
-"""The kind of question that has each limit."""
+"""The question kind to which each limit option applies."""
 _OPTIONS: Final = ("help", "only_if", "allow_later", *_LIMITS)
 
 
 def fields_of(questions: list[dict[str, Any]]) -> Fields:
-    """The fields of these questions."""
+    """Convert the API's questions to form fields."""
     fields: Fields = {}
     for row, question in enumerate(questions):
         fields |= {
@@ -54,19 +56,19 @@ def fields_of(questions: list[dict[str, Any]]) -> Fields:
 
 
 def rows_of(fields: Fields) -> list[int]:
-    """The rows in their order."""
+    """Return the row numbers in display order."""
     rows = [int(match[1]) for match in map(_ROW.fullmatch, fields) if match]
     return sorted(rows, key=lambda row: (_place(fields, row), row))
 
 
 def choices_of(fields: Fields, row: int) -> list[str]:
-    """The keys of the choices that a question has already."""
-    start = f"q{row}.choice."
-    return [name.removeprefix(start) for name in fields if name.startswith(start)]
+    """Return the keys of a question's existing choices."""
+    prefix = f"q{row}.choice."
+    return [name.removeprefix(prefix) for name in fields if name.startswith(prefix)]
 
 
 def moved(fields: Fields, row: int, step: int) -> Fields:
-    """The fields with a question one place further down (1) or up (-1)."""
+    """Return the fields with a question moved down (`step` 1) or up (`step` -1)."""
     rows = rows_of(fields)
     if row in rows:
         place = rows.index(row)
@@ -149,7 +151,7 @@ def _limit(text: str, language: str) -> float | ParseFailure | None:
 
 
 def plain(text: Mapping[str, Any] | None) -> str:
-    """A text in its first language, which the form edits."""
+    """Return a translatable text in its default language, which is the language that the form edits."""
     return "" if text is None else str(text["values"][text["default"]])
 
 

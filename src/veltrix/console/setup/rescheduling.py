@@ -1,4 +1,7 @@
-"""Reschedules an event from the settings dialog, after showing the consequences."""
+"""Reschedules an event from the settings dialog, after showing the consequences.
+
+A form that the user has already confirmed contains the field `sure`.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +27,10 @@ def _times(event: EventOut, patch: dict[str, Any]) -> dict[str, Any]:
 
 
 async def read_impact(visitor: Visitor, event: EventOut, patch: dict[str, Any]) -> RescheduleImpact | None:
-    """Preview a rescheduling; None if the patch changes more than the times or the rules are too old.
+    """Ask the API what the new times would affect. Raises `Problem`.
 
-    Raises `Problem`.
+    Return None if the patch is not purely a change of times, or if rescheduling is unavailable during an
+    upgrade.
     """
     if not patch or patch.keys() - {"starts_at", "ends_at"} or not all(patch.values()):
         return None

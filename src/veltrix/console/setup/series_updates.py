@@ -1,4 +1,8 @@
-"""Previews and applies an action to an occurrence and all later ones: change, cancel or open."""
+"""Console pages that change, cancel or open one occurrence of a series and all later occurrences.
+
+The API calls an occurrence a date, and the action `what`. Its preview lists individually edited occurrences
+as `by_hand`; checkboxes prefixed with `also.` include them in the action.
+"""
 
 from __future__ import annotations
 
@@ -52,15 +56,15 @@ class LaterDatePages:
 
     @staticmethod
     async def _page(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
-        whole, action, api = await visitor.enter_series(), _requested_action(fields), visitor.api
+        series, action, api = await visitor.enter_series(), _requested_action(fields), visitor.api
         event = await api.read(EventOut, f"/v1/events/{fields.get('event', '')}")
-        preview = await api.read(LaterDates, f"{whole.api_path}/changes", event=event.id, what=action)
+        preview = await api.read(LaterDates, f"{series.api_path}/changes", event=event.id, what=action)
         paid = is_paid(event)
         refund, unsent = await _refunds(visitor, preview.dates) if action == "cancel" and paid else ("", "")
         return visitor.page(
             "later_dates.html",
             problem,
-            back=whole.path,
+            back=series.path,
             date=event,
             what=action,
             found=preview,
@@ -70,20 +74,20 @@ class LaterDatePages:
             paid=paid,
             refund=refund,
             unsent=unsent,
-            visits_left=action == "cancel" and (await api.read(CardSaleOut, f"{whole.api_path}/cards")).left,
+            visits_left=action == "cancel" and (await api.read(CardSaleOut, f"{series.api_path}/cards")).left,
         )
 
 
 async def change_dates(visitor: Visitor, series: str, fields: Fields) -> HttpResponse:
     """Start the submitted action and redirect to the series. Raises `Problem`."""
-    also = [
+    included_dates = [
         name.removeprefix(_ALSO) for name, is_ticked in fields.items() if name.startswith(_ALSO) and is_ticked
     ]
     refund = bool(fields.get("refund"))
     body = {
         "event": fields.get("event", ""),
         "what": _requested_action(fields),
-        "also": also,
+        "also": included_dates,
         "refund": refund,
     }
     await visitor.api.post(f"/v1/series/{series}/changes", body, key=fields.get("key", ""))

@@ -1,7 +1,8 @@
-"""An event's Settings tab, and the dialogs that edit each part of it.
+"""An event's Settings tab, and the dialogs that edit it. A `part` is the name of a dialog in `PARTS`.
 
 A dialog submits only its own fields. They are merged with the current settings, so concurrent changes are
-kept and conflicting ones are reported.
+kept and conflicts are reported. The field `sure` lists the confirmations that the user has given,
+`later_dates` extends a change to the later occurrences of a series, and `key` is the idempotency key.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ from veltrix.web.requests import HttpResponse
 _ATTEMPTS: Final = 5
 _MOVES: Final = {"up": -1, "down": 1}
 _REDRAWS: Final = ("more", "preview")
-"""The buttons that only render a dialog again."""
+"""The names of the buttons that redisplay a dialog without saving."""
 
 
 class SettingsPages:
@@ -110,12 +111,15 @@ class SettingsPages:
 
     @console_form("/events/{event}/settings", "saveSettings", Scope.WRITE)
     async def save_all(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Save any fields, as the single form of release 0.7 sends them."""
+        """Handle the form of release 0.7, which submits all settings at once."""
         return await _save(visitor, fields, "")
 
     @console_form("/events/{event}/programme", "saveProgramme", Scope.WRITE)
     async def save_programme(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Save the table of release 0.7. Its rows have no keys, so it cannot be merged."""
+        """Handle the programme form of release 0.7.
+
+        Its rows have no keys, so concurrent edits cannot be merged.
+        """
         event = await read_event(visitor)
         if fields.get(VERSION, str(event.version)) != str(event.version):
             raise Problem("precondition_failed")
@@ -127,7 +131,7 @@ class SettingsPages:
 
     @console_form("/events/{event}/privacy", "savePrivacy", Scope.WRITE)
     async def save_retention(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Save the form of release 0.7."""
+        """Handle the data retention form of release 0.7."""
         return await _save(visitor, {"delete": "", "kept_days": fields.pop("days", "")} | fields, "retention")
 
 
@@ -175,12 +179,12 @@ async def _send(
     has_later_dates = bool(fields.get("later_dates") and event.series)
     if impact := await read_impact(visitor, event, patch.body):
         if not (has_later_dates or event.id.startswith(SERIES)):
-            if not (question := await ask_to_reschedule(visitor, event, fields, impact)):
+            if not (confirmation := await ask_to_reschedule(visitor, event, fields, impact)):
                 await reschedule(visitor, event, fields, patch.body, key)
-            return question
+            return confirmation
         patch.body.update(following_changes(event, impact))
-    if question := await _next_confirmation(visitor, event, fields, patch):
-        return question
+    if confirmation := await _next_confirmation(visitor, event, fields, patch):
+        return confirmation
     if patch.body and "move_event" in fields.get("sure", ""):  # a repeated form changes nothing
         patch.body.update(_announcement(event, fields))
     if has_later_dates:
@@ -193,10 +197,10 @@ async def _send(
 
 
 def _announcement(event: EventOut, fields: Fields) -> dict[str, object]:
-    """The answers to the question about a new time or place, as a part of the patch."""
+    """Return the patch fields for the notification and refund options chosen for a new time or venue."""
     body: dict[str, object] = {}
     if "full_refund" not in fields:
-        body["full_refund_until"] = event.full_refund_until  # else the API offers it
+        body["full_refund_until"] = event.full_refund_until  # otherwise the API offers a refund
     if fields.get("notify") == "no":
         body["notify"] = False
     elif note := " ".join(fields.get("change_note", "").split()):
@@ -243,7 +247,9 @@ def _merge(visitor: Visitor, fields: Fields, event: EventOut) -> MergeResult:
 
 
 def _with_row_action(fields: Fields, part: str) -> Fields:
-    """The fields after the row with the key `row` was moved or removed."""
+    """Return the fields after applying `action` (move or remove) to the row whose key is in the field
+    `row`.
+    """
     action, letter = fields.get("action", ""), PARTS[part].rows if part else ""
     if not (action and letter):
         return fields
@@ -278,7 +284,7 @@ async def _next_confirmation(
 
 
 async def _next_item(visitor: Visitor, event: EventOut, saved: Fields) -> HttpResponse:
-    """An empty programme item on the day of the one that was just added."""
+    """Show the dialog for another programme item, preset to the day of the item just added."""
     day = next((text for name, text in saved.items() if name.endswith(".day")), "1")
     return await _dialog(visitor, event, "item", {"added": "1", f"r{len(event.programme)}.day": day})
 
@@ -366,7 +372,7 @@ def _back(event: EventOut, part: str, fields: Fields) -> str:
 
 
 def _input_of(pointer: str, patch: Patch) -> str:
-    """The input where a fault is shown: that of the longest pointer that matches, or of the same name."""
+    """Return the form field for an API error's JSON pointer: by longest matching prefix, else by name."""
     prefix = pointer
     while prefix:
         if prefix in patch.places:

@@ -1,4 +1,8 @@
-"""The dialogs of the Settings tab: which fields each has, and what its template needs."""
+"""Defines the dialogs of an event's Settings tab: their form fields and the options that they offer.
+
+In the refund dialog, `returning` allows buyers to cancel, and `back.N.percent` and `back.N.hours` give the
+percentage refunded until that many hours before the start.
+"""
 
 from __future__ import annotations
 
@@ -36,14 +40,14 @@ Options = list[tuple[str, str]]
 
 
 class Part(NamedTuple):
-    """A settings dialog. `fields` is a regex for its field names, and `page` the page that opens it.
-
-    `rows` is the field prefix letter if the dialog edits one row of a list.
-    """
+    """The definition of one settings dialog."""
 
     fields: str
+    """A regular expression that matches the dialog's field names."""
     page: str = "/settings"
+    """The path, relative to the event, of the page that opens the dialog."""
     rows: str = ""
+    """The field prefix letter if the dialog edits one row of a list, such as `q` for questions."""
 
     def has(self, name: str) -> bool:
         return re.fullmatch(self.fields, name) is not None
@@ -88,11 +92,13 @@ REFUND_TERMS: Final[Mapping[str, Fields]] = {
     **{f"full-{hours}": _terms("1", hours) for hours in _FULL_REFUND_HOURS},
     "none": _terms(""),
 }
-"""The usual choices of the field `terms`, with the fields that each stands for."""
+"""The preset refund policies of the field `terms`, each with the form fields that it sets."""
 
 
 def row_number(fields: Fields, letter: str, key: str) -> int:
-    """The row with this key; else the one that is being added, or the next."""
+    """Return the number of the row with this key, else of the first unsaved row, else the next free
+    number.
+    """
     pattern = re.compile(rf"{letter}(\d{{1,4}})\.", re.ASCII)
     rows = sorted({int(match[1]) for match in map(pattern.match, fields) if match})
     keyed = {fields.get(f"{letter}{row}.key", ""): row for row in reversed(rows)}
@@ -100,6 +106,7 @@ def row_number(fields: Fields, letter: str, key: str) -> int:
 
 
 def programme_days(visitor: Visitor, event: EventOut) -> Options:
+    """Return the day number (from 1) and label of each day on which a programme item can be placed."""
     first, last = (date.fromisoformat(time[:10]) for time in (event.starts_at, event.ends_at))
     count = max([(last - first).days + 1, *(item.day for item in event.programme)])
     used = {(date.fromisoformat(day.starts_at[:10]) - first).days for day in event.days}
@@ -112,10 +119,12 @@ def programme_days(visitor: Visitor, event: EventOut) -> Options:
 
 
 class DrawLocks(NamedTuple):
-    """Which draw settings are locked: `terms` (having a draw, using the beacon) and the closing `time`."""
+    """The settings of a ticket lottery (draw) that can no longer be changed."""
 
     terms: bool = False
+    """Locks whether the event has a draw, and whether it uses the public randomness beacon."""
     time: bool = False
+    """Locks the time at which entries close."""
 
 
 async def draw_locks(visitor: Visitor, event: EventOut) -> DrawLocks:
@@ -155,7 +164,7 @@ class DialogView:
         return ticket_type_titles(self._visitor, self._event)
 
     def conditions(self, row: int) -> Options:
-        """The answers to earlier questions that a question can depend on."""
+        """Return the answers to earlier questions that can be a condition for showing this question."""
         parent, _, chosen = self._fields.get(f"q{row}.only_if", "").partition(" ")
         options = {}
         for question in self._event.form.questions[:row]:

@@ -1,4 +1,8 @@
-"""What the Settings tab and its subpages list: a sentence for each setting, and where it is changed."""
+"""Builds the rows of an event's Settings tab and its subpages.
+
+Each row describes a setting's current value and links to the dialog or page that edits it.
+`EventSentences.say` looks up a translated text by key.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +31,7 @@ class Setting:
     value: str
     href: str
     dialog: bool = True
+    """Whether `href` opens as a dialog rather than as a page."""
 
 
 class SettingsSummary:
@@ -90,7 +95,7 @@ class SettingsSummary:
         yield self._part("retention", self._retention())
 
     def endings(self) -> list[Link]:
-        """The ways to stop the sale or the event, which the header's menu has too."""
+        """Return the links from the event's header menu that stop the sale or the event."""
         header = None if self._is_series else self._visitor.navigation.header(self._event)
         return [link for link in header.menu if link.danger or link.action == "close"] if header else []
 

@@ -35,24 +35,24 @@ class SharePages:
 
     @console_page("GET", "/events/{event}/cover", "eventCover", ANY_ROLE)
     async def cover(self, visitor: Visitor) -> HttpResponse:
-        """The event's picture, for lists of events."""
-        event = visitor.event_id
-        branding = await self.console.brandings.find(visitor.member.organizer, event)
+        """Serve the cover for event lists: the uploaded picture, or else a generated SVG."""
+        event_id = visitor.event_id
+        branding = await self.console.brandings.find(visitor.member.organizer, event_id)
         if branding.picture:
             return visitor.redirect(branding.picture)
         headers = [(b"cache-control", b"private, max-age=60"), (b"x-content-type-options", b"nosniff")]
-        return HttpResponse(200, cover_svg(event, branding.colour).encode(), headers, _SVG, private=False)
+        return HttpResponse(200, cover_svg(event_id, branding.colour).encode(), headers, _SVG, private=False)
 
     @console_page("GET", "/events/{event}/qr-code", "qrCode", Scope.READ)
     async def code(self, visitor: Visitor) -> Sendable:
-        """The QR code, or a poster with it."""
-        event, parameters = visitor.event_id, visitor.query
+        """Serve the event's QR code, alone or on a poster."""
+        event_id, parameters = visitor.event_id, visitor.query
         query: Fields = {name: value for name, value in parameters.items() if name in ("format", "dates")}
-        return await visitor.api.send("GET", f"/v1/events/{event}/qr-code", query=query)
+        return await visitor.api.send("GET", f"/v1/events/{event_id}/qr-code", query=query)
 
     @console_page("GET", "/events/{event}/share", "share", Scope.READ)
     async def page(self, visitor: Visitor) -> HttpResponse:
-        """The link and the QR code. With `?short=1`, the form for a short link."""
+        """Show the event's link and QR code or, with `?short=1`, the form for choosing a short link."""
         return await _share(visitor, {} if "short" in visitor.query else None)
 
     @console_form("/events/{event}/share", "saveShare", Scope.WRITE)
@@ -88,6 +88,7 @@ class SharePages:
 
 
 async def change_preview_link(visitor: Visitor, action: str) -> HttpResponse:
+    """Revoke a draft's preview link if `action` is "end"; otherwise create the link."""
     path = f"/v1/events/{visitor.event_id}/preview"
     await (visitor.api.delete(path) if action == "end" else visitor.api.post(path))
     return await _share(visitor)
@@ -124,5 +125,5 @@ async def _picture(visitor: Visitor, problem: Problem | None = None) -> HttpResp
 
 
 def _faults(visitor: Visitor, problem: Problem | None, field: str) -> dict[str, str]:
-    """The fault of a form with one field."""
+    """Assign all error messages of a problem to the form's only field."""
     return {} if problem is None else {field: " ".join(visitor.faults(problem).values())}

@@ -1,7 +1,7 @@
 """The page where organizers translate all texts of an event into one language.
 
-A field is named after its original text. So equal texts, such as the titles of price steps, are translated
-once, and no translation lands on a text that somebody has replaced meanwhile.
+Each form field is named by a hash of its original text. Identical texts are therefore translated once, and a
+translation is never attached to a text that someone has changed in the meantime.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ def _patch(event: EventOut, translated: dict[str, Any]) -> dict[str, Any]:
 
 
 def _texts(body: dict[str, Any], language: str) -> list[_Text]:
-    """The texts that were written in another language."""
+    """Return the event's translatable texts whose original language is not `language`."""
 
     def walk(value: Any, pointer: str) -> Iterator[_Text]:
         if isinstance(value, dict) and isinstance(value.get("default"), str):

@@ -15,7 +15,7 @@ _DISCOUNT_FIELDS: Final = {PERCENT: "percent", LESS: "amount_minor", PRICE: "pri
 
 
 def code_request_body(code: Code) -> dict[str, Any]:
-    """Convert an existing code to a request body. The API keeps the code's text by its id."""
+    """Convert an existing code to a request body. The code's text is omitted, as the API finds it by id."""
     return {name: value for name, value in msgspec.to_builtins(code).items() if name not in ("used", "code")}
 
 

@@ -2,7 +2,10 @@
 
 Field names start with a row prefix: `t0.` for ticket types, `x0.` extras, `p0.` shared capacities, `d0.`
 quantity discounts, `c0.` codes and `b0.` code batches. A row's `key` identifies its object. Earlier price
-steps are nested rows, such as `t0.s0.`.
+steps (early-bird prices) are nested rows, such as `t0.s0.`; a ticket type's `last` is its final price step.
+
+Within a row, `place` is the sort position, `least` the minimum of a pay-what-you-want price, `who` the access
+restriction, `part` a separately taxed part of the price, and `off` means that the sale has ended.
 """
 
 from __future__ import annotations
@@ -38,7 +41,7 @@ ROWS: Final = {"t": False, "x": True}
 
 
 def fields_of(event: EventOut, language: str, now_ms: int) -> Fields:
-    """All fields. Amounts are written as in the language."""
+    """Return all form fields with their current values. Amounts are formatted for `language`."""
     capacities, types = _capacities(event), ticket_types(event)
     fields = {
         "currency": currency_of(event),
@@ -81,12 +84,12 @@ def _capacities(event: EventOut) -> dict[str, int]:
 
 def _shared_pools(event: EventOut, types: list[SteppedTicketType]) -> list[str]:
     """Return the pools that belong to no single ticket type or price area, the event-wide pool first."""
-    house = house_pool(event)
-    excluded = {house, *(ticket_type.pool for ticket_type in types)}
+    event_wide_pool = house_pool(event)
+    excluded = {event_wide_pool, *(ticket_type.pool for ticket_type in types)}
     excluded |= {step_pool(step, ticket_type.last) for ticket_type in types for step in ticket_type.steps}
     excluded |= {day.key for day in event.days if day.cancelled}  # their pools limit nothing
     others = [pool.key for pool in event.pools if pool.key not in excluded]
-    return [pool for pool in (house, *others) if pool and pool not in price_areas(event)]
+    return [pool for pool in (event_wide_pool, *others) if pool and pool not in price_areas(event)]
 
 
 def _ticket(ticket_type: SteppedTicketType, event: EventOut, language: str, now_ms: int) -> Fields:

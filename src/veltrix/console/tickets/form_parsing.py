@@ -1,7 +1,9 @@
-"""Parses the ticket types and extras in the Tickets form into parts of a request body.
+"""Parses the ticket types and extras (add-ons) of the Tickets form into parts of an API request body.
 
-The API's `categories` have one entry per price step of a ticket type. A pool is a capacity limit; the house
-pool is the one shared by all tickets.
+A ticket type may have several price steps, such as an early-bird price before the regular price. The API's
+`categories` have one entry per step, and `last` is the final step, whose key identifies the ticket type. A
+pool is a capacity limit; the house pool is shared by all tickets. `form_fields` describes the field names; in
+addition, `gone` marks a row for deletion.
 """
 
 from __future__ import annotations
@@ -67,7 +69,7 @@ class TicketTypesParser:
 
     def __init__(self, event: EventOut, form: Row, now_ms: int, sales: Sales) -> None:
         self._event = event
-        self._is_draft: bool = event.status == "draft"  # later, tickets keep their currency and capacities
+        self._is_draft: bool = event.status == "draft"  # publishing fixes the currency and the pools
         self._now = datetime.fromtimestamp(now_ms // 1000, UTC).isoformat()
         self._now_ms = now_ms
         self._sales = sales
@@ -89,7 +91,7 @@ class TicketTypesParser:
             self._read_shared(row)
 
     def read(self, row: Row, *, extra: bool) -> None:
-        """Read the row of a ticket or an extra. A new row that nobody filled in is left out."""
+        """Parse the row of a ticket type or extra. An empty new row is skipped."""
         ticket = self._existing.get(row.text("key"))
         if row.text("gone") and self._removed(row, ticket):
             return
@@ -133,7 +135,7 @@ class TicketTypesParser:
 
     @property
     def categories(self) -> list[TicketTypeBody]:
-        """All prices of all tickets and extras."""
+        """The price steps of all parsed ticket types and extras, as entries of the API's `categories`."""
         return [entry for ticket in self._tickets for entry in ticket]
 
     @property
@@ -143,7 +145,7 @@ class TicketTypesParser:
 
     @property
     def costs(self) -> bool:
-        """Whether something has to be paid."""
+        """Whether any price step has a price or lets the buyer choose an amount."""
         return any(
             entry["price"]["amount_minor"] or entry["minimum_minor"] is not None for entry in self.categories
         )
@@ -153,7 +155,9 @@ class TicketTypesParser:
         return [entry["key"] for ticket in self._tickets if ticket[-1]["key"] in keys for entry in ticket]
 
     def chosen(self, row: Row, *, before: bool = False) -> list[str]:
-        """The tickets and extras that are ticked in a row."""
+        """Return the keys of the ticket types checked in a row; with `before`, as they were before the
+        edit.
+        """
         if before:
             return [key for key in self.keys if row.before(f"for.{key}")]
         return [key for key in self.keys if row.text(f"for.{key}")]
@@ -179,16 +183,16 @@ class TicketTypesParser:
         return [*body.values()]
 
     def places(self) -> dict[str, str]:
-        """The fields of the form by JSON pointer."""
-        places = {"/categories": next(iter(self.delete_fields.values()), "")}  # if none is left
+        """Map JSON pointers in the request body to form fields, so that API errors appear at their field."""
+        fields = {"/categories": next(iter(self.delete_fields.values()), "")}  # if none is left
         for index, entry in enumerate(self.in_order()):
-            for end in _LAST_STEP_FIELDS | _EARLIER_STEP_FIELDS:
-                if field := self._fields.get(f"{entry['key']}{end}"):
-                    places[f"/categories/{index}{end}"] = field
+            for suffix in _LAST_STEP_FIELDS | _EARLIER_STEP_FIELDS:
+                if field := self._fields.get(f"{entry['key']}{suffix}"):
+                    fields[f"/categories/{index}{suffix}"] = field
         for index, pool in enumerate(self.pools):
             if field := self._fields.get(f"pool {pool}"):
-                places[f"/pools/{index}"] = field
-        return places
+                fields[f"/pools/{index}"] = field
+        return fields
 
     # -- parsing
 
@@ -205,7 +209,10 @@ class TicketTypesParser:
                 own_pool["capacity"] = self.pools[pool["key"]]["capacity"]
 
     def _resize(self, pool: str, row: Row, name: str) -> None:
-        """Set a capacity as typed, in tickets, or else to that of the price area or of all tickets."""
+        """Set a pool's capacity from the field `name`, which counts tickets rather than seats.
+
+        An empty field means the capacity of the row's price area, or else of the house pool.
+        """
         self._fields[f"pool {pool}"] = row.prefix + name
         capacity: Any = row.whole(name)
         seat_count = admits_of(row.outermost) or 1
@@ -221,9 +228,9 @@ class TicketTypesParser:
         self.pools[pool] = {"key": pool, "capacity": capacity}
 
     def _removed(self, row: Row, ticket: SteppedTicketType | None) -> bool:
-        """Delete a ticket type, and return whether it can be dropped.
+        """Record a ticket type's deletion, and return whether it can be left out of the request.
 
-        A published one must be hidden instead.
+        After publication, an existing ticket type can only be hidden.
         """
         if ticket is None:
             return True
@@ -275,7 +282,9 @@ class TicketTypesParser:
         return body | self._end(row, body)
 
     def _new(self, row: Row, *, extra: bool) -> TicketTypeBody:
-        """A new ticket or extra. It has a capacity of its own, so that it can be limited later too."""
+        """Create the entry for a new ticket type or extra, with its own pool so that it can be limited
+        later.
+        """
         key = self._key(short_name(row.text("title")) or "ticket")
         self._resize(key, row, "seats")
         pools = [key] if extra or not self._house else [self._house, key]
@@ -428,9 +437,9 @@ class TicketTypesParser:
             return {"closes_at": ParseFailure("sold_already", count=sold)}
         return {"closes_at": self._now, "opens_at": None}
 
-    def _name_fields(self, entry: TicketTypeBody, row: Row, places: Mapping[str, str]) -> None:
+    def _name_fields(self, entry: TicketTypeBody, row: Row, fields_by_suffix: Mapping[str, str]) -> None:
         """Record the form field for each part of an entry, keeping earlier records."""
-        named = {f"{entry['key']}{end}": row.prefix + name for end, name in places.items()}
+        named = {f"{entry['key']}{suffix}": row.prefix + name for suffix, name in fields_by_suffix.items()}
         self._fields = named | self._fields
 
 
@@ -441,6 +450,7 @@ def admits_of(row: Row) -> int:
 
 
 def is_for_people(entry: TicketTypeBody) -> bool:
+    """Return whether the entry admits people, unlike an extra or a donation."""
     return entry["addon_to"] is None and entry.get("admits") != 0
 
 

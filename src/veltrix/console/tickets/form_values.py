@@ -24,7 +24,7 @@ from veltrix.schemas.payment_methods import TextOut
 
 
 def plain(text: TextOut | None) -> str:
-    """A text in its first language, which the form edits."""
+    """Return a translatable text in its default language, which is the language that the form edits."""
     return "" if text is None else text.values[text.default]
 
 
@@ -38,17 +38,17 @@ def edited_text(before: Mapping[str, Any] | None, text: str, language: str) -> A
 
 
 def amount_text(minor: int | None, currency: str, language: str) -> str:
-    """An amount as people type it; empty for none."""
+    """Format an amount in minor units for an input field; empty for 0 or None."""
     return format_amount_input(minor, currency, language) if minor else ""
 
 
 def percent_text(percent: float | None, language: str) -> str:
-    """A percentage as people type it; empty for none."""
+    """Format a percentage for an input field; empty for 0 or None."""
     return written(round(percent * 100), language) if percent else ""
 
 
 def local(instant: str | None, zone: str) -> str:
-    """A time as `datetime-local` inputs have it, in the event's time zone."""
+    """Format an instant for a `datetime-local` input in the time zone `zone`."""
     return "" if instant is None else _moment(instant, zone).strftime("%Y-%m-%dT%H:%M")
 
 
@@ -79,7 +79,7 @@ class Row:
         self.language = fields.get("lang", "en")
 
     def rows(self, letter: str) -> list[Row]:
-        """The rows of a kind within this one, in the order in which they are shown."""
+        """Return the nested rows whose prefix is `letter` and a number, in display order."""
         pattern = re.compile(rf"{re.escape(self.prefix + letter)}(\d{{1,4}})\.")
         numbers = {int(match[1]) for name in self._fields if (match := pattern.match(name))}
         rows = {
@@ -91,7 +91,7 @@ class Row:
 
     @property
     def outermost(self) -> Row:
-        """The row of the ticket that this row belongs to."""
+        """The top-level row that contains this row, such as `t0.` for `t0.s1.`."""
         return Row(self._fields, self._original, self.prefix.partition(".")[0] + ".")
 
     def place(self, number: int) -> int:
@@ -108,7 +108,7 @@ class Row:
         return self._original.get(self.prefix + name, "")
 
     def changed(self, *names: str) -> bool:
-        """Whether one of these fields is different now."""
+        """Return whether any of the named fields differs from its original value."""
         return any(self.text(name) != self.before(name) for name in names)
 
     def amount(self, name: str, currency: str) -> int | ParseFailure:

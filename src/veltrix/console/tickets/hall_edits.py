@@ -1,4 +1,8 @@
-"""Edits a seating plan (`hall`): adds generated rows, and changes selected seats."""
+"""Edits a seating plan (`hall`) for the console: adds generated rows and changes selected seats.
+
+Plans are stored as text, so the editing functions return the new text. `Hall.spots` holds the seats by key,
+and a seat's `pool` is its price area.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +37,10 @@ NUMBERINGS: Final[dict[str, Callable[[range], Sequence[int]]]] = {
     "odd_left": lambda numbers: [*reversed(numbers[::2]), *numbers[1::2]],
     "odd_right": lambda numbers: [*reversed(numbers[1::2]), *numbers[::2]],
 }
-"""The numbers of a row from left to right. Odd and even ones rise from the middle."""
+"""Functions that order seat numbers from left to right.
+
+In the `odd_` schemes, odd and even numbers rise outwards from the middle.
+"""
 _NO_SELECTION: Final = FieldFault("/selection", "no_seats_selected")
 _ROWS_FAULTS: Final = {"hall_line": "row_names", "hall_row_twice": "row_exists"}
 """Replacement error codes for the new-rows form, which has no line numbers to refer to."""
@@ -80,7 +87,7 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
         DEFAULT_POOL,
         *(seat.pool for seat in existing_seats + section_seats if seat.pool != WHEELCHAIR_POOL),
     ]
-    if rows.isdecimal() and not section_seats:  # how many, since no section begins with a single row "12"
+    if rows.isdecimal() and not section_seats:  # a number alone is a row count in a new section
         rows = f"1-{rows}"
     if fields.get("tables"):
         rows = ",".join(TABLE_MARK + names.strip().removeprefix(TABLE_MARK) for names in rows.split(","))
@@ -103,7 +110,7 @@ def count_up_to(field: str, text: str, maximum: int) -> int:
 
 
 def selected_seats(section: Section, selection: str) -> list[Seat]:
-    """The seats that a text such as `A-E; K: 5-8` names: whole rows, or some seats. Raises `Problem`."""
+    """Return the seats named by a selection such as `A-E; K: 5-8`. Raises `Problem` if there are none."""
     parts = [part for part in selection.split(";") if part.strip()]
     whole_rows = {row for row, _ in _named(section, (f"{rows}: 1" for rows in parts if ":" not in rows))}
     single_seats = _named(section, (part for part in parts if ":" in part))
@@ -137,7 +144,10 @@ def into_area(pool: str) -> SeatEdit:
 
 
 def with_edit(hall: Hall, seats: Iterable[Seat], edit: SeatEdit) -> str:
-    """The plan after an edit of these seats. A removed seat leaves a gap; empty rows and sections go."""
+    """Return the plan's text with `edit` applied to `seats`.
+
+    A removed seat leaves a gap. Empty rows and sections are dropped.
+    """
     sections, keys = [], {seat.key for seat in seats}
     for section in hall.sections:
         edited = (_edited_row(row, keys, edit) for row in section.rows)

@@ -1,4 +1,8 @@
-"""An event's seating plan, and the dialogs that change it."""
+"""The console page for an event's seating plan, and the dialogs that edit or import the plan.
+
+The API stores the plan as text in `hall`, and calls seats `spots`. A price area is a group of seats that form
+one capacity pool, from which ticket types are sold.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +51,7 @@ class HallPages:
 
     @console_form(_PLAN, "changeSeatingPlan", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Edit the selected seats, or set whether buyers choose theirs."""
+        """Edit the selected seats, or set whether buyers may choose their own seats."""
         event = await read_event(visitor)
         with on_problem(_plan_page, visitor, event, fields), hall_errors_at("selection"):
             if edit := EDITS.get(fields.get("action", "")):
@@ -89,10 +93,10 @@ class HallPages:
 
     @console_page("GET", f"{_PLAN}/text", "seatingText", Scope.WRITE)
     async def text(self, visitor: Visitor) -> HttpResponse:
-        """The event's plan, or that of the event to `copy` it from."""
+        """Show the plan in a text editor. With `?copy=EVENT`, prefill it with that event's plan."""
         source = event = await read_event(visitor)
-        if other := visitor.query.get("copy", "").partition("/")[0]:
-            source = await visitor.api.read(EventOut, f"/v1/events/{other}")
+        if source_id := visitor.query.get("copy", "").partition("/")[0]:
+            source = await visitor.api.read(EventOut, f"/v1/events/{source_id}")
         return _text_dialog(visitor, event, {"hall": source.hall or ""})
 
     @console_form(f"{_PLAN}/text", "saveSeatingText", Scope.WRITE)
@@ -112,7 +116,7 @@ class HallPages:
 
     @console_page("POST", f"{_PLAN}/import", "importSeatingPlan", Scope.WRITE)
     async def import_file(self, visitor: Visitor) -> HttpResponse:
-        """Show the file's plan, which is not saved yet."""
+        """Preview the plan in an uploaded file without saving it."""
         event = await read_event(visitor)
         with on_problem(_import_dialog, visitor, event):
             return await _file_dialog(visitor, event, await read_upload(visitor))

@@ -23,10 +23,11 @@ from veltrix.schemas.events import EventOut, PoolOut
 
 
 def with_hall(event: EventOut, text: str) -> EventOut:
-    """The event with this plan, or without any. Raises `HallError`.
+    """Return the event with the plan `text` and matching pools. Blank text removes the plan.
 
-    Ticket types whose area is gone get a new area, as all do with the first plan. If there is none, they are
-    sold out, rather than sold without a seat.
+    Ticket types whose price area was removed move to a newly added area; for the first plan, the event-wide
+    pool counts as removed. If no new area is available, their capacity becomes 0, so that no ticket is sold
+    without a seat. Raises `HallError`.
     """
     if not text.strip():
         return replace(event, hall=msgspec.UNSET, choose_spots=False)
@@ -70,7 +71,10 @@ def hall_patch(event: EventOut, changed: EventOut) -> dict[str, Any]:
 
 
 def area_ticket_patch(event: EventOut, area: str, submitted: Fields, now_ms: int) -> dict[str, Any]:
-    """Give the area's first ticket type, or else a new one, the form's `title` and `price`."""
+    """Return a patch that sets the submitted title and price on the area's first ticket type.
+
+    The patch creates a ticket type if the area has none.
+    """
     fields = fields_of(event, submitted["lang"], now_ms) | {"lang": submitted["lang"]}
     rows = Row(fields, {}).rows("t")
     prefix = next((row.prefix for row in rows if row.text("area") == area), f"t{len(rows)}.")

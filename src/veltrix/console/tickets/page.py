@@ -1,4 +1,8 @@
-"""The page with an event's tickets, extras, codes and limits. One row is open at a time."""
+"""The console's Tickets page, which lists and edits an event's ticket types, extras, codes and limits.
+
+One row is open for editing at a time. A row's prefix letter gives its kind: `t` ticket type, `x` extra, `c`
+access code, `b` batch of single-use codes. `form_fields` describes the fields.
+"""
 
 from __future__ import annotations
 
@@ -64,7 +68,10 @@ class TicketPages:
 
     @console_form("/events/{event}/tickets", "saveTickets", Scope.WRITE, limits.TICKETS_FORM_MAX_BYTES)
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
-        """Save the form, merging concurrent changes, or redisplay it with another option (`do`)."""
+        """Save the form, merging concurrent changes.
+
+        If the button `do` was pressed, add or remove an optional input and redisplay the form without saving.
+        """
         submitted = with_only_ticket(fields)
         key = submitted.get("key") or visitor.new_key()
         for attempt in range(_ATTEMPTS):
@@ -83,9 +90,9 @@ class TicketPages:
                     fields = with_action(fields, submitted["action"], submitted.get("row", ""), deleted)
                 patch = patch_of(fields, event, visitor.fmt.now_ms, sales)
                 if not confirmed(submitted) and (
-                    question := await _confirmation(visitor, event, submitted, patch, sales)
+                    confirmation := await _confirmation(visitor, event, submitted, patch, sales)
                 ):
-                    return question
+                    return confirmation
                 path = f"/v1/events/{event.id}"
                 await visitor.api.patch(path, patch.body, key=key + "+" * attempt, version=event.version)
             except Problem as problem:
@@ -101,18 +108,18 @@ class TicketPages:
 
     @console_page("GET", "/events/{event}/tickets/codes/{batch}", "codes", Scope.WRITE)
     async def codes(self, visitor: Visitor) -> HttpResponse:
-        """The codes of a batch, to read or print."""
+        """Show a printable list of the codes in a batch."""
         return visitor.page("codes.html", event=await read_event(visitor), batch=await _batch(visitor))
 
     @console_page("GET", "/events/{event}/tickets/codes/{batch}/file", "codesFile", Scope.WRITE)
     async def codes_file(self, visitor: Visitor) -> HttpResponse:
-        """The codes of a batch as a table, with the link that applies each."""
+        """Download a batch's codes as CSV, each with a link that applies the code."""
         event, batch, words = await read_event(visitor), await _batch(visitor), visitor.text["tickets"]
         table = io.StringIO()
-        rows = csv.writer(table)
-        rows.writerow([words["code"], words["used"], words["code_address"]])
+        writer = csv.writer(table)
+        writer.writerow([words["code"], words["used"], words["code_address"]])
         for code in batch.codes:
-            rows.writerow([code.code, words["used"] if code.used else "", link_with_code(event, code.code)])
+            writer.writerow([code.code, words["used"] if code.used else "", link_with_code(event, code.code)])
         disposition = (b"content-disposition", f'attachment; filename="{batch.key}.csv"'.encode())
         return HttpResponse(200, table.getvalue().encode("utf-8-sig"), [*SECURITY_HEADERS, disposition], _CSV)
 

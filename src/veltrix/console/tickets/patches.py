@@ -38,23 +38,23 @@ _NEW_CODE: Final[Mapping[str, Any]] = {
 
 
 class Patch(NamedTuple):
-    """A merge patch for an event.
-
-    `places` maps JSON pointers to form fields. `question` names the confirmation needed if the patch ends the
-    public sale. `is_first_price` means that the event was free until now.
-    """
+    """A merge patch for an event, with the details that the page needs to confirm it and to show errors."""
 
     body: dict[str, Any]
     places: Mapping[str, str]
+    """The form field for each JSON pointer into `body`."""
     question: str = ""
+    """The name of the confirmation to show if the patch ends the public sale; otherwise empty."""
     is_first_price: bool = False
+    """Whether the patch adds a price to an event that was free."""
 
     @property
     def is_readable(self) -> bool:
+        """Whether all input could be parsed."""
         return not _has_failure(self.body)
 
     def field_at(self, pointer: str) -> str:
-        """The field where a fault is shown: that of the longest pointer that matches."""
+        """Return the form field for an API error's JSON pointer, by longest matching prefix."""
         while pointer and pointer not in self.places:
             pointer = pointer.rpartition("/")[0]
         return self.places.get(pointer, "")
@@ -94,21 +94,21 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
         _CODES[letter]: [*map(code_request_body, existing)] for letter, existing in codes_of(event).items()
     }
     changed = {name: value for name, value in body.items() if value != before.get(name)}
-    places = {
+    error_fields = {
         "/seats_per_registration": "seats_each",
         "/seats_per_person": "seats_person",
         "/payment": "currency",
     }
-    places |= parser.places() | _places_of_codes(form) | _places_of_removed(body, parser)
+    error_fields |= parser.places() | _places_of_codes(form) | _places_of_removed(body, parser)
     for index, row in enumerate(_discount_rows(form)):
-        places |= {
+        error_fields |= {
             f"/quantity_discounts/{index}/{name}": row.prefix + name for name in ("percent", "min_tickets")
         }
     is_public = event.status == "open" and not event.needs_access_code and _is_on_sale(before, now_ms)
     if not is_public or _has_failure(changed) or _is_on_sale(body, now_ms):
-        return Patch(changed, places, "", is_first_price)
+        return Patch(changed, error_fields, "", is_first_price)
     question = "lock_event" if _is_on_sale(body, now_ms, with_code=True) else "close_event"
-    return Patch(changed, places, question, is_first_price)
+    return Patch(changed, error_fields, question, is_first_price)
 
 
 def default_payment(event: EventOut) -> dict[str, Any]:
@@ -128,7 +128,10 @@ def _has_failure(value: object) -> bool:
 
 
 def _is_on_sale(body: Mapping[str, Any], now_ms: int, *, with_code: bool = False) -> bool:
-    """Whether people can buy a ticket, now or later: those without a code, or `with_code` anybody."""
+    """Return whether any ticket is on sale now or later.
+
+    Tickets that need a code count only if `with_code`.
+    """
     locked = {
         key for name in _CODES.values() for code in body[name] if code["locks"] for key in code["categories"]
     }
@@ -144,7 +147,7 @@ def _is_on_sale(body: Mapping[str, Any], now_ms: int, *, with_code: bool = False
 
 
 def _codes(form: Row, letter: str, event: EventOut, parser: TicketTypesParser) -> Iterator[dict[str, Any]]:
-    """The single codes or the batches: those that are kept, and new ones."""
+    """Yield the request bodies of the kept and new access codes (`letter` "c") or code batches ("b")."""
     existing = {key_of(code): code_request_body(code) for code in codes_of(event)[letter]}
     taken = {*existing}
     for row in form.rows(letter):
@@ -168,7 +171,7 @@ def _codes(form: Row, letter: str, event: EventOut, parser: TicketTypesParser) -
 
 
 def _discount_rows(form: Row) -> list[Row]:
-    """Clearing the percentage deletes a discount. A new one must have it."""
+    """Return the discount rows to save. Clearing an existing row's percentage deletes the discount."""
     return [
         row
         for row in form.rows("d")
@@ -200,14 +203,14 @@ def _is_kept(row: Row) -> bool:
 
 
 def _places_of_codes(form: Row) -> dict[str, str]:
-    """The fields of codes by pointer."""
-    places: dict[str, str] = {}
+    """Map the JSON pointers of codes and batches to their form fields."""
+    by_pointer: dict[str, str] = {}
     fields = {"": "code", "/discount": "value", "/uses": "uses", "/count": "count", "/closes_at": "until"}
     for letter, name in _CODES.items():
         for index, row in enumerate(filter(_is_kept, form.rows(letter))):
-            places |= {f"/{name}/{index}{end}": row.prefix + field for end, field in fields.items()}
-            places[f"/{name}/{index}/label"] = f"{row.prefix}label"
-    return places
+            by_pointer |= {f"/{name}/{index}{suffix}": row.prefix + field for suffix, field in fields.items()}
+            by_pointer[f"/{name}/{index}/label"] = f"{row.prefix}label"
+    return by_pointer
 
 
 def _open_to_all(
@@ -249,7 +252,7 @@ def _updated_references(event: EventOut, parser: TicketTypesParser) -> dict[str,
     for item, body in zip(event.programme, parts["programme"], strict=True):
         if item.slots:
             keys = item.slots.categories
-            if tickets <= set(keys):  # entry times for all tickets are also for new ones
+            if tickets <= set(keys):  # slots that cover all ticket types also cover new types
                 keys = keys + [
                     ticket_type["key"]
                     for ticket_type in parser.categories

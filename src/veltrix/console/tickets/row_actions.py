@@ -10,13 +10,15 @@ from veltrix.console.tickets.form_values import Row
 from veltrix.web.problems import Problem
 
 LETTERS: Final = ("t", "x", "c", "b")
+"""The field prefixes of editable rows: ticket types, extras, access codes and code batches."""
 STEP_FIELDS: Final = ("price", "until", "sold", "title")
 _MOVES: Final = {"up": -1, "down": 1}
 _SWITCHES: Final = {"off": ("off", "1"), "on": ("off", ""), "delete": ("gone", "1")}
+"""The row field and value that each menu action sets."""
 
 
 def find_row(fields: Fields, name: str) -> Row | None:
-    """The row that a link names by its letter and key: `t-regular`."""
+    """Return the row with a name such as `t-regular` (prefix letter and key), or None."""
     letter, _, key = name.partition("-")
     rows = Row(fields, {}).rows(letter) if letter in LETTERS else []
     return next((row for row in rows if row.text("key") == key), None)
@@ -29,7 +31,7 @@ def open_row(fields: Fields) -> Row | None:
 
 
 def with_open_row(fields: Fields, edit: str, add: str) -> Fields:
-    """The fields with an existing row open, or with a new one of this letter."""
+    """Return the fields with the row named `edit` open, or with a new open row of the prefix letter `add`."""
     if add in LETTERS:
         rows = Row(fields, {}).rows(add)
         inherited = ["slots_only"] if rows and all(row.text("slots_only") for row in rows) else []

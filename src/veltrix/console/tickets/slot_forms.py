@@ -1,7 +1,8 @@
-"""Converts the time slot dialogs into event patches. A row is the consecutive slots of one programme item.
+"""Converts the console's time slot dialogs into event patches.
 
-Slots sold as add-ons get one ticket type per price. Its pool, and that of tickets which need a slot, grows
-with the slots, so that only the slots limit the sale.
+A slot is a bookable time, such as an appointment, and a row is the consecutive slots of one programme item.
+Slots sold as add-ons get one ticket type (API: `categories`) per price. The capacity pools of ticket types
+that need a slot are resized with the slots, so that only the slots limit the sale.
 """
 
 from __future__ import annotations
@@ -25,17 +26,17 @@ from veltrix.schemas.events import EventOut, SlotRowOut
 from veltrix.web.problems import FieldFault, invalid_body
 
 ENTRY, EXTRA, ONLY = "entry", "extra", "only"
-"""What is booked: an entry time for each ticket, something in addition to it, or nothing but the slots."""
+"""The ways to sell slots: as a ticket's entry time, as an add-on, or as the only thing to attend."""
 _Body = dict[str, Any]
 
 
 def row_fields(event: EventOut, view: SlotRowView) -> Fields:
     item, row, slots = view
-    later = date.fromisoformat(slots[0].start_time[:10]) - date.fromisoformat(event.starts_at[:10])
+    day_offset = date.fromisoformat(slots[0].start_time[:10]) - date.fromisoformat(event.starts_at[:10])
     return {
         "title": plain(item.title),
         "place": plain(row.place),
-        "day": row.day or str(item.day if row.weekdays else later.days + 1),
+        "day": row.day or str(item.day if row.weekdays else day_offset.days + 1),
         "time": item.time,
         "until": slots[-1].end_time[11:16],
         "minutes": str(row.minutes) if row.count > 1 else "",
@@ -46,8 +47,10 @@ def row_fields(event: EventOut, view: SlotRowView) -> Fields:
 
 
 def named_rows(lines: str, taken: set[str]) -> list[tuple[str, str, str]]:
-    """The key, title and place for each line such as `Mathematics, Room 12`. Adds the keys to `taken`.
-    Raises `Problem`."""
+    """Parse lines such as `Mathematics, Room 12` into a unique key, a title and a location each.
+
+    The new keys are added to `taken`. Raises `Problem`.
+    """
     rows, filled = [], [text for line in lines.splitlines() if (text := line.strip(" \t,"))]
     if len(filled) > limits.PROGRAMME_MAX:
         raise invalid_body(
@@ -63,7 +66,7 @@ def named_rows(lines: str, taken: set[str]) -> list[tuple[str, str, str]]:
 
 
 def added_rows(event: EventOut, form: Row, addon_title: str) -> _Body:
-    """The patch with a row for each line of `titles`. Raises `Problem`."""
+    """Return a patch that adds a row of slots for each line of the field `titles`. Raises `Problem`."""
     taken = {item.slots.key for item in event.programme if item.slots}
     taken |= {entry.key for entry in event.check_in_lists} | {day.key for day in event.days}
     body, rows = _editable(event), named_rows(form.text("titles"), taken)
@@ -129,9 +132,9 @@ def _ticket_type_keys(event: EventOut, body: _Body, form: Row, title: str) -> li
             ticket.setdefault("days", [])
     currency = currency_of(event)
     price = {"amount_minor": valid_number(form.amount("price", currency), "price"), "currency": currency}
-    timed = {key for row in _rows(body) for key in row["categories"]}
+    slot_type_keys = {key for row in _rows(body) for key in row["categories"]}
     for type_body in body["categories"]:
-        if type_body["key"] in timed and type_body["addon_to"] == [] and type_body["price"] == price:
+        if type_body["key"] in slot_type_keys and type_body["addon_to"] == [] and type_body["price"] == price:
             return [type_body["key"]]
     key = unique_key("slots", {entry["key"] for entry in (*body["categories"], *body["pools"])})
     body["pools"].append({"key": key, "capacity": 0})
@@ -170,10 +173,12 @@ def _patch(event: EventOut, body: _Body) -> _Body:
         key=lambda item: (item["day"], item.get("next_date", item["time"] < MORNING), item["time"])
     )
     before = _editable(event)
-    house = next((pool.capacity for pool in event.pools if pool.key == house_pool(event)), 0)
+    event_capacity = next((pool.capacity for pool in event.pools if pool.key == house_pool(event)), 0)
     for pool in body["pools"]:
         old_capacity, new_capacity = _slot_capacity(before, pool["key"]), _slot_capacity(body, pool["key"])
-        tracks_slots = pool["capacity"] == old_capacity or (not old_capacity and pool["capacity"] >= house)
+        tracks_slots = pool["capacity"] == old_capacity or (
+            not old_capacity and pool["capacity"] >= event_capacity
+        )
         if new_capacity and tracks_slots:  # otherwise it is a limit that the organizer has chosen
             pool["capacity"] = min(new_capacity, limits.CAPACITY_MAX)
     return {name: value for name, value in body.items() if value != before.get(name)}
@@ -184,8 +189,8 @@ def _slot_capacity(body: _Body, pool: str) -> int:
 
     A ticket that is valid on no day needs an add-on's slot.
     """
-    timed = {key for row in _rows(body) for key in row["categories"]}
-    addons = timed & {
+    slot_type_keys = {key for row in _rows(body) for key in row["categories"]}
+    addons = slot_type_keys & {
         type_body["key"] for type_body in body["categories"] if type_body["addon_to"] is not None
     }
     pool_types = set[str]()
@@ -193,10 +198,10 @@ def _slot_capacity(body: _Body, pool: str) -> int:
         if pool in type_body["pools"]:
             pool_types |= (
                 addons
-                if type_body.get("days") == [] and type_body["key"] not in timed
+                if type_body.get("days") == [] and type_body["key"] not in slot_type_keys
                 else {type_body["key"]}
             )
     rows = [row for row in _rows(body) if pool_types.intersection(row["categories"])]
-    if not pool_types <= timed:
+    if not pool_types <= slot_type_keys:
         return 0
     return sum(row["count"] * row["capacity"] for row in rows)

@@ -1,4 +1,7 @@
-"""An event's time slots: how full they are, who has them, and their dialogs."""
+"""Console pages that list, add, edit and cancel an event's time slots, and show who booked them.
+
+A slot is a bookable time, such as an appointment. A row is the consecutive slots of one programme item.
+"""
 
 from __future__ import annotations
 
@@ -35,6 +38,7 @@ from veltrix.web.requests import HttpResponse
 
 _ROW: Final = "/events/{event}/slots/rows/{row}"
 _FIELD_OF: Final = {"count": "until", "programme": "titles", "amount_minor": "price"}
+"""The form field that shows an API field's errors, where the names differ."""
 
 
 class SlotPages:
@@ -51,7 +55,7 @@ class SlotPages:
         event = await read_event(visitor)
         first = event.days[0] if event.days else event
         fields = {"time": first.starts_at[11:16], "until": first.ends_at[11:16], "once": "1"}
-        if rows := await read_slot_rows(visitor, event):  # another host usually has the same times
+        if rows := await read_slot_rows(visitor, event):  # a new row usually has the same times
             *_, last = rows.values()
             fields = row_fields(event, last) | {"kind": _kind_of(event, last)}
         return await _form(
@@ -203,6 +207,7 @@ async def _moved_people(
 
 
 def _mailed(visitor: Visitor, bookings: Iterable[SlotBooking]) -> str:
+    """Return the sentence that says how many people will be mailed; empty if there are no bookings."""
     people = len({booking.registration for booking in bookings})
     return visitor.promise(visitor.text["questions"]["mails"].format(count=people)) if people else ""
 

@@ -1,4 +1,7 @@
-"""Resolves the day and the times that are typed for a row of slots."""
+"""Computes the start times of a row of consecutive time slots from the day and times in the slot form.
+
+A time after midnight can belong to the previous programme day; `next_date` marks this case.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +22,14 @@ _DAY: Final = timedelta(days=1)
 
 
 class RowTimes(NamedTuple):
-    """The start of each slot (ms), and the fields of a programme `item` and of its `slots` that give them."""
+    """The computed times of a row of slots, and the API fields that store them."""
 
     starts_ms: range
+    """The start of each slot, in Unix milliseconds."""
     item: dict[str, Any]
+    """The fields to set on the programme item."""
     slots: dict[str, Any]
+    """The fields to set on the item's `slots` object."""
 
 
 def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
@@ -34,15 +40,15 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
     begins, until = _clock(form, "time"), _clock(form, "until")
     day = next((day for day in event.days if day.key == form.text("day")), None)
     starts, ends = map(datetime.fromisoformat, ((day or event).starts_at, (day or event).ends_at))
-    first = date.fromisoformat(event.starts_at[:10])
-    number = (starts.date() - first).days + 1 if day else valid_number(form.whole("day") or 1, "day")
-    number = min(max(1, number), limits.PROGRAMME_DAYS_MAX)
-    chosen = datetime.combine(starts.date() if day else first + (number - 1) * _DAY, begins)
-    is_usually_next = is_night(f"{begins:%H:%M}", starts.isoformat())
+    first_date = date.fromisoformat(event.starts_at[:10])
+    day_number = (starts.date() - first_date).days + 1 if day else valid_number(form.whole("day") or 1, "day")
+    day_number = min(max(1, day_number), limits.PROGRAMME_DAYS_MAX)
+    chosen = datetime.combine(starts.date() if day else first_date + (day_number - 1) * _DAY, begins)
+    default_next_date = is_night(f"{begins:%H:%M}", starts.isoformat())
     # The chosen date counts, except for the small hours of a period that begins on the evening before.
     is_overnight = chosen < starts and chosen + _DAY < ends < starts + _DAY
     stays_in_night = bool(day) and previous_start[:10] == f"{(chosen + _DAY).date()}"
-    next_date = is_overnight or (is_usually_next and (chosen.date() == first or stays_in_night))
+    next_date = is_overnight or (default_next_date and (chosen.date() == first_date or stays_in_night))
     period = resolve_period(chosen.date() + next_date * _DAY, begins, until, event.time_zone)
     if period.minutes <= 0:
         raise invalid_body(FieldFault("/time", "skipped_time"))
@@ -58,8 +64,8 @@ def row_times(event: EventOut, form: Row, previous_start: str = "") -> RowTimes:
     )
     return RowTimes(
         range(starts_ms, starts_ms + count * length_ms, length_ms),
-        {"time": f"{begins:%H:%M}", "day": number}
-        | ({} if next_date == is_usually_next else {"next_date": next_date}),
+        {"time": f"{begins:%H:%M}", "day": day_number}
+        | ({} if next_date == default_next_date else {"next_date": next_date}),
         {"minutes": minutes, "count": count, "day": day and day.key},
     )
 

@@ -1,4 +1,7 @@
-"""The dialog that asks once for the VAT of all tickets."""
+"""The console dialog that sets one VAT rate for all ticket types of an event.
+
+For a rate of 0, the dialog also asks for the exemption reason if the invoice details lack it.
+"""
 
 from __future__ import annotations
 
@@ -39,18 +42,18 @@ class VatPages:
     async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
         rate, details = Row(fields, {}).percent("percent"), await invoice_details(visitor)
-        needed = "exempt" if rate == 0 and lacks_exemption_reason(visitor, details) else "percent"
-        if needed == "exempt" and not fields.get(needed, "").strip():
-            faults = {needed: visitor.text["faulty"]["needed"]}
+        error_field = "exempt" if rate == 0 and lacks_exemption_reason(visitor, details) else "percent"
+        if error_field == "exempt" and not fields.get(error_field, "").strip():
+            faults = {error_field: visitor.text["faulty"]["needed"]}
             return await _page(visitor, event, fields, invalid_body(), faults)
         type_bodies = ticket_types_with_vat(event, rate)
         try:
-            if details and needed == "exempt":
+            if details and error_field == "exempt":
                 await save_exemption_reason(visitor, details, fields["exempt"])
             path, key = f"/v1/events/{event.id}", fields.get("key", "")
             await visitor.api.patch(path, {"categories": type_bodies}, key=key, version=event.version)
         except Problem as problem:
-            faults = {needed: next(iter(visitor.faults(problem).values()), "")}
+            faults = {error_field: next(iter(visitor.faults(problem).values()), "")}
             return await _page(visitor, event, fields, problem, faults)
         return visitor.redirect(_back(visitor, event), "saved")
 

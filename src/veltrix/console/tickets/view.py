@@ -1,4 +1,8 @@
-"""View models of the Tickets page: a row for each ticket type, extra and code, and the open row's form."""
+"""View models of the Tickets page: a row for each ticket type, extra and code, and the open row's form.
+
+A row's letter gives its kind: `t` ticket type, `x` extra (add-on), `c` access code, `b` code batch. A ticket
+type's `last` is its final price, and `steps` are earlier prices such as an early-bird price.
+"""
 
 from __future__ import annotations
 
@@ -90,21 +94,24 @@ class RowView:
 
 
 class Editor(NamedTuple):
-    """The form of the open row. `prefix` begins its fields' names, and `row` is None for a new one.
-
-    `steps` says for each earlier price whether it is shown. `siblings` are the keys of the other rows of its
-    letter, after which a new one is numbered. `only` is the single ticket that a code is for.
-    """
+    """The form of the row that is being edited."""
 
     letter: str
     prefix: str
+    """The prefix of the row's field names, such as `t0.`."""
     row: RowView | None
+    """The saved row, or None for a new row."""
     options: list[str]
+    """The optional inputs that are shown."""
     more_options: list[str]
+    """The optional inputs that the user can add."""
     steps: dict[str, bool]
+    """Whether each earlier price step is shown, by its name, such as `s0`."""
     siblings: Fields
+    """For a new row, the `key` fields of the existing rows of its kind, after which it is numbered."""
     tax: str
     only: str
+    """The key of the first selected ticket type, for a code that applies to a single type."""
 
 
 class TicketsView:

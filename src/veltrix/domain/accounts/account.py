@@ -1,5 +1,8 @@
 """A registration's account: the charges for its tickets, and the allocation of each payment to pots.
 
+A pot is a bookkeeping category that says what money is for (see `Pot`). Each successive holder of a
+registration's tickets has a separate `order` id here, so that their money stays apart.
+
 An account holds only the current state; each change is a journal row (`journal.py`). Amounts are in minor
 units of the registration's currency, and `seat` fields hold ticket numbers.
 
@@ -36,23 +39,23 @@ class Pot(StrEnum):
     """A journal account (pot). Each cent of a payment is in exactly one account."""
 
     OUTSIDE = "outside"
-    """With the payer."""
+    """Money that is with the payer."""
     PRICE = "price"
-    """It pays the price of a seat."""
+    """Money that pays the price of a ticket."""
     FEE = "fee"
-    """It pays a cancellation fee."""
+    """Money that pays a cancellation fee."""
     UNDECIDED = "undecided"
     """The organizer has yet to decide between fee and refund."""
     OWED = "owed"
-    """It is to be refunded."""
+    """Money that must be refunded."""
     SENDING = "sending"
     """A provider or a bank has been told to refund it."""
     TRANSIT = "transit"
-    """It is between two registrations or two orders. The sum of all of it returns to zero."""
+    """Money moving between two registrations or orders. The total is zero once all moves are complete."""
     DISPUTED = "disputed"
-    """A chargeback takes its amount from here. The payment's money follows when it is offset against that."""
+    """The pot that a chargeback debits. Offsetting the chargeback moves the payment's funds here."""
     UNASSIGNED = "unassigned"
-    """It has just arrived. This pot exists only within a decision."""
+    """Money that has just arrived. This pot is used only while a command is being decided."""
 
 
 Rates = tuple[tuple[int, int], ...]
@@ -71,6 +74,10 @@ class TicketCharge(Struct, frozen=True, array_like=True, gc=False):
 
 
 class LapsedPrice(Struct, frozen=True, array_like=True, gc=False):
+    """A ticket price that was charged to a previous holder until a hold expired or the event was
+    cancelled.
+    """
+
     seat: int
     order: str
     amount_minor: int
@@ -92,20 +99,20 @@ class Funds(Struct, frozen=True, array_like=True, gc=False):
 
 
 class ReceivedPayment(Struct, frozen=True, array_like=True, gc=False):
-    """One real payment. It keeps its id and its payer wherever its money goes.
-
-    A `payer` is named by the id of their own order. `reference` is the bank's or the provider's. `at_ms` is
-    the log time of its recording, 0 if unknown, and `day` the local date on which it moved, if that was
-    earlier. `arrived_minor` came to this registration directly, and not from another one.
-    """
+    """A received payment. Its id and payer stay the same when its money moves to another registration."""
 
     id: str
     payer: str
+    """The id of the payer's order."""
     source: MoneySource
     reference: str
+    """The bank's or payment provider's reference."""
     at_ms: int
+    """The log time at which the payment was recorded; 0 if unknown."""
     day: str
+    """The local date on which the money moved, if that was before it was recorded."""
     arrived_minor: int
+    """The amount paid directly to this registration, excluding money moved from another registration."""
 
 
 class RefundStatus(StrEnum):
@@ -172,26 +179,25 @@ class Handover(Struct, frozen=True, array_like=True, gc=False):
 
 
 class Account(Struct, frozen=True, omit_defaults=True, gc=False):
-    """The current charges, payments and refunds of a registration.
-
-    `order` belongs to the current holder, who is charged for additions; `buyers` are the previous holders.
-    `rebooked` is set once the tickets have moved to another occurrence, and `origin` is the registration from
-    which they came. `lapsed` are prices charged to previous holders until a hold expired or the event was
-    cancelled; they are charged again if the tickets are reinstated or rebooked. `test_payments` were made
-    with a provider's test key.
-    """
+    """The current charges, payments and refunds of a registration."""
 
     order: str
+    """The order id of the current holder, who is charged for additions."""
     charges: tuple[TicketCharge, ...] = ()
     funds: tuple[Funds, ...] = ()
     payments: tuple[ReceivedPayment, ...] = ()
     refunds: tuple[Refund, ...] = ()
     buyers: tuple[Buyer, ...] = ()
+    """The previous holders."""
     rebooked: Handover | None = None
+    """The charges and funds handed over, once the tickets have moved to another occurrence."""
     origin: str = ""
+    """The id of the registration from which the tickets were rebooked."""
     lapsed: tuple[LapsedPrice, ...] = ()
+    """Prices to charge to previous holders again if the tickets are reinstated or rebooked."""
     disputes: tuple[Dispute, ...] = ()
     test_payments: tuple[str, ...] = ()
+    """The ids of payments made with a provider's test key."""
 
     def booked(self) -> Account:
         """Return the account for books and invoices, without test payments and the charges they cover."""

@@ -23,7 +23,7 @@ def spread(amount_minor: int, weights: Mapping[_Key, int], coin_minor: int = 1) 
 
 
 def in_turn(amount_minor: int, available: Iterable[tuple[_Key, int]]) -> Iterator[tuple[_Key, int]]:
-    """Takes all that is available under each key in turn, until the amount is reached."""
+    """Yield each key with the amount taken from it, exhausting the keys in order up to `amount_minor`."""
     for key, available_minor in available:
         if amount_minor <= 0:
             return

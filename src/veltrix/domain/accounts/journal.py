@@ -1,8 +1,9 @@
-"""Derives the journal's immutable rows, charges and entries, from changes to an account.
+"""Derives the rows of the journal, the immutable bookkeeping history, by comparing two account states.
 
-A fact carries the rows that lead from its registration's previous account to the new one, so all rows of a
-registration add up to its `booked` account. A correction is a new row. Rows hold ids, amounts and days, but
-no names or free text. `seat` fields hold ticket numbers.
+A `Charge` changes what an order must pay. An `Entry` moves money between pots, the bookkeeping categories of
+`Pot`. Each fact (a recorded change of a registration) carries its rows, so all rows of a registration add up
+to `Account.booked()`. A correction is a new row. Rows hold ids, amounts and days, but no names or free text.
+`seat` fields hold ticket numbers, and `tax_bp` is a VAT rate in basis points.
 """
 
 from __future__ import annotations
@@ -76,10 +77,9 @@ BEYOND_ACCOUNT: Final = (Pot.OUTSIDE, Pot.TRANSIT, Pot.DISPUTED)
 
 
 class Entry(Struct, frozen=True, array_like=True, gc=False):
-    """A positive part of one payment moves from one pot of an order into another.
+    """A movement of a positive amount of one payment between two pots of an order.
 
-    Money for a ticket counts as sold, see `Funds`. `source` is that of the refund, if there is one, else that
-    of the payment. `day` is the local date on which the money moved.
+    Money assigned to a ticket counts as a sale (see `Funds`).
     """
 
     order: str
@@ -87,12 +87,14 @@ class Entry(Struct, frozen=True, array_like=True, gc=False):
     payment: str
     payer: str
     source: MoneySource
+    """The refund's method if the entry belongs to a refund, otherwise the payment's method."""
     amount_minor: int
     from_pot: Pot
     from_seat: int
     to_pot: Pot
     to_seat: int
     day: str
+    """The local date on which the money moved."""
     refund: str = ""
 
 

@@ -2,7 +2,9 @@
 
 An `Envelope` carries one command with its context. Personal data is in an `EncryptedPayload` (`box`), which
 the decider never decrypts. Field names are stored: `seat` is a ticket's number, `category` a ticket type,
-`spot` a reserved seat, and `person` the keyed hash of an e-mail address.
+`spot` a reserved seat, and `person` the keyed hash of an e-mail address. "Since rules N" names the first
+version of the business rules that reads a field. A hold reserves seats until a deadline, a draw is a ticket
+lottery, and log time is the clock derived from the command log.
 """
 
 from __future__ import annotations
@@ -121,7 +123,7 @@ class Remind:
 
 @dataclass(frozen=True, slots=True)
 class MoveDay:
-    """Give the event's day with this key other local times."""
+    """Change the local start and end of one day of a multi-day event. `day` is the day's key."""
 
     day: str
     starts_local: str
@@ -162,8 +164,10 @@ class Guest:
 
 @dataclass(frozen=True, slots=True)
 class Invited:
-    """An invitation, whose link the sender of the command has verified. `number` is unique in the event.
-    Accepting it ends these `applications` of its address, if they are still open."""
+    """An invitation whose link the sender of the command has verified. `number` is unique in the event.
+
+    Accepting the invitation ends the invitee's `applications` (registration ids) if they are still open.
+    """
 
     number: int
     companions: int = 0
@@ -174,12 +178,8 @@ class Invited:
 class Register:
     """Register for one ticket of each type in `categories`: all of them or none.
 
-    `addons` are decided individually. `guests` has an entry per ticket, None if its attendee has no address
-    of their own. `prices` has the price chosen for each ticket, None for the usual one. `invoice` requests an
-    invoice. `booking` is set if several occurrences are booked together, and `visit` if a pass pays. For
-    `lead_ms` (since rules 8), see `Payment`. `course` (since rules 9) marks an occurrence of a course that is
-    sold only as a whole. Fields that default to `UNSET` were added after the first release, and are not
-    written when unset.
+    `addons` are decided individually. Fields that default to `UNSET` were added after the first release, and
+    are not written when unset.
     """
 
     person: str
@@ -190,25 +190,31 @@ class Register:
     source: Source = Source.PUBLIC
     addons: tuple[ChosenAddOn, ...] | UnsetType = UNSET
     guests: tuple[Guest | None, ...] | UnsetType = UNSET
+    """The attendee of each ticket; None for an attendee without an e-mail address of their own."""
     payment: PaymentMethod | UnsetType = UNSET
     prices: tuple[int | None, ...] | UnsetType = UNSET
+    """The price that the buyer chose for each ticket; None for the list price."""
     invoice: InvoiceWish | UnsetType = UNSET
     booking: str | UnsetType = UNSET
+    """The booking's id, if several occurrences of a series are booked together."""
     visit: PassVisit | UnsetType = UNSET
+    """The visit of a multi-visit pass that pays for the registration."""
     lead_ms: int | UnsetType = UNSET
+    """See `Payment.lead_ms`; since rules 8."""
     course: bool | UnsetType = UNSET
+    """Whether the event is an occurrence of a series that is sold only as a whole; since rules 9."""
     order: str | UnsetType = UNSET
-    """The order that it continues, if it replaces a registration for another occurrence."""
+    """The id of the existing order, if this registration replaces one for another occurrence."""
     max_total_minor: int | UnsetType = UNSET
-    """The total that the buyer was shown. It is refused if it costs more; since rules version 11."""
+    """The total that the buyer was shown. A registration that costs more is refused; since rules 11."""
     arrangement: Arrangement | UnsetType = UNSET
     """The payment arrangement for all tickets. Only organizers can set one; since rules 11."""
     invitation: Invited | UnsetType = UNSET
-    """The invitation that it accepts; since rules 11."""
+    """The invitation that this registration accepts; since rules 11."""
     paid: bool | UnsetType = UNSET
     """Whether the organizer has already received the total of a pay-later order; since rules 11."""
     origin: Origin | UnsetType = UNSET
-    """Set if the event's limit on unpaid tickets applies to it; since rules 11."""
+    """Where the request came from, if the event's limit on unpaid tickets applies; since rules 11."""
     verifiable: bool | UnsetType = UNSET
     """Whether mail works, so that an order with an `origin` can be confirmed by a mailed code."""
     paid_by: MoneySource | UnsetType = UNSET
@@ -216,7 +222,7 @@ class Register:
     device: str | UnsetType = UNSET
     """The selling box office device. Such a sale is paid at the door and never waitlisted."""
     covered_minor: int | UnsetType = UNSET
-    """What was paid elsewhere: a part with the arrangement to pay later, and otherwise the total."""
+    """The amount paid outside Veltrix: a partial payment for a pay-later order, otherwise the total."""
     slots: tuple[str | None, ...] | UnsetType = UNSET
     """The time slot of each ticket, followed by that of each add-on."""
     spots: tuple[str | None, ...] | UnsetType = UNSET
@@ -227,8 +233,10 @@ class Register:
 
 @dataclass(frozen=True, slots=True)
 class Approve:
-    """Give an application its seats, or a position at the end of the waitlist. To approve a declined one,
-    `declined_person` names its contact, whose limits then apply anew."""
+    """Give an application its seats, or a position at the end of the waitlist.
+
+    For a previously declined application, `declined_person` is its contact, whose limits are checked again.
+    """
 
     registration: str
     declined_person: str | UnsetType = UNSET
@@ -245,8 +253,10 @@ class Decline:
 
 @dataclass(frozen=True, slots=True)
 class VerifyEntry:
-    """Let an unverified registration of `person` enter. The sender has checked the code that was mailed to
-    `mailbox`, a hash."""
+    """Enter an unverified registration of `person` into the draw.
+
+    The sender has checked the mailed confirmation code. `mailbox` is the hash of the confirmed mailbox.
+    """
 
     registration: str
     person: str
@@ -255,12 +265,15 @@ class VerifyEntry:
 
 @dataclass(frozen=True, slots=True)
 class CloseDraw:
-    """Fix the list of entries. Refused before the draw's time."""
+    """Freeze the draw's list of entries. Refused before the draw's closing time."""
 
 
 @dataclass(frozen=True, slots=True)
 class FixRound:
-    """Choose the beacon's round for a fixed list. The sender has verified a relay's `latest_round`."""
+    """Choose the round of the public randomness beacon that decides a closed draw.
+
+    `latest_round` is the newest round reported by a beacon relay; the sender has verified it.
+    """
 
     latest_round: int
 
@@ -277,7 +290,10 @@ class GiveUpBeacon:
 
 @dataclass(frozen=True, slots=True)
 class RevealDraw:
-    """Publish what decides the order. The sender has verified that `signature` is the awaited round's."""
+    """Publish the secret and the beacon signature that determine the draw's ranking.
+
+    The sender has verified that `signature` belongs to the chosen beacon round.
+    """
 
     secret: str
     signature: str | None = None
@@ -298,8 +314,10 @@ class ConfirmHold:
 
 @dataclass(frozen=True, slots=True)
 class ExtendHold:
-    """Make an active hold last `ttl_s` more seconds from now. `after_restore`: nobody is notified, because
-    they may have paid."""
+    """Make an active hold last until `ttl_s` seconds from now.
+
+    `after_restore` suppresses the notice, because the buyer may have paid since the restored backup was made.
+    """
 
     registration: str
     ttl_s: int
@@ -598,7 +616,9 @@ class CorrectHold:
 
 @dataclass(frozen=True, slots=True)
 class MarkRestored:
-    """Give the event's later invoices the range of the restore at `restored_ms`, and skip ticket numbers."""
+    """Record a restore from backup: start a new invoice number range, and skip `skip_seats` ticket
+    numbers.
+    """
 
     restored_ms: int
     skip_seats: int = 0
@@ -683,26 +703,24 @@ KIND_OF: dict[type[Command], str] = {command: kind for kind, command in KINDS.it
 
 @dataclass(slots=True)
 class Envelope:
-    """A command with its context.
-
-    `event` is empty for `create_event`, `adopt_rules` and `correct_time`. `stamp_ms` is the time at the
-    service that accepted the request; log time limits its effect. `fingerprint` is the keyed hash of the
-    request body: the same id with another fingerprint is a different request with a reused idempotency key.
-    `holder` is the holder version in the registrant's link. `version` is the registration's version that the
-    request was based on. `seat` is set if the link is that of a single ticket: it gives access to this ticket
-    and its add-ons, and `holder` is then the ticket's.
-    """
+    """A command with its id, sender and request context."""
 
     id: str
     organizer: str
     event: str
+    """The event id; empty for `create_event`, `adopt_rules` and `correct_time`."""
     body: Command
     actor: Actor
     stamp_ms: int | None
+    """The clock of the service that accepted the request. See `decider.log_time` for its effect."""
     fingerprint: str
+    """The keyed hash of the request body, which detects an idempotency key reused for another request."""
     holder: int | None = None
+    """The holder version in the registrant's link. Each transfer raises it, which invalidates older links."""
     version: int | None = None
+    """The registration version that the request was based on."""
     seat: int | None = None
+    """The ticket number, if the link covers only one ticket and its add-ons. `holder` is then per ticket."""
 
     @property
     def kind(self) -> str:

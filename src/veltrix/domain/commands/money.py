@@ -1,7 +1,8 @@
-"""The commands for payments, refunds and invoices.
+"""The commands for payments, refunds and invoices. `veltrix.domain.decider` decides them.
 
-Field names are stored: `seat` is a ticket's number, `practice` marks test mode, and `announced` means that
-another mail informs the contact.
+Field names are stored: `seat` is a ticket's number, `person` the keyed hash of the contact's e-mail address,
+and `practice` marks test mode. `announced` suppresses the usual notice because another mail informs the
+contact. "Rules 10" is version 10 of the business rules.
 """
 
 from __future__ import annotations
@@ -22,32 +23,34 @@ from veltrix.domain.orders.registration import (
 class RecordPayment:
     """Record a received payment.
 
-    `person` is the contact, needed because a late payment may reinstate their tickets. `reference` is the
-    bank's or provider's. `accept_less` waives the unpaid rest. `question` is the unmatched payment that this
-    resolves (see `QuestionPayment`). `moved` means that one mail announces the payment for several
-    occurrences, whose shares have the common id `payment`. `payer` is the payer's order id. `day` is the
-    local date of the payment, if earlier than today.
-
-    Negative amounts, `refund_failed`, `mistaken`, `told` and `of_giver` are for rules 10 and earlier. Only
-    the bridge to those rules writes and reads them.
+    Negative amounts, `refund_failed`, `mistaken`, `told` and `of_giver` exist for rules 10 and earlier. Only
+    `rules/bridge` writes and reads them.
     """
 
     registration: str
     person: str
+    """The contact, who is needed because a late payment may reinstate their tickets."""
     amount_minor: int
     reference: str = ""
+    """The bank's or payment provider's reference."""
     source: MoneySource | UnsetType = UNSET
     accept_less: bool | UnsetType = UNSET
+    """Whether to waive the amount that remains unpaid."""
     question: str | UnsetType = UNSET
+    """The id of the unmatched payment that this command resolves (see `QuestionPayment`)."""
     refund_failed: bool | UnsetType = UNSET
     practice: bool | UnsetType = UNSET
     mistaken: bool | UnsetType = UNSET
     moved: bool | UnsetType = UNSET
+    """Whether a single mail announces the payment for several occurrences."""
     day: str | UnsetType = UNSET
+    """The local date of the payment, if earlier than today."""
     told: bool | UnsetType = UNSET
     of_giver: bool | UnsetType = UNSET
     payment: str | UnsetType = UNSET
+    """The payment id, which is shared if one payment is split among several occurrences."""
     payer: str | UnsetType = UNSET
+    """The payer's order id."""
     device: str | UnsetType = UNSET
     test: bool | UnsetType = UNSET
     """The payment was made with a provider's test key."""
@@ -98,26 +101,28 @@ class RecordRefund:
 
 @dataclass(frozen=True, slots=True)
 class BeginRefund:
-    """Set money of these `payments` aside, before a provider or a bank is told to send it.
-
-    `refund` is the sender's id for it. An online refund has the payment's id as its `reference`. Without
-    `owed_only`, it may take money that pays for tickets, like `RecordRefund`. `external`: it was made in the
-    provider's dashboard, and lowers the prices that its money paid.
-    """
+    """Reserve money from `payments` for a refund, before a provider or bank is told to send it."""
 
     registration: str
     person: str
     refund: str
+    """The refund id, which the sender of the command chooses."""
     amount_minor: int
     source: MoneySource
     reference: str
+    """For an online refund, the id of the refunded payment."""
     payments: tuple[str, ...]
     owed_only: bool = True
+    """If false, the refund may also take money that pays for tickets, like `RecordRefund`."""
     accept_less: bool = False
     announced: bool = False
     practice: bool = False
     seat: int | UnsetType = UNSET
     external: bool | UnsetType = UNSET
+    """Whether the refund was made in the provider's dashboard.
+
+    It then lowers the refunded tickets' prices.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,8 +143,11 @@ class EndRefund:
 
 @dataclass(frozen=True, slots=True)
 class RecordDispute:
-    """Set what a bank has taken of an online payment, and how much of the registration's money is offset
-    against that. Both are totals; see `Dispute`."""
+    """Record the chargeback of an online payment.
+
+    `withdrawn_minor` is the total that the bank has taken back, and `offset_minor` the total of the
+    registration's funds offset against the chargeback. See `Dispute`.
+    """
 
     registration: str
     payment: str
@@ -214,20 +222,23 @@ class ReturnMoney:
 
 @dataclass(frozen=True, slots=True)
 class IssueInvoice:
-    """Issue an invoice for the charges of an `order`, after a credit note for its open one.
+    """Issue an invoice for the charges of `order`.
 
-    `box` has seller, buyer and names, encrypted under a key that erasing the person does not destroy.
-    `language` is that of the invoice's titles. `others` are the lines of the order's other registrations,
-    `others_paid_minor` is what was paid for them, and `others_due_ms` until when they are held. `elsewhere`
-    are tickets that took their part of the invoice along in a transfer under rules 10 or earlier.
+    A credit note first cancels the order's current invoice.
     """
 
     registration: str
     prefix: str
     language: str
+    """The language of the titles on the invoice."""
     box: EncryptedPayload
+    """The seller, buyer and attendee names, encrypted under a key that survives the person's erasure."""
     others: tuple[InvoiceLine, ...] | UnsetType = UNSET
+    """The invoice lines for the order's other registrations."""
     others_paid_minor: int | UnsetType = UNSET
+    """The amount paid for the other registrations."""
     elsewhere: tuple[int, ...] | UnsetType = UNSET
+    """The numbers of tickets that were transferred with their invoice share under rules 10 or earlier."""
     order: str | UnsetType = UNSET
     others_due_ms: int | UnsetType = UNSET
+    """The time until which the other registrations are held."""

@@ -1,1 +1,1 @@
-"""The state of a draw. Its rules are in `rules/draws`, and its arithmetic in `draws/protocol.py`."""
+"""The state of a draw (ticket lottery). Its rules are in `rules/draws`, its arithmetic in `protocol.py`."""

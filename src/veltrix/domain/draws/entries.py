@@ -1,4 +1,9 @@
-"""The entries of an unfinished draw, as the decider keeps them in memory."""
+"""The in-memory index with which the rules work through an unfinished draw (ticket lottery).
+
+An entry is a registration's participation in the draw. Listed entries are on the list that is frozen at
+closing, and are decided in the randomly drawn order. Late entries are not listed, and follow by arrival
+number (their position in the command log).
+"""
 
 from __future__ import annotations
 
@@ -13,11 +18,13 @@ from veltrix.domain.waitlist import Need
 
 
 class Turn(NamedTuple):
-    """The entry that is decided next, and the arrival number that it gets. Only listed ones have a place."""
+    """The entry to decide next."""
 
     registration: str
     arrival: int
+    """The arrival number that the registration is assigned, which also orders the waitlist."""
     place: int | None
+    """The entry's rank in the draw, from 1; None for a late entry."""
 
 
 class Entries:
@@ -40,7 +47,7 @@ class Entries:
         self._turn: Turn | None = None
 
     def put(self, registration_id: str, entry: Entry, *, is_undecided: bool) -> None:
-        """Add a registration's entry, or its next version."""
+        """Add or update a registration's entry."""
         if (before := self.listed.pop(registration_id, None)) is not None:
             self.mailboxes.discard(before.mailbox)
         if entry.listed:
@@ -56,12 +63,12 @@ class Entries:
                 heappush(self._late, (entry.arrival, registration_id))
 
     def fits(self, need: Need, pools: Sequence[DrawnPool]) -> bool:
-        """Whether the winners so far have left enough of the seats that were fixed at closing."""
+        """Return whether the seats left by the winners so far cover `need`, a seat count for each pool."""
         seats = {pool.key: pool.seats for pool in pools}
         return all(self._won[pool] + count <= seats[pool] for pool, count in need)
 
     def next_turn(self, draw: DrawProgress) -> Turn | None:
-        """The first undecided entry of a revealed draw: by place, and then the others by arrival."""
+        """Return the next undecided entry of a revealed draw: listed entries by rank, then late entries."""
         if self._turns is None:
             self._turns = self._drawn_turns(draw)
             self._turn = next(self._turns, None)
@@ -75,7 +82,11 @@ class Entries:
 
     def _drawn_turns(self, draw: DrawProgress) -> Iterator[Turn]:
         assert draw.secret is not None, "the order follows from the secret"
-        owners = {protocol.entry_id(registration_id): registration_id for registration_id in self.listed}
-        order = protocol.drawn_order(protocol.seed(draw.secret, draw.list_hash, draw.signature), owners)
+        registration_ids = {
+            protocol.entry_id(registration_id): registration_id for registration_id in self.listed
+        }
+        ranking = protocol.drawn_order(
+            protocol.seed(draw.secret, draw.list_hash, draw.signature), registration_ids
+        )
         arrivals = sorted(entry.arrival for entry in self.listed.values())
-        return map(Turn, [owners[entry] for entry in order], arrivals, range(1, len(order) + 1))
+        return map(Turn, [registration_ids[entry] for entry in ranking], arrivals, range(1, len(ranking) + 1))

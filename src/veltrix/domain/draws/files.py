@@ -1,4 +1,8 @@
-"""The lines of a draw's published files. The decider hashes them, and the API serves them."""
+"""Builds the public entry list and result file with which anybody can verify a draw (ticket lottery).
+
+The rules record the files' hashes, and the API serves the files. `docs/api/draw-protocol.md` defines the
+format.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +26,7 @@ def list_header(pools: Sequence[DrawnPool], removals: Mapping[str, int] | UnsetT
 
 
 def request_of(entry: Entry, pools: Sequence[DrawnPool]) -> Seats:
+    """Return the number of seats that the entry requests from each pool, in the order of `pools`."""
     need = dict(entry.need or ())
     return tuple([need.get(pool.key, 0) for pool in pools])
 

@@ -1,6 +1,9 @@
 """The terms, progress and entries of a draw (ticket lottery).
 
-Hashes, secrets and signatures are lower-case hex.
+At closing, the list of entries is frozen. Their ranking is then derived from a secret, whose hash was
+published beforehand, and optionally from a future round of drand, a public randomness beacon that is read
+through relay servers. `protocol.py` describes the protocol versions. Hashes, secrets and signatures are
+lower-case hex.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ class Draw:
     payment_days: int = limits.DRAW_PAYMENT_DAYS
     commitment: str = ""
     proves_winners: bool | UnsetType = UNSET
-    """Whether it follows at least version 2 of the protocol. The decider sets this when the draw is added."""
+    """Whether the draw follows at least protocol version 2. The rules set this when the draw is added."""
     publishes_removals: bool | UnsetType = UNSET
     """Whether the draw follows at least version 3 of the protocol."""
 
@@ -61,7 +64,7 @@ class DrawPhase(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class DrawnPool:
-    """A pool at closing: the `seats` that the draw gives out, and those that were taken `outside` it."""
+    """A capacity pool at closing: `seats` are available to the draw, and `outside` were taken without it."""
 
     key: str
     seats: int
@@ -70,35 +73,38 @@ class DrawnPool:
 
 @dataclass(frozen=True, slots=True)
 class DrawProgress:
-    """The state of a draw after its list was fixed; `entries` is its length. Times are log time.
+    """The state of a draw after its list of entries was frozen. Times are log time.
 
-    `round` and `signature` are the beacon's. `last_seated_place` is known at the end: the last place that got
-    seats at once, or None if none did.
-
-    The fields from `pools` on belong to version 2 of the protocol. There, `round` is only the earliest
-    possible one until a relay has named its `latest_round`. By `published_ms`, list and round were public.
+    The fields from `pools` on exist since protocol version 2.
     """
 
     closed_ms: int
     entries: int
+    """The number of entries on the list."""
     list_hash: str
     round: int | None = None
+    """The deciding beacon round. Since version 2, it is only a lower bound until `latest_round` is set."""
     given_up_ms: int | None = None
+    """When the organizer chose to draw without the overdue beacon."""
     secret: str | None = None
     signature: str | None = None
+    """The beacon's signature for the deciding round."""
     revealed_ms: int | None = None
     finished_ms: int | None = None
     last_seated_place: int | None = None
+    """The last rank that won seats; None until the draw has finished, or if nobody won."""
     pools: tuple[DrawnPool, ...] | UnsetType = UNSET
     latest_round: int | UnsetType = UNSET
+    """The newest round that a relay had reported when the deciding round was chosen."""
     round_fixed_ms: int | UnsetType = UNSET
     published_ms: int | UnsetType = UNSET
+    """A time by which the list and the round were public."""
     results_hash: str | UnsetType = UNSET
     removals: Mapping[str, int] | UnsetType = UNSET
     """In version 3, how often each `Removal` happened before the list was fixed."""
 
     def reserves(self, need: Need) -> bool:
-        """Whether only the draw may give out some of these seats for now."""
+        """Return whether `need` includes a pool that is reserved for the draw until it finishes."""
         if not self.pools or self.finished_ms is not None:
             return False
         return any(pool.key == key for pool in self.pools for key, _ in need)
@@ -118,37 +124,39 @@ class DrawProgress:
 
     @property
     def give_up_from_ms(self) -> int | None:
-        """From when the organizer may give up on the beacon; None if the draw does not wait for it."""
+        """The time from which the organizer may draw without the beacon; None if no round is awaited."""
         awaited = self.awaited_round
         return None if awaited is None else round_time_ms(awaited) + limits.BEACON_GIVE_UP_AFTER_MS
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A registration's entry in a draw.
-
-    `mailbox` is the hash of the mailbox that confirmed the entry, if any. In version 1 of the protocol,
-    correcting the address before closing replaces it. `refusal` is why a confirmation was refused, ending the
-    entry. An entry withdrawn after closing stays `listed`, but gets no `place`.
-
-    `arrival` is the arrival number of the confirming command, and never changes. The draw redistributes these
-    numbers: place k gets the k-th smallest as `Registration.arrival`. Because they belong to confirmations,
-    no two registrations ever share one, even halfway through the draw.
-
-    In version 2, a listed entry has the seats that it needs (`need`) and later an `outcome`. Both are
-    published and never change. In version 3, `removal` records how the entry left the open list. An entry
-    that `withdrew_late`, after closing, still takes its turn and is then cancelled.
-    """
+    """A registration's entry in a draw. Its `need` and `outcome` are published and never change."""
 
     mailbox: str
+    """The hash of the mailbox that confirmed the entry, if any.
+
+    In protocol version 1, correcting the address before closing replaces the hash.
+    """
     arrival: int
+    """The arrival number (log position) of the confirming command, which never changes.
+
+    The draw gives rank k the k-th smallest of these numbers as its `Registration.arrival`. The numbers belong
+    to confirmations, so no two registrations share one, even halfway through the draw.
+    """
     listed: bool = False
+    """Whether the entry is on the draw's list. An entry withdrawn after closing stays listed."""
     place: int | None = None
+    """The entry's drawn rank, from 1. An entry that ends before its turn gets none."""
     refusal: str | UnsetType = UNSET
+    """Why the confirmation was refused, which ended the entry."""
     need: Need | UnsetType = UNSET
+    """The seats that a listed entry needs from each pool; since version 2."""
     outcome: EntryOutcome | UnsetType = UNSET
     removal: Removal | UnsetType = UNSET
+    """How the entry was removed from the list before closing; since version 3."""
     withdrew_late: bool | UnsetType = UNSET
+    """Whether the entrant withdrew after closing. The entry still takes its turn, and is then cancelled."""
 
     @property
     def published_outcome(self) -> EntryOutcome | UnsetType:

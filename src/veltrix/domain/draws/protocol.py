@@ -1,7 +1,8 @@
-"""The arithmetic of a draw, which anybody can repeat from the published files.
+"""The arithmetic of a draw (ticket lottery), which anybody can repeat from the published files.
 
-`docs/api/draw-protocol.md` is the specification. Published proofs depend on every byte of it, so a change
-needs a new protocol name. Hashes, secrets and signatures are lower-case hex strings.
+Entries are ranked by a seed made from a secret, the hash of the entry list and, optionally, a round of the
+public randomness beacon drand. `docs/api/draw-protocol.md` is the specification. Published proofs depend on
+every byte, so a change needs a new protocol name. Hashes, secrets and signatures are lower-case hex strings.
 """
 
 from __future__ import annotations
@@ -13,15 +14,15 @@ from hashlib import sha256
 from typing import Final
 
 VERSION_1: Final = "veltrix-draw-1"
-"""Proves the order. Its name is in the hashes that all versions share."""
+"""The protocol version that proves the ranking. All versions use this name in their tagged hashes."""
 VERSION_2: Final = "veltrix-draw-2"
-"""Also proves the winners."""
+"""The protocol version that also proves who won."""
 VERSION_3: Final = "veltrix-draw-3"
-"""Also counts removals before closing, and skips no entry for a withdrawal."""
+"""The protocol version that also counts removals before closing, and does not skip withdrawn entries."""
 ROUND_DELAY_MS: Final = 30_000
 """The least time between fixing the list and the round that decides. Part of the protocol, not a limit."""
 GIVE_UP_DELAY_MS: Final = 300_000
-"""The least time between that round and giving up on it."""
+"""The minimum time after the deciding round before the draw may proceed without the beacon."""
 
 _ZERO: Final = bytes(32)
 _SHORT_ALPHABET: Final = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"  # Crockford's base 32
@@ -100,7 +101,7 @@ def removals_line(removals: Mapping[str, int]) -> str:
 
 
 def list_file(lines: Iterable[str], header: Iterable[str] = ()) -> bytes:
-    """A published file. Its lines are sorted, so that it says nothing about the order of arrival."""
+    """Return the content of a published file. The lines are sorted to hide the order of arrival."""
     return "".join(f"{line}\n" for line in (*header, *sorted(lines))).encode("ascii")
 
 

@@ -22,24 +22,25 @@ class _Number:
 
 
 class Counters:
-    """Reads and changes an event's `code_uses`. No code's hash equals one of these keys, which never change.
+    """Named access to the counters that an event keeps in its `code_uses` mapping.
 
-    Every ledger stores that mapping, and earlier releases keep the keys that they do not know.
+    The keys never change and cannot collide with an access code's hash. The mapping is used because every
+    database backend already stores it, and earlier releases preserve keys that they do not know.
     """
 
     last_invoice = _Number("invoices")
     open_applications = _Number("applications")
     listed_entries = _Number("entries")
     last_seated_place = _Number("last_seated_place")
-    """The last place so far to which the draw gave seats."""
+    """The last rank so far that has won seats in the event's draw (ticket lottery)."""
     restored_ms = _Number("restored_ms")
-    """The time of the last restore, which names the range of invoice numbers."""
+    """The time of the last restore from backup, which identifies the current range of invoice numbers."""
     seats_skipped = _Number("seats_skipped")
     """How many ticket numbers restores have skipped."""
     unpaid_tickets = _Number("unpaid_tickets")
     """How many tickets `EventState.unpaid` has once it is loaded."""
     held_mailboxes = _Number("held_mailboxes")
-    """How many mailboxes still count for an entry whose corrected address is not confirmed yet."""
+    """The number of old mailboxes that stay reserved until a draw entry's corrected address is confirmed."""
     _turned_away = _Number("turned_away")
     _turned_away_ms = _Number("turned_away_ms")
 
@@ -53,7 +54,7 @@ class Counters:
 
     @property
     def removals(self) -> dict[str, int]:
-        """How often each `Removal` has happened to the draw's open list."""
+        """The number of entries removed before the draw closed, by `Removal` value."""
         return {removal.value: self.stored.get(removal, 0) for removal in Removal}
 
     def count_removal(self, removal: Removal) -> None:
@@ -72,7 +73,9 @@ class Counters:
 
     @property
     def holder_floors(self) -> list[int]:
-        """The lowest new holder version after each restore."""
+        """The minimum holder version (transfer counter) set by each restore; see
+        `orders/holder_versions.py`.
+        """
         floors: list[int] = []
         while floor := self.stored.get(f"holder_floor/{len(floors)}"):
             floors.append(floor)
@@ -86,7 +89,9 @@ class Counters:
         self.stored[f"holder_floor/{len(self.holder_floors)}"] = floor
 
     def turned_away(self, now_ms: int) -> int:
-        """How many orders the limit on unpaid seats has refused; 0 after some days without one."""
+        """Return how many orders the limit on unpaid tickets has refused; 0 if the last refusal is too
+        old.
+        """
         return self._turned_away if now_ms - self._turned_away_ms < limits.TURNED_AWAY_SHOWN_MS else 0
 
     def count_turned_away(self, now_ms: int) -> None:

@@ -116,16 +116,8 @@ class PassTerms:
 
 @dataclass(frozen=True, slots=True)
 class TicketType:
-    """A ticket type: its price in minor units of an ISO 4217 currency, and the pools that it uses.
-
-    `addon_to` makes it an add-on for these ticket types, or for all if empty. An attendee can have only one
-    add-on per `group`. A `hidden` type is shown only to people with a code for it, and `needs_code` restricts
-    buying to them. `after` names the previous price step, which must be sold out or over first. `card` makes
-    it a pass.
-
-    `tax_bp` is the included tax rate in hundredths of a percent; `tax_parts` have other rates. With
-    `minimum_minor`, buyers choose their price, and `price_minor` is the usual one. Any amount above
-    `worth_minor` is a donation.
+    """A ticket type: its price in minor units of an ISO 4217 currency, and the capacity pools that it
+    uses.
     """
 
     key: str
@@ -136,19 +128,30 @@ class TicketType:
     window: Window | None = None
     summary: Text | None = field(default=None, metadata=ADDED_LATER)
     addon_to: tuple[str, ...] | None = field(default=None, metadata=ADDED_LATER)
+    """For an add-on, the keys of the ticket types that it can be added to (empty for all); otherwise None."""
     group: str | None = field(default=None, metadata=ADDED_LATER)
+    """The name of a group of alternative add-ons, of which an attendee can have only one."""
     hidden: bool = field(default=False, metadata=ADDED_LATER)
+    """Whether the type is shown only to people with an access code for it. `needs_code` restricts buying."""
     after: str | None = field(default=None, metadata=ADDED_LATER)
+    """The key of the previous price step, which must be sold out or over before this type is sold."""
     tax_bp: int = field(default=0, metadata=ADDED_LATER)
+    """The included tax rate in hundredths of a percent. `tax_parts` have their own rates."""
     minimum_minor: int | None = field(default=None, metadata=ADDED_LATER)
+    """The minimum price, if buyers choose what to pay. `price_minor` is then the default."""
     needs_code: bool = field(default=False, metadata=ADDED_LATER)
     tax_parts: tuple[TaxPart, ...] = field(default=(), metadata=ADDED_LATER)
     worth_minor: int | None = field(default=None, metadata=ADDED_LATER)
+    """The ticket's value; any amount paid above it is a donation."""
     card: PassTerms | None = field(default=None, metadata=ADDED_LATER)
+    """The terms of the pass, if this type is a multi-visit pass."""
     needs_approval: bool = field(default=False, metadata=ADDED_LATER)
 
     valid_days: tuple[str, ...] | None = field(default=None, metadata=ADDED_LATER)
-    """The keys of a ticket's days. None is the whole event; without any, it is valid only for its slots."""
+    """The keys of the days on which a ticket is valid.
+
+    None means all days; empty means only its time slots.
+    """
     withdrawn: bool = field(default=False, metadata=ADDED_LATER)
     """The organizer ended its sale at once, instead of scheduling the end. Only the rules set this."""
     admits: int = field(default=1, metadata=ADDED_LATER)
@@ -161,7 +164,7 @@ class TicketType:
 
     @property
     def may_cost(self) -> bool:
-        """Whether somebody may have to pay for it."""
+        """Whether the type has a price or lets buyers choose an amount."""
         return bool(self.price_minor) or self.minimum_minor is not None
 
     @property
@@ -217,10 +220,11 @@ class Discount:
 
 @dataclass(frozen=True, slots=True)
 class AccessCode:
-    """A code that people enter. Rules know it by its keyed hash; `uses` None is unlimited.
+    """An access or discount code, identified by its keyed hash. `uses` is its limit; None is unlimited.
 
-    It is valid for `categories`, or for all if there are none, within `valid`. If it `locks`, these can only
-    be had with such a code. `encrypted` is its text for the organizer; codes from before rules 11 have none.
+    The code applies to the ticket types in `categories` (all if empty) during `valid`. If `locks` is set,
+    buying those types requires a code. `encrypted` is the code's text for the organizer, since rules version
+    11.
     """
 
     hash: str
@@ -324,18 +328,7 @@ class OfSeries:
 
 @dataclass(frozen=True, slots=True)
 class EventSpec:
-    """All settings of an event. Local times are ISO 8601 without offset, in `time_zone`.
-
-    `reminders` are hours before the start; None means one day before. With `codes_by_category`, a code locks
-    only its ticket types; otherwise, as in the first release, any code locks the whole event. `passing_on`
-    allows ticket transfers. `returning` allows attendees to cancel, until `returning_until` hours before the
-    start. Without `refund_steps`, the organizer decides on refunds.
-
-    Without `check_in_lists`, each ticket is checked in once. Answers are deleted `answers_kept_days` after
-    the end, or never if None. `archived` events are listed separately. Empty `languages` means all.
-    `attendee_names` asks for a name per ticket. `metadata` holds the organizer's own key-value pairs. An
-    event with `days` lasts from the first to the last day that is not cancelled.
-    """
+    """All settings of an event. Local times are ISO 8601 without offset, in `time_zone`."""
 
     slug: str
     title: Text
@@ -359,26 +352,38 @@ class EventSpec:
     form: Form = field(default_factory=Form)
     access_codes: tuple[AccessCode, ...] = ()
     reminders: tuple[int, ...] | None = field(default=None, metadata=ADDED_LATER)
+    """When to send reminders, in hours before the start; None means one day before."""
     codes_by_category: bool = field(default=False, metadata=ADDED_LATER)
+    """Whether a code locks only its ticket types. Otherwise, as in the first release, it locks the event."""
     code_batches: tuple[CodeBatch, ...] = field(default=(), metadata=ADDED_LATER)
     payment: PaymentTerms | None = field(default=None, metadata=ADDED_LATER)
     passing_on: bool = setting(True, since=4)
+    """Whether tickets can be transferred to another person."""
     returning: bool = setting(True, since=4)
+    """Whether attendees may cancel. `returning_until` is the deadline in hours before the start."""
     check_in_lists: tuple[CheckInList, ...] = field(default=(), metadata=ADDED_LATER)
+    """Separate check-in points. Without any, each ticket is checked in once."""
     answers_kept_days: int | None = setting(None, since=1, least=1, most=limits.ANSWERS_KEPT_DAYS_MAX)
+    """The number of days after the end until form answers are deleted; None keeps them."""
     programme: tuple[ProgrammeItem, ...] = field(default=(), metadata=ADDED_LATER)
     archived: bool = setting(False, since=7)
+    """Whether the event is listed separately, in the archive."""
     returning_until: int | None = setting(None, since=7, most=limits.RETURNING_UNTIL_MAX_H)
     refund_steps: tuple[RefundStep, ...] = field(default=(), metadata=ADDED_LATER)
+    """The refund policy. If it is empty, the organizer decides on each refund."""
     full_refund: FullRefund | None = field(default=None, metadata=ADDED_LATER)
     languages: tuple[str, ...] = field(default=(), metadata=ADDED_LATER)
+    """The offered languages; empty means all."""
     attendee_names: bool = setting(False, since=1)
+    """Whether to ask for a name for each ticket."""
     metadata: tuple[tuple[str, str], ...] = field(default=(), metadata=ADDED_LATER)
+    """The organizer's own key-value pairs."""
     needs_approval: bool = setting(False, since=11)
     """People apply for every ticket, regardless of its type's setting."""
     approval_days: int = setting(limits.APPROVAL_DAYS, since=11, least=1, most=limits.APPROVAL_DAYS_MAX)
     series: OfSeries | None = field(default=None, metadata=ADDED_LATER)
     days: tuple[Day, ...] = field(default=(), metadata=ADDED_LATER)
+    """The days of a multi-day event, which lasts from the first to the last day that is not cancelled."""
     invited_only: bool = setting(False, since=11)
     """Only invited people can register, and no public list has the event."""
     join_url: str | None = field(default=None, metadata=ADDED_LATER)
@@ -480,10 +485,10 @@ class EventSpec:
         return next((entry for entry in self.all_check_in_lists() if entry.key == key), None)
 
     def all_check_in_lists(self) -> tuple[CheckInList, ...]:
-        """The list of each day that takes place, then the organizer's others, then one for each row of
-        add-on slots.
+        """Return the check-in lists: one per scheduled day, the custom lists, and one per row of add-on
+        slots.
 
-        An organizer's list with a day's key gives that day's list its title, ticket types and times.
+        A custom list with a day's key supplies that day's title, ticket types and number of admissions.
         """
         rows = tuple(
             CheckInList(item.slots.key, item.title, item.slots.categories)
@@ -492,9 +497,9 @@ class EventSpec:
         )
         if not self.days:
             return self.check_in_lists + rows
-        own, days = {entry.key: entry for entry in self.check_in_lists}, self.scheduled_days()
+        custom_lists, days = {entry.key: entry for entry in self.check_in_lists}, self.scheduled_days()
         lists = [
-            replace(own.get(day.key) or CheckInList(day.key, _date_as_text(day)), window=window)
+            replace(custom_lists.get(day.key) or CheckInList(day.key, _date_as_text(day)), window=window)
             for day, window in zip(days, _admission_windows(days, self.time_zone), strict=True)
         ]
         return (*lists, *(entry for entry in self.check_in_lists if self.day(entry.key) is None), *rows)
@@ -522,8 +527,7 @@ class EventSpec:
         return replace(self, starts_local=day.starts_local, ends_local=day.ends_local, days=())
 
     def current_day(self, now_ms: int) -> Day | None:
-        """The day that is on, else the next one, else the last; None without days. A day is on for as long
-        as its check-in list is open."""
+        """Return the day whose check-in is open, else the next day, else the last; None without days."""
         days = self.scheduled_days()
         for day, window in zip(days, _admission_windows(days, self.time_zone), strict=True):
             if now_ms < (window.closes_ms or 0):
@@ -655,7 +659,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class PreviousTime:
-    """The time of a day, or of a row's slot 1, before the change that led to this event `version`."""
+    """The time that a day, or slot 1 of a row of time slots, had before the event reached `version`."""
 
     key: str
     version: int
@@ -665,14 +669,17 @@ class PreviousTime:
 
 @dataclass(frozen=True, slots=True)
 class Moves:
-    """When an event was last rescheduled, and since when check-ins count (log times). `previous` has the last
-    move of each day and row."""
+    """An event's rescheduling history.
+
+    `rescheduled_ms` is the log time of the last rescheduling. Check-ins before `revalidated_ms` no longer
+    count. `previous` holds the time of each day and slot row before its last move.
+    """
 
     rescheduled_ms: int = 0
     revalidated_ms: int = 0
     previous: tuple[PreviousTime, ...] = ()
     extended_from_ms: int = 0
-    """The end that earlier rules had stored although slots were later. Old helpers' links refer to it."""
+    """The end stored by earlier rules, which ignored later slots. Old door helper links refer to it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,8 +13,10 @@ from veltrix.domain.draws.model import DrawProgress as DrawProgress  # noqa: PLC
 
 @lru_cache(maxsize=1024)
 def instant_ms(local: str, zone: str, fold: int = 0) -> int:
-    """A local time in an IANA zone as ms since the epoch. If it occurs twice, the first one, or the second
-    one with `fold` 1 (PEP 495)."""
+    """Convert a local time in an IANA zone to ms since the epoch.
+
+    If the time occurs twice because clocks go back, `fold` selects the first (0) or second (1), see PEP 495.
+    """
     moment = datetime.fromisoformat(local).replace(tzinfo=ZoneInfo(zone), fold=fold)
     return round(moment.astimezone(UTC).timestamp() * 1000)
 
@@ -36,11 +38,11 @@ def local_time(at_ms: int, zone: str) -> str:
 
 
 def existing_time(local: datetime, zone: str) -> str:
-    """A local time. One that daylight saving skips moves forward by the gap, as in calendar programs."""
+    """Format a local time, moving it forward by the gap if daylight saving skips it, as calendars do."""
     return local_time(instant_ms(local.isoformat(), zone), zone)
 
 
 def existing_times(starts: datetime, ends: datetime, zone: str) -> tuple[str, str]:
-    """A local start and end. If daylight saving moves the start, the end moves with it."""
+    """Format a local start and end like `existing_time`. If the start is moved, the end moves equally."""
     starts_local = existing_time(starts, zone)
     return starts_local, existing_time(ends + (datetime.fromisoformat(starts_local) - starts), zone)

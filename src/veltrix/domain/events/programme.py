@@ -12,11 +12,8 @@ from veltrix.domain.events.text import Text
 
 @dataclass(frozen=True, slots=True)
 class SlotRow:
-    """Makes a programme item bookable: `count` consecutive slots of `minutes`, each with this `capacity`.
-
-    `categories` are the keys of ticket types, or of one add-on. `once`: a ticket can have only one of the
-    slots. The row exists only on `weekdays` (Monday is 1), if there are any. `closed` are the numbers of its
-    cancelled slots. `day` is the key of its day, if the event has days.
+    """The bookable times of a programme item: `count` consecutive slots of `minutes`, each with
+    `capacity`.
     """
 
     key: str
@@ -24,14 +21,22 @@ class SlotRow:
     count: int
     capacity: int
     categories: tuple[str, ...]
+    """The keys of the ticket types, or of the one add-on, with which the slots are booked."""
     place: Text | None = None
     once: bool = False
+    """Whether a ticket can book at most one slot of this row."""
     weekdays: tuple[int, ...] = ()
+    """The weekdays on which the row exists (Monday is 1); empty for all."""
     closed: tuple[int, ...] = ()
+    """The numbers of the cancelled slots."""
     day: str | None = None
+    """The key of the row's day, in a multi-day event."""
     numbering: tuple[int, ...] = field(default=(), metadata=ADDED_LATER)
-    """The numbers of the first slots, in order of time. Slots that were added earlier in the day have higher
-    numbers, so that bookings keep their keys."""
+    """The numbers of the leading slots in chronological order.
+
+    Slots inserted before existing slots get new, higher numbers, so that the keys of booked slots do not
+    change.
+    """
 
     def numbers(self) -> tuple[int, ...]:
         """The numbers of all slots, in order of time."""
@@ -44,8 +49,10 @@ class SlotRow:
 
 @dataclass(frozen=True, slots=True)
 class ProgrammeItem:
-    """Something on an event's programme: on its first `day` or a later one, at a time such as `09:30`.
-    `details` name the speaker or the room."""
+    """An item of an event's programme (agenda), at a local `time` such as `09:30`.
+
+    `day` counts the event's days from 1. `details` is free text, such as the speaker or the room.
+    """
 
     time: str
     title: Text

@@ -46,7 +46,10 @@ class QuestionScope(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """An earlier question of the same scope has one of these answers: keys of choices, "true" or "false"."""
+    """A condition for asking a question: an earlier `question` of the same scope has one of `answers`.
+
+    An answer is the key of a choice, "true" or "false".
+    """
 
     question: str
     answers: tuple[str, ...]
@@ -59,14 +62,10 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A question of the registration form. `choices` maps a stable key to its text.
-
-    With `asked_with`, only people with a ticket of one of these types are asked. `former` has the choices
-    that are not offered any more, so that the answers of those who made them stay readable.
+    """A question of the registration form.
 
     `minimum` and `maximum` limit a number. `min_age` and `max_age` limit a date of birth, in completed years
-    on the event's first day. With `allow_later`, a required file may be sent after ordering. `blank_form` is
-    the URL path of the PDF that people fill in.
+    on the event's first day.
     """
 
     key: str
@@ -75,8 +74,11 @@ class Question:
     scope: QuestionScope = QuestionScope.REGISTRATION
     required: bool = False
     choices: Mapping[str, Text] = field(default_factory=dict)
+    """The label of each choice, by its stable key."""
     asked_with: tuple[str, ...] = field(default=(), metadata=ADDED_LATER)
+    """The keys of the ticket types for which the question is asked; empty for all."""
     former: Mapping[str, Text] | None = field(default=None, metadata=ADDED_LATER)
+    """Choices that are no longer offered, kept so that existing answers can be displayed."""
     help: Text | None = field(default=None, metadata=ADDED_LATER)
     only_if: Condition | None = field(default=None, metadata=ADDED_LATER)
     minimum: float | None = field(default=None, metadata=ADDED_LATER)
@@ -84,7 +86,9 @@ class Question:
     min_age: int | None = field(default=None, metadata=ADDED_LATER)
     max_age: int | None = field(default=None, metadata=ADDED_LATER)
     allow_later: bool = field(default=False, metadata=ADDED_LATER)
+    """Whether a required file may be uploaded after ordering."""
     blank_form: str | None = field(default=None, metadata=ADDED_LATER)
+    """The URL path of a PDF for people to fill in."""
 
     @property
     def is_for_children(self) -> bool:
@@ -115,7 +119,9 @@ class Form:
         return [question.key for question in self.questions if question.kind is QuestionKind.FILE]
 
     def with_files_later(self) -> Form:
-        """The form for those who cannot send files now: organizers, and recipients of a transfer."""
+        """Return a copy in which all files can be uploaded later, for organizers and recipients of a
+        transfer.
+        """
         questions = (
             replace(question, allow_later=True) if question.kind is QuestionKind.FILE else question
             for question in self.questions
@@ -123,7 +129,7 @@ class Form:
         return replace(self, questions=tuple(questions))
 
     def with_choices(self, chosen_keys: Collection[str] | None = None) -> Form:
-        """The form as if choices of former versions were still offered: all, or those with these keys."""
+        """Return a copy that offers former choices again, limited to `chosen_keys` if given."""
         if not any(question.former for question in self.questions):
             return self
         return replace(

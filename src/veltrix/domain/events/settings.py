@@ -1,7 +1,7 @@
-"""Declares the simple settings of an event: switches and whole numbers with the same name everywhere.
+"""Declares an event's simple boolean and integer settings, which have the same name in every layer.
 
-The stored form, the range check, the required rules version, the conversion from and to the API, copies and
-the console's form all follow from the declaration.
+Serialization, range validation, API conversion, copying and the console's form are all derived from the
+declaration.
 """
 
 from __future__ import annotations
@@ -19,10 +19,11 @@ keep their bytes, and a replay compares equal."""
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """A setting's default and range (`least` to `most`). Other values than the default need rules `since`."""
+    """A setting's default and its inclusive range, from `least` to `most`."""
 
     default: int | None
     since: int
+    """The first version of the business rules that supports a value other than the default."""
     least: Literal[0, 1]
     most: int
 
@@ -34,7 +35,7 @@ class Setting:
 def setting(
     default: T, *, since: int, least: Literal[0, 1] = 0, most: int = 1, added_later: bool = True
 ) -> T:
-    """A field of `EventSpec`. For `added_later`, see `ADDED_LATER`."""
+    """Declare a dataclass field of `EventSpec` as a setting. For `added_later`, see `ADDED_LATER`."""
     metadata = {"added_later": added_later, "setting": Setting(default, since, least, most)}
     return field(default=default, metadata=metadata)
 

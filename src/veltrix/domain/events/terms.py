@@ -34,18 +34,20 @@ class BankTransfer:
     ends_days: int = field(default=0, metadata=ADDED_LATER)
 
     def offered(self, now_ms: int, starts_ms: int) -> bool:
-        """Whether `ends_days` allows a transfer. `offers_transfer` also asks the calendar."""
+        """Return whether `ends_days` allows a transfer. `offers_transfer` also checks the time to arrive."""
         return not self.ends_days or now_ms < starts_ms - self.ends_days * limits.DAY_MS
 
     def due_ms(self, since_ms: int, starts_ms: int) -> int:
-        """Return the deadline for tickets that are not held: after `days`, or at an earlier start."""
+        """Return the payment deadline of tickets that are not held: after `days`, but by the event's
+        start.
+        """
         due_ms = since_ms + self.days * limits.PAYMENT_DAY_S * 1000
         return min(due_ms, starts_ms) if since_ms < starts_ms else due_ms
 
 
 @dataclass(frozen=True, slots=True)
 class OnlinePayment:
-    """Online payment terms: tickets are held for `minutes`, or `waitlist_minutes` if promoted."""
+    """Online payment terms: tickets are held for `minutes`, or `waitlist_minutes` after a waitlist offer."""
 
     minutes: int = limits.ONLINE_HOLD_MINUTES
     waitlist_minutes: int = limits.ONLINE_WAITLIST_HOLD_MINUTES
@@ -66,13 +68,14 @@ class PaymentTerms:
 
 @dataclass(frozen=True, slots=True)
 class QuantityDiscount:
-    """Takes `percent` off an order's tickets from number `min_tickets` on, or with `all_tickets` off all of
-    them once there are so many. Only tickets of the `categories` count, if any are named."""
+    """A discount of `percent` for orders with at least `min_tickets` tickets."""
 
     min_tickets: int
     percent: int
     all_tickets: bool = False
+    """Whether every ticket is discounted. Otherwise the first `min_tickets - 1` cost the full price."""
     categories: tuple[str, ...] = ()
+    """The keys of the ticket types that count; empty for all."""
 
     def covers(self, ticket_type: str) -> bool:
         return not self.categories or ticket_type in self.categories

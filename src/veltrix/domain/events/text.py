@@ -16,11 +16,11 @@ class Text:
     values: Mapping[str, str]
 
     def best(self, *languages: str) -> str:
-        """The text that suits a reader of these languages best, in order of preference; else the default."""
+        """Return the best translation for `languages`, given in order of preference, or else the default."""
         tag = best_tag(languages, self.values)
         return self.values[self.default if tag is None else tag]
 
     def only(self, languages: Sequence[str]) -> Text:
-        """A copy with only the text for this reader."""
+        """Return a copy that contains only the best translation for `languages`."""
         tag = best_tag(languages, self.values) or self.default
         return Text(tag, {tag: self.values[tag]})

@@ -1,4 +1,8 @@
-"""Records the previous time and place of an event, so that mails and pages can say what changed."""
+"""Records the previous time and place of an event, so that mails and pages can say what changed.
+
+The rules call these functions when an event gets new settings (`spec`). Single days and rows of bookable time
+slots can move too, which matters only to the people who have tickets for them.
+"""
 
 from __future__ import annotations
 
@@ -79,7 +83,7 @@ class OwnMove(NamedTuple):
 
 
 def own_moves(event: Event, schedule: Sequence[ScheduleEntry], version: int) -> tuple[OwnMove, ...]:
-    """The entries of a schedule that have moved with this version of the event, or later."""
+    """Return the days and slots in an attendee's schedule that moved in event `version` or later."""
     previous = {time.key: time for time in event.moves.previous if time.version >= version}
     moves = []
     for period, _, slot in schedule:

@@ -15,7 +15,7 @@ from veltrix.domain import limits
 ENHANCED: Final = re.compile(r"(?<![\w./])[245]\.[0-7]\.\d{1,3}(?!\.?\d)")
 """An enhanced status code (RFC 3463), but no part of an IP address."""
 _GENERIC: Final = frozenset({"5.0.0", "5.1.0", "5.5.0"})
-"""The "other or undefined" status of anything, of the address, and of the protocol."""
+"""The unspecific "other or undefined" status codes: general, address and protocol."""
 # RFC 3463, 3.2: other 5.1.x are about the sender. 5.1.10: RFC 7505; 5.1.351: Microsoft's unknown recipient;
 # 5.2.1: the mailbox is disabled; 5.4.4: the domain has no host that takes mail.
 _NO_MAILBOX_STATUS: Final = re.compile(r"5\.1\.(?:[1-6]|10|351)|5\.2\.1|5\.4\.4")

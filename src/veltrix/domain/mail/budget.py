@@ -1,6 +1,7 @@
-"""How many mails an account may send, and when it may send the next ones.
+"""Rate limits for a mail account: how many mails it may send, and when the next mail is due.
 
-Periods are rolling, so the budget also holds for a provider that counts by calendar days.
+Periods are rolling, so the budget also holds for a provider that counts by calendar days. Part of each limit
+is reserved for mails of higher priority.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ Usage = Sequence[tuple[int, int]]
 _PERIODS_MS: Final = tuple(ms + limits.MAIL_BUDGET_MARGIN_MS for ms in (60_000, 3_600_000, limits.DAY_MS))
 _STEPS_PER_PERIOD: Final = 100
 _RESERVE_PERCENT: Final = {Priority.NORMAL: 10, Priority.BULK: 20}
+"""The share of each limit that mails of this priority must leave for more urgent mails."""
 ANNOUNCEMENTS: Final = (
     NoticeKind.MESSAGE,
     NoticeKind.REMINDER,
@@ -28,7 +30,7 @@ ANNOUNCEMENTS: Final = (
     NoticeKind.DAY_CANCELLED,
     NoticeKind.DRAW_MOVED,
 )
-"""While these wait for the budget, the other mails of an order may overtake them."""
+"""The kinds of mail that an order's other mails may overtake while they are delayed by the budget."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,20 +45,22 @@ class MailBudget:
         return bool(self.per_minute or self.per_hour or self.per_day)
 
     def due_ms(self, usage: Usage, priority: Priority, now_ms: int, ahead: int = 0) -> int:
-        """The earliest time for a mail that has `ahead` others before it."""
+        """Return the earliest sending time for a mail with `ahead` mails queued before it."""
         reserve = _RESERVE_PERCENT.get(priority, 0)
         per_day = self.per_day
         if priority is Priority.TICKET:
             per_day -= min(per_day // 20, limits.MAIL_URGENT_RESERVE_MAX)
-        shares = [
+        period_limits = [
             (period_ms, max(1, limit * (100 - reserve) // 100))
             for period_ms, limit in zip(_PERIODS_MS, (self.per_minute, self.per_hour, per_day), strict=True)
             if limit
         ]
-        return _due_ms(shares, usage, now_ms, ahead)
+        return _due_ms(period_limits, usage, now_ms, ahead)
 
     def delays_long(self, usage: Usage, waiting: int, now_ms: int) -> bool:
-        """Whether `waiting` mails are delayed for long, and not only bulk mail has to wait."""
+        """Return whether normal-priority mail is blocked now, and a queue of `waiting` mails would be
+        overdue.
+        """
         next_ms, last_ms = (self.due_ms(usage, Priority.NORMAL, now_ms, ahead) for ahead in (0, waiting))
         return next_ms > now_ms and last_ms > now_ms + limits.MAIL_OVERDUE_MS
 
@@ -64,10 +68,11 @@ class MailBudget:
 UNLIMITED: Final = MailBudget()
 
 
-def _due_ms(shares: list[tuple[int, int]], usage: Usage, now_ms: int, ahead: int) -> int:
-    if not shares:
+def _due_ms(period_limits: list[tuple[int, int]], usage: Usage, now_ms: int, ahead: int) -> int:
+    """Return the earliest time that satisfies every (period, limit) pair, given shortest period first."""
+    if not period_limits:
         return now_ms
-    *shorter, (period_ms, limit) = shares
+    *shorter, (period_ms, limit) = period_limits
     periods, rest = divmod(ahead, limit)
     first_ms, last_ms = (_below_ms(usage, period_ms, limit - count, now_ms) for count in (0, rest))
     due_ms = periods * period_ms + max(last_ms, _due_ms(shorter, (), first_ms, rest))

@@ -1,4 +1,8 @@
-"""The table of all mails. Each is one row here, and its template in `formatting/templates/mails`."""
+"""Lists every kind of mail, with a `MailSpec` that says what triggers it and what it shows.
+
+A notice is a stored message awaiting delivery. Most are triggered by a fact, a recorded change of an event or
+registration; direct mails are sent by a feature itself. Templates are in `formatting/templates/mails`.
+"""
 
 from __future__ import annotations
 
@@ -32,6 +36,7 @@ _MONEY: Final = Layout(ended=None)
 _DEFAULT: Final = MailSpec()
 _DIRECT: Final = MailSpec(source=Source.DIRECT, priority=Priority.URGENT)
 _LETTER: Final = replace(_DIRECT, stored_as="letter")
+"""The spec of the direct mails that are all stored under the generic kind "letter"."""
 _EVENT_INVITATION: Final = replace(_DIRECT, priority=Priority.BULK, category=INVITATIONS)
 
 

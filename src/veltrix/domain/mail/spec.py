@@ -1,4 +1,7 @@
-"""`MailSpec` and its parts, which describe each kind of mail in `kinds.py`."""
+"""`MailSpec` and its parts, which describe each kind of mail in `kinds.py`.
+
+Most mails are triggered by a fact, a recorded change of an event or registration.
+"""
 
 from __future__ import annotations
 
@@ -17,14 +20,14 @@ REMINDERS: Final = "reminder"
 MESSAGES: Final = "message"
 INVITATIONS: Final = "invitation"
 CATEGORIES: Final = (REMINDERS, MESSAGES)
-"""What everybody can unsubscribe from. Only people who were invited are offered `INVITATIONS`."""
+"""The mail categories that everybody can unsubscribe from. Only invitees are also offered `INVITATIONS`."""
 
 
 class Source(Enum):
     """Where the content of a mail comes from."""
 
     FACT = auto()
-    """The registration as its fact left it."""
+    """The snapshot of the registration in the triggering fact."""
     CURRENT = auto()
     """A fact, and the registration as it is when the mail is sent."""
     ACTION = auto()
@@ -34,7 +37,7 @@ class Source(Enum):
 
 
 class Priority(IntEnum):
-    """How much a delay hurts; the lowest number hurts most."""
+    """A mail's sending priority; the lowest number is the most urgent."""
 
     URGENT = 0
     """Somebody is probably waiting for the mail."""
@@ -45,39 +48,41 @@ class Priority(IntEnum):
 
 
 class Topic(Enum):
-    """Which later mail makes a held mail unnecessary."""
+    """The rule for which later mail supersedes a mail that has not been sent yet."""
 
     REGISTRATION = auto()
     """Any mail about the state of the registration."""
     OWN = auto()
     """A mail of the same kind."""
     PERIOD = auto()
-    """None, because it may be about another day or time slot."""
+    """No mail supersedes it, because a later mail may be about another day or time slot."""
 
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """The parts that a mail shows, such as the cover picture, the link or a hold's deadline.
-
-    `seats` passes the tickets to an organizer's template. The built-in text lists them only with `tickets`,
-    their codes with `codes`, and amounts with `sums`. `method` attaches a calendar file; a `REQUEST` only for
-    confirmed registrations.
-    """
+    """The parts that a mail shows, such as the cover picture, the order link or a reservation's deadline."""
 
     ended: bool | None = False
     """Whether the tickets are gone. None: that depends on the registration."""
     cover: bool = False
     tickets: bool = False
+    """Whether the built-in text lists the tickets."""
     codes: bool = False
+    """Whether the built-in text shows the ticket codes."""
     sums: bool = True
+    """Whether the built-in text shows amounts."""
     seats: bool = True
+    """Whether the tickets are passed to an organizer's custom template."""
     link: bool = True
     deadline: bool = False
     method: str | None = None
+    """The method of the attached calendar file, if any. Only confirmed registrations get a `REQUEST`."""
 
 
 @dataclass(frozen=True, slots=True)
 class MailSpec:
+    """The trigger, content and delivery options of one kind of mail."""
+
     layout: Layout = Layout()
     status: RegistrationStatus | None = None
     """The registration's status in previews. None: confirmed, held or waitlisted."""

@@ -6,7 +6,9 @@ Rules change only tickets, prices and fees. `settle` derives the charges and all
 2. Unpaid charges take released, undecided and owed money, but a previous holder never pays for additions.
 3. A cancelled ticket's remaining money is undecided, unless its refund was promised. All else is owed.
 
-Undecided money awaits the organizer's choice between fee and refund. `seat` fields hold ticket numbers.
+Undecided money awaits the organizer's choice between fee and refund, and owed money must be refunded (see
+`Pot`). A claim identifies a charge, and a position a part of a payment (see `bookkeeper.py`). `seat` fields
+hold ticket numbers, and a ticket's `kept_minor` is its cancellation fee.
 """
 
 from __future__ import annotations
@@ -28,6 +30,7 @@ from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration
 _ENDED: Final = frozenset({RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED})
 _NEVER_SEATED: Final = frozenset({AddOnStatus.FULL, AddOnStatus.EXPIRED})
 _PAY_PRICES: Final = (Pot.UNASSIGNED, Pot.OWED, Pot.UNDECIDED)
+"""The pots whose money can pay a price, in order of preference. `_PAY_FEES` is the same for fees."""
 _PAY_FEES: Final = (Pot.UNASSIGNED, Pot.UNDECIDED, Pot.OWED)
 
 
@@ -37,7 +40,7 @@ def bookkeeper_of(registration: Registration) -> Bookkeeper:
 
 
 def settle(event: Event, registration: Registration, books: Bookkeeper | None = None) -> None:
-    """Set the account of a registration's new version, from `books` if a rule has moved money in them."""
+    """Recompute `registration.account` in place. Pass `books` if a rule has already moved money in them."""
     if books is None:
         if registration.account is UNSET and not registration.has_price():
             return
@@ -90,6 +93,7 @@ def with_lower_fee(ticket: Ticket, waived_minor: int) -> Ticket:
 
 
 def rates_of(ticket_type: TicketType | None) -> Rates:
+    """Return a ticket type's VAT rates, each weighted by its share of the price."""
     if ticket_type is None:
         return ((0, 1),)
     if not ticket_type.tax_parts or not ticket_type.price_minor:
@@ -164,7 +168,10 @@ def _lower(books: Bookkeeper, claims: list[Claim], amount_minor: int) -> Counter
 
 
 def _release_excess(books: Bookkeeper, registration: Registration) -> None:
-    """Release what exceeds a charge, the newest money first. Held add-ons keep none: they are paid last."""
+    """Release money that exceeds its charge, newest first.
+
+    Add-ons that are only reserved release all their money, because they are paid last.
+    """
     held = {ticket.number for ticket in registration.seats if ticket.held_until_ms is not None}
     remaining = {claim: 0 if claim.seat in held else minor for claim, minor in books.charges.items()}
     for position, amount_minor in list(books.funds.items()):
@@ -216,7 +223,7 @@ def _shares(
 
 
 def _usable(books: Bookkeeper, claim: Claim) -> list[tuple[Position, int]]:
-    """The money that may pay this charge, in the order in which it does."""
+    """Return the positions that may pay a charge, with their amounts, in order of preference."""
     pots = _PAY_FEES if claim.pot is Pot.FEE else _PAY_PRICES
 
     def may_pay(position: Position) -> bool:

@@ -1,7 +1,7 @@
-"""The state of a registration that is part of a booking: several occurrences that are booked all or none.
+"""Status checks for registrations in a booking, which buys several occurrences of a series: all or none.
 
-Each occurrence is an event of its own, which another process may decide. So its registration is held until
-all of them are, and is then confirmed with the others, by a payment that they share.
+Each occurrence is a separate event, possibly handled by another process. Each registration is therefore held
+(reserved) until all have seats. One shared payment then confirms them together.
 """
 
 from __future__ import annotations

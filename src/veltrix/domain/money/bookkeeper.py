@@ -29,7 +29,7 @@ _REFUNDED_FIRST: Final = (Pot.OWED, Pot.UNDECIDED, Pot.FEE, Pot.PRICE)
 
 
 class Claim(NamedTuple):
-    """The key of a `TicketCharge`."""
+    """The identity of a charge: its ticket number, the charged order and its kind. See `TicketCharge`."""
 
     seat: int
     order: str
@@ -37,7 +37,7 @@ class Claim(NamedTuple):
 
 
 class Position(NamedTuple):
-    """The key of `Funds`."""
+    """The location of a part of a payment: its pot, ticket number, order and refund. See `Funds`."""
 
     payment: str
     pot: Pot
@@ -142,10 +142,10 @@ class Bookkeeper:
         self.post(Position(payment.id, Pot.UNASSIGNED, 0, known.payer), payment.arrived_minor)
 
     def refundable(self, preferred: Collection[str] = ()) -> list[Position]:
-        """The positions that money can be taken from, in the order in which a refund takes it.
+        """Return the refundable positions in the order in which a refund uses them.
 
-        Preferred payments come first, then the order is by pot. Within a pot, money that a provider still
-        refunds automatically comes last, and otherwise the newest payment first.
+        The `preferred` payment ids come first, then positions are sorted by pot. Within a pot, money that a
+        provider will refund automatically comes last, and otherwise the newest payment comes first.
         """
         age = {payment: index for index, payment in enumerate(self.payments)}
 
@@ -177,11 +177,11 @@ class Bookkeeper:
                 self.move(position, position._replace(order=order), amount_minor)
 
     def hand_over(self, to: str, prices_minor: Mapping[int, int], holder: Buyer) -> Handover:
-        """Remove and return the prices of these tickets and the money that pays them.
+        """Remove and return the price charges and funds of tickets that move to the registration `to`.
 
-        Fees and refunds stay.
+        `prices_minor` holds the tickets' prices by number. Fees and refunds stay in this account.
         """
-        numbers = {seat: number for number, seat in enumerate(prices_minor, 1)}
+        numbers = {ticket_number: number for number, ticket_number in enumerate(prices_minor, 1)}
         self.lapsed = {claim: minor for claim, minor in self.lapsed.items() if claim.seat not in numbers}
         charges = []
         for claim, amount_minor in list(self.charges.items()):
@@ -193,13 +193,17 @@ class Bookkeeper:
                 )
         positions = [key for key in self.funds if key.seat in numbers and key.pot is Pot.PRICE]
         parts = self.withdraw(sum(self.funds.values()), positions)
-        moving = {part.payment for part in parts}
+        payment_ids = {part.payment for part in parts}
         return Handover(
             to,
             tuple(prices_minor.values()),
             tuple(charges),
             tuple(replace(part, seat=numbers[part.seat]) for part in parts),
-            tuple(replace(paid, arrived_minor=0) for paid in self.payments.values() if paid.id in moving),
+            tuple(
+                replace(payment, arrived_minor=0)
+                for payment in self.payments.values()
+                if payment.id in payment_ids
+            ),
             (*self.buyers.values(), holder),
         )
 

@@ -1,7 +1,9 @@
-"""The cancellation fee of a course, which is a series whose occurrences are sold together.
+"""Computes the cancellation fee of a course, a series whose occurrences are sold only together.
 
-The fee is computed for all occurrences, rounded once and limited to what was paid. Payments cover the
-earliest occurrences first, so after a partial payment those also bear the fee of the others.
+Each occurrence has its own registration. The fee is computed across all of them, rounded once and limited to
+the amount paid. Payments cover the earliest occurrences first, so after a partial payment the paid
+occurrences also bear the fees of the unpaid occurrences. A ticket's `kept_minor` is its fee, and
+`promised_minor` the refund promised for it.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     The result is empty if the terms set no fee, or if each registration has paid its own fee and these fees
     add up to the total.
     """
-    fees, spare, missing = dict[str, int](), dict[str, int](), dict[str, int]()
+    fees, surplus, shortfall = dict[str, int](), dict[str, int](), dict[str, int]()
     prices, refunds, rounded_minor = Counter[tuple[int, str]](), Counter[tuple[int, str]](), 0
     for spec, registration in occurrences:
         percent, priced = percent_back(spec, registration, now_ms), _priced_tickets(registration)
@@ -39,14 +41,14 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
         rounded_minor += sum(refund_minor(ticket.price_minor, percent, currency) for ticket in priced)
         paid_minor = max(0, min(price_minor, registration.spendable_minor() - registration.kept_minor()))
         fees[registration.id] = fee_minor = price_minor - share_minor
-        spare[registration.id], missing[registration.id] = (
+        surplus[registration.id], shortfall[registration.id] = (
             max(0, paid_minor - fee_minor),
             max(0, fee_minor - paid_minor),
         )
-    if not any(missing.values()) and rounded_minor == refunds.total():
+    if not any(shortfall.values()) and rounded_minor == refunds.total():
         return {}
-    moved_minor = min(sum(spare.values()), sum(missing.values()))
-    for sign, available in ((1, spare), (-1, missing)):
+    moved_minor = min(sum(surplus.values()), sum(shortfall.values()))
+    for sign, available in ((1, surplus), (-1, shortfall)):
         left_minor = moved_minor
         for registration_id, most_minor in available.items():
             fees[registration_id] += sign * min(left_minor, most_minor)

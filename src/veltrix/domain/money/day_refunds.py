@@ -1,10 +1,12 @@
-"""Price reductions for cancelled days. A ticket's price is divided equally among the days bought.
+"""Reduces ticket prices when a day of a multi-day event is cancelled with a refund.
 
-If eight evenings cost 180, each refunded evening takes 22.50 off. Add-ons keep their price and add no days.
-Settling the account then determines what is owed to which payer, or is no longer due.
+A ticket's price is divided equally among the days bought: if eight evenings cost 180, each refunded evening
+takes 22.50 off. Add-ons keep their price and add no days. `allocation.settle` then determines who gets a
+refund or owes less.
 
-An order's pending days are refunded before any other command about it, so no rule depends on the progress of
-the refund job. Tickets that are added or changed later are reduced for the same days.
+A background job sends a `RefundDay` command for each order. Pending reductions are also applied before any
+other command about the order, so no rule depends on the job's progress. Tickets that are added or changed
+later are reduced for the same days. `before` and `after` are a registration's old and new version.
 """
 
 from __future__ import annotations
@@ -69,7 +71,7 @@ def reduced(ticket: Ticket, reductions: dict[int, int]) -> Ticket:
 
 
 def less_refunded_days(event: Event, registration: Registration, ticket: Ticket) -> Ticket:
-    """Return a ticket that has the full price of a new ticket type, reduced for the refunded days."""
+    """Reduce a ticket that was just given its type's full price by the days already refunded to its order."""
     days = _finished_days(event, registration)
     if not days or ticket.addon is not UNSET:
         return ticket
@@ -81,7 +83,10 @@ def less_refunded_days(event: Event, registration: Registration, ticket: Ticket)
 def record_refunded_days(
     event: Event, before: Registration, after: Registration, *, as_deducted: bool
 ) -> None:
-    """Note in `after` the days that `less_refunded_days` took off for the first time."""
+    """Record in `after` the days that `less_refunded_days` deducted for the first time.
+
+    With `as_deducted`, also record that no `RefundDay` notice was sent for these days.
+    """
     keys = [day.key for day in _finished_days(event, before) if pending_reductions(event.spec, day, after)]
     if keys and after.payment is not UNSET:
         after.payment = replace(after.payment, refunded_days=(*(after.payment.refunded_days or ()), *keys))
@@ -135,6 +140,7 @@ def _is_exempt_from_refund(spec: EventSpec, ticket: Ticket, day: Day) -> bool:
 
 
 def price_without(spec: EventSpec, registration: Registration, ticket: Ticket, days: Iterable[Day]) -> int:
+    """Return the ticket's price less the shares of any of `days` that it still includes."""
     bought = bought_days(spec, registration, ticket)
     return _price_without_days(ticket, [day for day in bought if not has_day_refund(registration, day)], days)
 

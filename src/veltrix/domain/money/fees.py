@@ -1,7 +1,9 @@
 """Sets the cancellation fees of tickets, by the refund terms or by the organizer's decision.
 
 A fee never exceeds the money paid. The functions modify `after`, the next version of a registration, whose
-account has not been settled again yet. `Registration.seats` holds its tickets and add-ons.
+account has not been settled again yet. `before` is the previous version. `Registration.seats` holds the
+tickets and add-ons, and `numbers` are the numbers of the cancelled tickets. A ticket's `kept_minor` is its
+fee; until that is set, its money is "undecided" and awaits the organizer's choice between fee and refund.
 """
 
 from __future__ import annotations
@@ -85,15 +87,17 @@ def promise_refunds(
     percent = percent_back(event.spec, before, now_ms)
     if not percent or before.payment is UNSET:
         return
-    used = {ticket_number.number for ticket_number in before.seats if ticket_number.checked_in_ms is not None}
+    used = {old_ticket.number for old_ticket in before.seats if old_ticket.checked_in_ms is not None}
     tickets = list(after.seats)
     for index, item in enumerate(tickets):
-        ticket = item.number if item.addon is UNSET else item.addon.ticket
-        if item.number in numbers and ticket not in used and is_undecided(after, item):
+        main_number = item.number if item.addon is UNSET else item.addon.ticket
+        if item.number in numbers and main_number not in used and is_undecided(after, item):
             promised_minor = ticket_refund_minor(item, percent)
-            is_all = promised_minor == item.price_minor
+            is_full_refund = promised_minor == item.price_minor
             tickets[index] = (
-                replace(item, kept_minor=0) if is_all else replace(item, promised_minor=promised_minor)
+                replace(item, kept_minor=0)
+                if is_full_refund
+                else replace(item, promised_minor=promised_minor)
             )
     after.seats = tuple(tickets)
 
@@ -132,7 +136,10 @@ def waive_undecided(event: Event, after: Registration) -> None:
 
 
 def retain_undecided(after: Registration) -> None:
-    """Decide that all undecided money is a fee. Money that came too late goes to the last tickets first."""
+    """Retain all undecided money as fees.
+
+    Late payments belong to no ticket (number 0), and are assigned to the last tickets first.
+    """
     undecided = Counter[int]()
     for funds in () if after.account is UNSET else after.account.funds:
         if funds.pot is Pot.UNDECIDED:
@@ -184,15 +191,18 @@ def refund_part(after: Registration, percent: int) -> None:
 
 
 def refund_days_from(event: Event, after: Registration, key: str) -> None:
-    """For a cancelled event, retain only the price of the days before this one, unless the refund terms
-    promise more. An add-on is refunded only if its ticket was for none of those days."""
+    """Refund a cancelled event from the day `key` on, or more if the refund terms promise more.
+
+    The price of the earlier days is retained. An add-on counts as unused only if its ticket covered no
+    earlier day.
+    """
     spec, fees = event.spec, dict[int, int]()
     past = list(takewhile(lambda day: day.key != key, spec.days))
-    lost = [day for day in spec.days if day.refund or day not in past]
+    refunded_days = [day for day in spec.days if day.refund or day not in past]
     used = {
         ticket.number
         for ticket in after.tickets()
-        if any(day not in lost for day in bought_days(spec, after, ticket))
+        if any(day not in refunded_days for day in bought_days(spec, after, ticket))
     }
     percent = percent_back(spec, after, event.changed_ms) or 0
     for ticket in after.seats:
@@ -200,7 +210,9 @@ def refund_days_from(event: Event, after: Registration, key: str) -> None:
             is_used = (
                 is_firm(after, ticket) and (ticket.addon.ticket if ticket.addon else ticket.number) in used
             )
-            used_minor = ticket.price_minor if ticket.addon else price_without(spec, after, ticket, lost)
+            used_minor = (
+                ticket.price_minor if ticket.addon else price_without(spec, after, ticket, refunded_days)
+            )
             fees[ticket.number] = (
                 min(used_minor, ticket.price_minor - ticket_refund_minor(ticket, percent)) if is_used else 0
             )

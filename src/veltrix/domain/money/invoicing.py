@@ -1,6 +1,8 @@
-"""The lines of an invoice, and its arithmetic.
+"""Computes the totals and taxes of invoice lines.
 
-Prices include tax. Tax is computed once for each rate, from the sum, and the lines share the odd cents.
+Prices include tax. Tax is computed once per rate, from the sum, and the rounding remainder is distributed
+over the lines. A line's `seats` are the numbers of its tickets, so their count is its quantity. `tax_bp` is a
+rate in basis points.
 """
 
 from __future__ import annotations
@@ -55,8 +57,7 @@ def rate_sums(lines: Iterable[InvoiceLine]) -> list[RateSum]:
 
 
 def line_nets(lines: Sequence[InvoiceLine]) -> list[int]:
-    """The net amount of each line. Those of one rate add up to its net sum: the lines that lose most by
-    rounding down get a cent more."""
+    """Return each line's net amount, rounded by largest remainder so that each rate's net total is exact."""
     nets = [0] * len(lines)
     for rate_sum in rate_sums(lines):
         whole = _WHOLE_BP + rate_sum.tax_bp
@@ -93,6 +94,7 @@ def is_settled(invoice: Invoice, paid_minor: int) -> bool:
 
 
 def is_wrongly_marked_paid(invoice: Invoice, paid_minor: int) -> bool:
+    """Return whether the invoice was issued as paid, although `paid_minor` no longer covers its total."""
     return paid_minor < invoice.total_minor() <= invoice.paid_minor
 
 
@@ -104,7 +106,9 @@ def box_of(registration: Registration, invoice: Invoice) -> EncryptedPayload:
 
 
 def other_lines(invoice: Invoice, registration: Registration) -> tuple[InvoiceLine, ...]:
-    """The lines that were charged in other registrations than the billing one."""
+    """Return the lines for tickets outside `registration`, which is the registration that stores the
+    invoice.
+    """
     own_numbers = {ticket.number for ticket in registration.seats}
     return tuple(line for line in invoice.lines if line.event or line.seats[0] not in own_numbers)
 

@@ -1,6 +1,7 @@
-"""The discounts and refund terms that an order keeps when it is rebooked to another date.
+"""Computes the discounts and refund terms that an order keeps when it is rebooked to another occurrence.
 
-Rebooking never changes the refund that cancelling a ticket would give at that moment.
+Rebooking never changes the refund that cancelling a ticket would give at that moment. To ensure this,
+`lead_ms` moves the new occurrence's refund deadlines earlier for this order.
 """
 
 from __future__ import annotations
@@ -26,10 +27,11 @@ from veltrix.domain.orders.registration import Registration
 
 
 def moved_terms(event: Event, old: Registration, target: EventSpec, new: Registration) -> MovedTerms:
-    """The terms of `old`, which has left `event`, for its replacement at `target`.
+    """Return the terms that carry over from registration `old` at `event` to `new` at `target`.
 
-    Refund deadlines count from the new date. They stay as they are if a refund has lapsed, which the
-    replacement's `lead_ms` shows, or if the new date is so near that a refund would lapse.
+    Refund deadlines normally shift to the new date. The old deadlines are kept if a deadline has already
+    passed (`new` then has a `lead_ms`), or if the new date is so near that shifting would reduce the current
+    refund.
     """
     assert old.payment and old.account and old.account.rebooked, "the order had terms, and has left"
     spec, now_ms = event.spec, new.decided_ms
@@ -42,25 +44,25 @@ def moved_terms(event: Event, old: Registration, target: EventSpec, new: Registr
     is_paid = old.account.rebooked.funds or old.has_paid_elsewhere()
     if is_paid and event.status is not EventStatus.CANCELLED:
         percent = percent_back(spec, old, now_ms) or 0
-        # Whatever the new date's own terms refund beyond that has lapsed for this order.
-        better = [step for step in promised_now(target) if step.percent > percent]
-        lead_ms = max([lead_ms, *(step.until_ms - now_ms for step in better)])
+        # Treat the new occurrence's higher refund steps as already expired for this order.
+        higher_refunds = [step for step in promised_now(target) if step.percent > percent]
+        lead_ms = max([lead_ms, *(step.until_ms - now_ms for step in higher_refunds)])
         if percent_of((*promised, *promised_now(target, lead_ms)), now_ms) < percent:
             promised += old_terms
             if spec.full_refund and may_return_moved(spec, old, now_ms):
                 promised.append(PromisedRefund(spec.full_refund.until_ms, percent))
-    steps = [
+    type_pairs = [
         (old_ticket.category, new_ticket.category)
         for old_ticket, new_ticket in zip(old.tickets(), new.tickets(), strict=False)
     ]
     return MovedTerms(
         promised_until(best_steps(promised), target.starts_ms()) or UNSET,
         lead_ms or UNSET,
-        tuple(_covering(discount, steps) for discount in old.payment.discounts or ()) or UNSET,
+        tuple(_covering(discount, type_pairs) for discount in old.payment.discounts or ()) or UNSET,
     )
 
 
-def _covering(discount: QuantityDiscount, steps: Collection[tuple[str, str]]) -> QuantityDiscount:
-    """The discount, extended to the price steps that its tickets have at the new date."""
-    added = {new for old, new in steps if old in discount.categories}
+def _covering(discount: QuantityDiscount, type_pairs: Collection[tuple[str, str]]) -> QuantityDiscount:
+    """Extend a discount to the rebooked tickets' new types, given as (old key, new key) pairs."""
+    added = {new for old, new in type_pairs if old in discount.categories}
     return replace(discount, categories=tuple(sorted(added.union(discount.categories))))

@@ -1,7 +1,8 @@
-"""Ids of orders and payments.
+"""Derives the ids of orders, payments and refunds, and finds an order's buyer.
 
 An order is everything that one buyer bought in one purchase or added to it, at any occurrence. It keeps its
-id when tickets are transferred or rebooked. A new holder has an order of their own for what they add.
+id when tickets are transferred or rebooked. The recipient of a transfer gets a separate order for anything
+they add. `holder` is the holder version, a counter that starts at 1 and rises with each transfer.
 """
 
 from __future__ import annotations
@@ -100,9 +101,10 @@ def orders_of_person(registration: Registration, person: str) -> Iterator[str]:
 
 
 def refund_recipient(registration: Registration, account: Account, payment: ReceivedPayment) -> str:
-    """The order whose buyer is notified of a payment's refund, and names the account for it: its payer's.
+    """Return the id of the order whose buyer is told of a payment's refund and supplies the bank account.
 
-    Rules 10 and earlier did not record who had transferred a ticket, and left bank transfers to its holder.
+    This is normally the payer's order. Rules versions 10 and earlier did not record previous holders, so a
+    bank refund for an unknown payer goes to the current holder.
     """
     is_known = payment.payer == account.order or any(buyer.order == payment.payer for buyer in account.buyers)
     if is_known or not (registration.payment and registration.payment.returns_by_transfer(payment.source)):
@@ -111,7 +113,7 @@ def refund_recipient(registration: Registration, account: Account, payment: Rece
 
 
 def payment_id(*parts: str) -> str:
-    """The id of a payment that was not made online, from what identifies its recording."""
+    """Derive the id of an offline payment from strings that identify it."""
     return PAYMENT + _digest(*parts)
 
 

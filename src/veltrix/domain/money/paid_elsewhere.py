@@ -1,6 +1,9 @@
-"""Refunds of tickets that were paid outside Veltrix. The organizer pays them, and no account records them.
+"""Tracks refunds of tickets that were paid outside Veltrix, such as imported tickets.
 
-Amounts are derived from the ticket's price, because rules cannot read the amounts in an imported list.
+The organizer pays these refunds, and no account records them. Amounts are derived from the ticket's price,
+because the rules cannot read the amounts in an imported list. A ticket's `covered_minor` is the amount paid
+elsewhere, and `arranged.settled_minor` the part already refunded or retained as a fee. `after` is a
+registration's new version, which is modified in place.
 """
 
 from __future__ import annotations

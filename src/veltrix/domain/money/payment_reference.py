@@ -1,11 +1,11 @@
-"""The short reference that people write on a bank transfer, such as `K7WMX-3FA9T`.
+"""Encodes and parses the short reference that people write on a bank transfer, such as `K7WMX-3FA9T`.
 
-It has four characters of the event's hash, the number of the registration's first ticket, and a check
-character. The alphabet has 23 characters that cannot be confused. Because 23 is prime, the check detects
-every single wrong character and every swap of neighbours.
+A reference has four characters of the event's hash, the number of the registration's first ticket, and a
+check character. The alphabet has 23 characters that cannot be confused. Because 23 is prime, the check
+detects every single wrong character and every swap of neighbours.
 
-Whoever receives the whole registration gets a longer reference, which also counts the holders before them.
-So a reference names an order, and says whose money arrives with it.
+When a whole registration is transferred, the new holder gets a longer reference that also encodes the number
+of previous holders. Each holder has a separate order id, so a reference identifies who is paying.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ _NUMBER_CHARS: Final = (5, 7)  # the longer one for ticket numbers from 6,436,34
 _SPREAD: Final = 1_618_033  # neighbouring numbers get references that look different
 _SHORT, _LONG = (_EVENT_CHARS + chars + 1 for chars in _NUMBER_CHARS)
 _LENGTHS: Final = (_SHORT, _LONG + 1, _LONG)  # in the order in which a text is tried
-_LATER_HOLDERS: Final = _BASE ** _NUMBER_CHARS[-1]  # their numbers begin here
+# the first number used for references after a transfer
+_LATER_HOLDERS: Final = _BASE ** _NUMBER_CHARS[-1]
 _HOLDERS_PER_TICKET: Final = 64
 _LOOKALIKES: Final = str.maketrans({"B": "8", "G": "6", "V": "U"})
 _SEPARATORS: Final = re.compile(r"[^0-9A-Za-z]+")
@@ -39,10 +40,12 @@ _CODE_NAME_CHARS: Final = 70
 
 
 def payment_reference(registration: Registration, order: str | None = None) -> str:
-    """The reference of the present holder, or of the one with this order. It never changes. An order that
-    has not held the registration gets that of its first holder."""
-    formers = registration.former_holders or ()
-    index = len(formers)
+    """Return the permanent reference of the current holder, or of the holder with the order id `order`.
+
+    For an order that never held the registration, return the first holder's reference.
+    """
+    former_holders = registration.former_holders or ()
+    index = len(former_holders)
     if order is not None:
         orders = _holder_orders(registration)
         index = orders.index(order) if order in orders else 0
@@ -78,7 +81,7 @@ def payer_named_in(text: str, registration: Registration) -> str:
 
 
 def read_payment_reference(text: str, event: str) -> int | None:
-    """The number in a reference that somebody typed; None if it is not one of this event.
+    """Return the number encoded in a typed reference; None if it is invalid or for another event.
 
     Letter case, spaces, dashes and look-alike characters do not matter.
     """

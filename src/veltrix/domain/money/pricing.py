@@ -38,18 +38,21 @@ class TicketChoice(NamedTuple):
 
 
 class QuoteLine(NamedTuple):
-    """A ticket or add-on. `ticket` is the index in the selection, `full_minor` the price without a discount.
-    An add-on that `waits` has no seat, and costs nothing until it gets one. A further person of a group
-    ticket `is_included` in its price."""
+    """The price of one ticket or add-on in a quote."""
 
     ticket: int
+    """The ticket's index in the selection."""
     category: TicketType
     full_minor: int
+    """The price before discounts."""
     price_minor: int
     uses_code: bool
     waits: bool = False
+    """Whether this is a waitlisted add-on, which costs nothing until it gets a seat."""
     group_price: GroupPrice | None = None
+    """The ticket's prices with and without the quantity discount, if the ticket counts towards one."""
     is_included: bool = False
+    """Whether this is an additional person on a group ticket, whose first line carries the price."""
 
     @property
     def has_quantity_discount(self) -> bool:
@@ -113,12 +116,12 @@ def price_lines(
     discount and a quantity discount.
     """
     covered = () if applied is None else _covered_tickets(spec, tickets, applied)
-    lines, firsts = [], first_seats(spec, (ticket.category for ticket in tickets))
+    lines, group_starts = [], first_seats(spec, (ticket.category for ticket in tickets))
     for index, ticket in enumerate(tickets):
-        code = applied.code if applied is not None and firsts[index] in covered else None
+        code = applied.code if applied is not None and group_starts[index] in covered else None
         for key in (ticket.category, *ticket.addons):
             ticket_type = spec.category(key)
-            if ticket_type and key == ticket.category and firsts[index] != index:
+            if ticket_type and key == ticket.category and group_starts[index] != index:
                 lines.append(QuoteLine(index, ticket_type, 0, 0, uses_code=False, is_included=True))
             elif ticket_type:
                 ticket_type = prorated(spec, ticket_type, now_ms)
@@ -183,8 +186,10 @@ def marginal_prices(
 
 
 def prorated(spec: EventSpec, ticket_type: TicketType, bought_ms: int) -> TicketType:
-    """The ticket type priced for a late joiner, less the days that were over or refunded at the purchase.
-    A day that is cancelled without a refund has no share in the price."""
+    """Return the ticket type priced for a late joiner, without the days over or refunded by `bought_ms`.
+
+    A day that is cancelled without a refund has no share in the price.
+    """
     if not (spec.prorated and _is_fixed_price_ticket(ticket_type)):
         return ticket_type
     ends_ms = [
@@ -312,14 +317,14 @@ def _first_steps_with_room(
 
     `steps_of` lists a ticket type's steps, each with the pools that limit it.
     """
-    remaining, firsts, chosen = Counter(free), first_seats(spec, tickets), list(tickets)
-    for first in dict.fromkeys(firsts):
+    remaining, group_starts, chosen = Counter(free), first_seats(spec, tickets), list(tickets)
+    for first in dict.fromkeys(group_starts):
         for step, limiting in steps_of(tickets[first]):
             if all(remaining[pool] >= step.admits for pool in limiting):
                 remaining.subtract(step.pools * step.admits)
                 chosen[first] = step.key
                 break
-    return [chosen[first] for first in firsts]
+    return [chosen[first] for first in group_starts]
 
 
 def all_steps(spec: EventSpec, key: str) -> list[TicketType]:

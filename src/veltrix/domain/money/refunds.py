@@ -1,6 +1,8 @@
-"""The refund terms: which percentage of the price is refunded for a cancelled ticket, and until when.
+"""Computes which percentage of the price is refunded for a cancelled ticket, and until when.
 
-The terms at the time of purchase apply, or the event's present terms if those are better.
+Refund terms are a list of steps (`PromisedRefund`), each a percentage with a deadline. The terms at the time
+of purchase apply, or the event's current terms if they are better. To "return" a ticket means that its holder
+cancels it. A course is a series whose occurrences are sold only together.
 """
 
 from __future__ import annotations
@@ -22,8 +24,9 @@ from veltrix.domain.orders.registration import (
 _HOUR_MS: Final = 3_600_000
 _ALL: Final = 100
 _COINS: Final = {"MGA": 100}
+"""The smallest payable amount in minor units, by currency. Providers accept only whole Malagasy ariary."""
 _COIN_OF_THOUSANDTHS: Final = 10
-"""Payment providers move no smaller amounts of currencies with three digits, nor parts of an ariary."""
+"""The smallest amount that providers accept in currencies with three decimals, in minor units."""
 
 
 class Course(NamedTuple):
@@ -70,7 +73,7 @@ def course_returns_ms(first: EventSpec) -> int:
 
 
 def promised_until(promised: Sequence[PromisedRefund], last_ms: int) -> tuple[PromisedRefund, ...]:
-    """The terms, with no deadline after `last_ms`."""
+    """Return the refund steps with their deadlines capped at `last_ms`."""
     steps: list[PromisedRefund] = []
     for step in promised:
         steps.append(PromisedRefund(min(step.until_ms, last_ms), step.percent))
@@ -80,7 +83,7 @@ def promised_until(promised: Sequence[PromisedRefund], last_ms: int) -> tuple[Pr
 
 
 def promised_to(spec: EventSpec, registration: Registration) -> tuple[PromisedRefund, ...]:
-    """The better of the terms at the purchase and the present ones, the earliest deadline first."""
+    """Return the best combination of the terms at purchase and the current terms, earliest deadline first."""
     purchase_terms = UNSET if registration.payment is UNSET else registration.payment.promised
     if purchase_terms is UNSET:  # the organizer decides, unless the current terms give a full refund
         return tuple(step for step in _promised_now_to(spec, registration) if step.percent == _ALL)
@@ -93,7 +96,7 @@ def usable_terms(spec: EventSpec, registration: Registration) -> tuple[PromisedR
 
 
 def best_steps(steps: Sequence[PromisedRefund]) -> tuple[PromisedRefund, ...]:
-    """The steps that no other one makes redundant, the earliest deadline first."""
+    """Return the steps by deadline, omitting any for which another step refunds as much for as long."""
     best: list[PromisedRefund] = []
     for step in sorted(steps, key=lambda step: (-step.until_ms, -step.percent)):
         if not best or step.percent > best[-1].percent:
@@ -107,14 +110,16 @@ def percent_of(promised: tuple[PromisedRefund, ...], now_ms: int) -> int:
 
 
 def percent_back(spec: EventSpec, registration: Registration, now_ms: int) -> int | None:
-    """The percentage refunded for a cancellation now. None if the organizer decides: there were no terms at
-    the purchase, and the present ones do not refund everything."""
+    """Return the percentage refunded for a cancellation now, or None if the organizer decides.
+
+    The organizer decides if there were no terms at the purchase and the current terms give no full refund.
+    """
     if may_return_moved(spec, registration, now_ms):
         return _ALL
-    present = percent_of(_promised_now_to(spec, registration), now_ms)
+    current_percent = percent_of(_promised_now_to(spec, registration), now_ms)
     if registration.payment is UNSET or registration.payment.promised is UNSET:
-        return _ALL if present == _ALL else None
-    return max(present, percent_of(registration.payment.promised, now_ms))
+        return _ALL if current_percent == _ALL else None
+    return max(current_percent, percent_of(registration.payment.promised, now_ms))
 
 
 def may_return_moved(spec: EventSpec, registration: Registration, now_ms: int) -> bool:
@@ -124,9 +129,9 @@ def may_return_moved(spec: EventSpec, registration: Registration, now_ms: int) -
 
 
 def used_tickets(registration: Registration) -> set[int]:
-    """The numbers of the checked-in tickets. One person uses a whole group ticket."""
+    """Return the numbers of the checked-in tickets. A group ticket is used once any member has checked in."""
     checked_in = (ticket for ticket in registration.tickets() if ticket.checked_in_ms is not None)
-    return {seat.number for ticket in checked_in for seat in registration.group_of(ticket)}
+    return {member.number for ticket in checked_in for member in registration.group_of(ticket)}
 
 
 def full_refund_for(spec: EventSpec, registration: Registration, now_ms: int) -> FullRefund | None:

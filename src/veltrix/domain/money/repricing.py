@@ -1,8 +1,12 @@
-"""Prices tickets that are added, changed or promoted after the purchase, by the terms of the purchase.
+"""Prices tickets that are added, changed or promoted from the waitlist, by the terms of the purchase.
 
-A ticket counts for a quantity discount until its buyer returns it, even if it is transferred or cancelled.
-The discount that the remaining tickets lose is taken off the value of what is returned, before the refund
-terms apply. So the total never rises, and it does not matter which of two equal tickets is returned.
+A ticket counts towards a quantity discount until its buyer returns it, even if it is transferred or the
+organizer cancels it. If a return costs the remaining tickets their discount, the lost discount is deducted
+from the returned ticket's value before the refund terms apply. So the total never rises, and it does not
+matter which of two equal tickets is returned.
+
+`before` and `after` are a registration's old and new version; `after` is modified in place.
+`Registration.seats` holds the tickets, and `group_price` a ticket's prices with and without the discount.
 """
 
 from __future__ import annotations
@@ -46,7 +50,7 @@ def repriced(
     moved = less_refunded_days(event, registration, moved)
     extra_minor = moved.price_minor - ticket.price_minor
     if extra_minor > 0 and ticket.downgrade_minor and ticket.has_place and registration.status in SEATED:
-        # The undecided difference pays the higher price again.
+        # Money left undecided by an earlier downgrade goes towards the higher price.
         moved.downgrade_minor = max(0, ticket.downgrade_minor - extra_minor) or UNSET
     return moved
 
@@ -60,15 +64,19 @@ def add_priced_ticket(
     *,
     as_checkout: bool,
 ) -> None:
-    """Add a new ticket to an order, with the rest of its group. `as_checkout` is `Fix.ONE_ADMISSION`."""
+    """Add a priced ticket to an order; for a group ticket, add every member.
+
+    With `as_checkout` (rules with `Fix.ONE_ADMISSION`), the ticket is prorated as of now, and may earn the
+    order's other tickets a quantity discount.
+    """
     ticket.donation = not ticket_type.admits or UNSET
-    further = [
+    other_members = [
         replace(ticket, number=ticket.number + offset, price_minor=0, part_of=ticket.number)
         for offset in range(1, ticket_type.admits)
     ]
     if as_checkout and event.spec.prorated:
         ticket.list_minor, ticket.late_join = ticket_type.price_minor, _late_join(event.spec, now_ms)
-    after.set_tickets((*after.seats, repriced(event, after, ticket, ticket_type, None), *further))
+    after.set_tickets((*after.seats, repriced(event, after, ticket, ticket_type, None), *other_members))
     if as_checkout:
         share_quantity_discount(event, after)
 
@@ -76,7 +84,9 @@ def add_priced_ticket(
 def added_ticket_minor(
     event: Event, order: Registration, ticket_type: TicketType, now_ms: int, *, as_checkout: bool
 ) -> int:
-    """By how much `add_priced_ticket` would change the order's prices. A quantity discount can lower them."""
+    """Return how much `add_priced_ticket` would add to the total; a quantity discount can make it
+    negative.
+    """
     draft = replace(order)
     add_priced_ticket(event, draft, Ticket(0, "", 0, ""), ticket_type, now_ms, as_checkout=as_checkout)
     return _prices_minor(draft) - _prices_minor(order)
@@ -87,8 +97,11 @@ def _prices_minor(order: Registration) -> int:
 
 
 def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> None:
-    """Charge an order that has waited for the remaining days only. Its list prices and codes still apply,
-    and its total never rises."""
+    """Reprice an order that gets its seats after the event began, so that it pays only for the remaining
+    days.
+
+    The original list prices and access codes still apply, and the total never rises.
+    """
     spec = event.spec
     if not spec.prorated or now_ms < spec.starts_ms():
         return
@@ -150,9 +163,9 @@ def reprice_after_return(
     after.seats = tuple(
         replace(ticket, group_price=UNSET) if ticket.number in returned else ticket for ticket in after.seats
     )
-    shifted = _raise_prices(event, after, returned)
-    after.seats = _lowered(after.seats, shifted)
-    return replace(before, seats=_lowered(before.seats, shifted))
+    deductions = _raise_prices(event, after, returned)
+    after.seats = _lowered(after.seats, deductions)
+    return replace(before, seats=_lowered(before.seats, deductions))
 
 
 def reprice_after_change(
@@ -161,12 +174,15 @@ def reprice_after_change(
     """Reprice `after` for a change to a cheaper ticket, treating the price difference as returned."""
     if old.group_price is UNSET:
         return before
-    shifted = _raise_prices(event, after, {old.number: max(0, old.price_minor - new.price_minor)})
-    return replace(before, seats=_lowered(before.seats, shifted))
+    deductions = _raise_prices(event, after, {old.number: max(0, old.price_minor - new.price_minor)})
+    return replace(before, seats=_lowered(before.seats, deductions))
 
 
 def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]) -> dict[int, int]:
-    """Raise prices by at most the `returned` values, and return how much of each that takes."""
+    """Charge the remaining tickets for their lost discount, up to the value of the returned tickets.
+
+    `returned` holds these values by ticket number. Return the amount to deduct from each.
+    """
     if _involves_previous_holder(after):
         return {}
     prices, tickets = prices_in_group(event.spec, after, after.seats), list(after.seats)

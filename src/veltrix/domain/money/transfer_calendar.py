@@ -1,4 +1,7 @@
-"""When bank transfers are offered and due, and how long an overdue one keeps its seats."""
+"""Computes when payment by bank transfer is offered, when it is due, and when its grace period ends.
+
+If an event sets `transfers_in_time`, transfers are offered only while the money can arrive before the start.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +17,10 @@ def offers_transfer(spec: EventSpec, now_ms: int) -> bool:
 
 
 def transfer_due_ms(spec: EventSpec, now_ms: int, usual_ms: int) -> int:
-    """The deadline of a transfer that is requested now. Whoever gets a seat at short notice, such as from
-    the waitlist, has until the start."""
+    """Return the deadline of a transfer requested now: `usual_ms`, or earlier if the start is near.
+
+    A buyer who gets a seat at short notice, such as from the waitlist, has until the start.
+    """
     if not spec.transfers_in_time or (needed_ms := _needed_ms(spec, now_ms)) <= now_ms:
         return usual_ms
     has_time = now_ms + limits.TRANSFER_TAKES_MS <= needed_ms

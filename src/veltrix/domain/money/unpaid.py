@@ -1,7 +1,8 @@
-"""Which tickets count as unpaid, and how many of them one network or mailbox may have in an event.
+"""Counts unpaid tickets, and computes how many one IP network or mailbox may have in an event.
 
-The decider enforces these allowances (`rules/admission.py`), so that one visitor cannot hold a sale's
-seats without paying.
+`rules/admission.py` enforces these allowances, so that one visitor cannot reserve all seats without paying.
+An order beyond its network's share is provisional: its seats are held only briefly, unless the buyer pays or
+enters a code that is mailed to them.
 """
 
 from __future__ import annotations
@@ -51,10 +52,10 @@ def is_releasable(registration: Registration) -> bool:
 
 
 def can_be_asked_to_confirm(registration: Registration) -> bool:
-    """Whether the order holds unpaid seats for a long time and its contact was never asked to confirm it by
-    mail.
+    """Return whether the organizer can ask the contact to confirm this unpaid order by mail.
 
-    Bookings of several dates are excluded, because single dates get no mail.
+    The order must have seats, use an offline payment method and not have been asked before. Bookings of
+    several occurrences are excluded, because their individual registrations get no mail.
     """
     origin, payment = registration.origin, registration.payment
     if origin is UNSET or origin.provisional or origin.verified or payment is UNSET:
@@ -68,16 +69,21 @@ def can_be_asked_to_confirm(registration: Registration) -> bool:
 
 
 def paid_capacity(spec: EventSpec) -> int:
-    """About how many tickets with a price the event can sell. A ticket may need several pools, such as the
-    hall and its early price, so both its smallest and its largest one bound the sum."""
+    """Estimate how many paid tickets the event can sell.
+
+    A ticket type may need several pools, such as the hall and an early-bird quota. The sum of each type's
+    smallest pool and the sum of each type's largest pool are both upper bounds; the lower sum is returned.
+    """
     capacities = {pool.key: pool.capacity for pool in spec.pools}
-    needs = [
+    pools_per_type = [
         ticket_type.pools
         for ticket_type in spec.categories
         if ticket_type.addon_to is None and ticket_type.may_cost and ticket_type.pools
     ]
     return min(
-        sum(capacities[key] for key in {choose(pools, key=capacities.__getitem__) for pools in needs})
+        sum(
+            capacities[key] for key in {choose(pools, key=capacities.__getitem__) for pools in pools_per_type}
+        )
         for choose in (min, max)
     )
 

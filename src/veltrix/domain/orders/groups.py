@@ -1,6 +1,7 @@
-"""A group ticket has one price, and a seat for each person. Its first seat has the price and the access code.
+"""Helpers for group tickets, which admit several people for one price.
 
-Commands, quotes and forms list every seat, so pools, time slots and limits count people.
+Commands, quotes and forms list one seat per person, so that capacities and limits count people. A group's
+first seat carries the price and the access code. `categories` is the ticket type key of each seat.
 """
 
 from __future__ import annotations

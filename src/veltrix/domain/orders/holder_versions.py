@@ -1,7 +1,8 @@
-"""Counts the holder versions that links and ticket codes are signed with.
+"""Holder versions: counters that are signed into links and ticket codes, and rise with each transfer.
 
-They begin at 1 and are consecutive, except after a restore: versions that were given after the backup are
-lost, but people still have their links. So the next version is at least the event's floor.
+Raising the version invalidates older links. Versions begin at 1 and are consecutive, except after a restore
+from backup: versions issued after the backup are lost, but people still have those links. To avoid reusing a
+lost version, the next version jumps to a minimum (`floor`), and the gap is recorded.
 """
 
 from __future__ import annotations
@@ -35,6 +36,7 @@ def floor_after_restore(created_ms: int, restored_ms: int) -> int:
 
 
 def next_holder(holder: int, skips: HolderSkips, floor: int) -> tuple[int, HolderSkips]:
+    """Return the version after `holder`, at least `floor`, and `skips` with any new gap added."""
     if floor <= holder + 1:
         return holder + 1, skips
     return floor, (*(skips or ()), HolderSkip(holder, floor))

@@ -9,10 +9,11 @@ from veltrix.domain.orders.registration import EncryptedPayload, Registration
 
 
 class OwnedPayload(NamedTuple):
-    """`person` is the keyed hash of the owner's address, or None if an invoice is the owner."""
+    """An encrypted payload (`box`) with its owner."""
 
     box: EncryptedPayload
     person: str | None
+    """The keyed hash of the owner's e-mail address; None for invoice data."""
 
 
 def payloads_of(registration: Registration) -> Iterator[OwnedPayload]:

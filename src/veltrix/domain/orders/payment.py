@@ -1,4 +1,7 @@
-"""How an order is paid: its method, its state and the payments that were opened."""
+"""The payment method, terms and state of an order. Its money is in `accounts/account.py`.
+
+"Rules 6 to 10" are old versions of the business rules, whose stored data must stay readable.
+"""
 
 from __future__ import annotations
 
@@ -46,17 +49,19 @@ class Arranged:
 
 @dataclass(frozen=True, slots=True)
 class GroupPrice:
-    """The prices of a ticket that counts for quantity discounts, before any refund: without a discount, with
-    only its code, and as a part of its order."""
+    """The prices, before any refund, of a ticket that counts towards quantity discounts."""
 
     full_minor: int
+    """The price without any discount."""
     single_minor: int
+    """The price with only the access code's discount."""
     charged_minor: int
+    """The price charged, which takes the order's quantity discount into account."""
 
 
 @dataclass(frozen=True, slots=True)
 class LateJoin:
-    """When a ticket gained its place after its order was placed, and the keys of the days that remained."""
+    """When a ticket got its seat, if later than its order was placed, and the keys of the days then left."""
 
     at_ms: int
     days: tuple[str, ...] = ()
@@ -114,19 +119,20 @@ class MovedDiscount:
 
 @dataclass(frozen=True, slots=True)
 class OpenedPayment:
-    """An online payment that has been started and may still complete.
-
-    `closing_until_ms` is set once the hold has expired: the seats stay held until the provider closes the
-    payment, and at most until then. `not_for` lists the tickets that were already transferred when it
-    started. `payer` is set if a previous holder started it; rules 10 and earlier set `of_giver` instead.
-    """
+    """An online payment that has been started and may still complete."""
 
     id: str
     amount_minor: int
     closing_until_ms: int | UnsetType = UNSET
+    """Set once the hold has expired: the latest time until which seats wait for the provider's final
+    result.
+    """
     of_giver: bool | UnsetType = UNSET
+    """Whether a previous holder started the payment. Rules 10 and earlier set this instead of `payer`."""
     not_for: tuple[int, ...] | UnsetType = UNSET
+    """The numbers of the tickets that were already transferred when the payment started."""
     payer: str | UnsetType = UNSET
+    """The order id of the previous holder who started the payment, if any."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,13 +167,13 @@ class Payment:
     bought_days: tuple[str, ...] | UnsetType = UNSET
     """The event's days that were still to come at the purchase. They share the price."""
     suspicious: bool | UnsetType = UNSET
-    """The organizer cancelled it as one of many unpaid orders of a network or mailbox."""
+    """Whether the organizer cancelled the order as one of many unpaid orders from one network or mailbox."""
     missed_ms: int | UnsetType = UNSET
     """The deadline of its bank transfer, once the hold continues for a grace period."""
     discounts: tuple[QuantityDiscount, ...] | UnsetType = UNSET
     """The event's quantity discounts at the purchase."""
     deducted_days: tuple[str, ...] | UnsetType = UNSET
-    """Those of `refunded_days` that were only taken off the price of a later ticket, without a notice."""
+    """The `refunded_days` that were only deducted from a ticket added or changed later, without a notice."""
 
     def returns_by_transfer(self, source: MoneySource) -> bool:
         """Whether money from this source is refunded by bank transfer.

@@ -94,12 +94,12 @@ class EncryptedPayload:
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """Where a visitor's order comes from, as hashes under the event's key. Its unpaid tickets count for both.
+    """The keyed hashes of an order's IP network and mailbox. Unpaid tickets count towards both limits.
 
-    The network is a whole prefix, so even the key reveals no visitor's address. `provisional`: the order was
-    beyond its network's allowance, and is held only briefly. `asked`: it had the usual terms of payment until
-    the organizer made it provisional, so money may be on its way. `verified`: its contact has since shown
-    that our mail arrived, so it counts only for the mailbox.
+    The network is a whole prefix, so even the key reveals no visitor's address. A `provisional` order
+    exceeded its network's allowance, and is held only briefly. `asked` means that the organizer made the
+    order provisional later, so money may be on its way. A `verified` order was confirmed by mail, and counts
+    only towards the mailbox's limit.
     """
 
     network: str
@@ -188,7 +188,7 @@ class Ticket:
     downgrade_minor: int | UnsetType = UNSET
     """The part of that difference which the organizer has yet to decide about."""
     ended_before_transfer: bool | UnsetType = UNSET
-    """It was not active when its registration was transferred as a whole."""
+    """Whether the ticket was already inactive when its whole registration was transferred."""
     holder_skips: HolderSkips = UNSET
     arranged: Arranged | UnsetType = UNSET
     group_price: GroupPrice | UnsetType = UNSET
@@ -210,13 +210,13 @@ class Ticket:
     rebooked: bool | UnsetType = UNSET
     """The ticket has moved to another date, and its access code stays used at this one."""
     part_of: int | UnsetType = UNSET
-    """For the further people of a group ticket, the number of its first seat."""
+    """For an additional member of a group ticket, the number of the group's first ticket."""
     donation: bool | UnsetType = UNSET
     """Set if the ticket type is a donation and admits nobody."""
 
     @property
     def admits(self) -> bool:
-        """Whether it stands for a person, and so has a ticket code."""
+        """Whether the ticket admits a person, and so has a ticket code."""
         return self.addon is UNSET and self.donation is UNSET
 
     @property
@@ -264,8 +264,7 @@ class Ticket:
 
     @property
     def has_place(self) -> bool:
-        """Whether it takes a place while its registration is seated: it was not cancelled, and does not wait
-        in line as an add-on."""
+        """Whether the ticket uses capacity while its order has seats: it is active and not waitlisted."""
         return self.active and (self.addon is UNSET or self.addon.status is not AddOnStatus.WAITING)
 
     @property
@@ -319,17 +318,16 @@ class InvoiceLine:
 
 @dataclass(frozen=True, slots=True)
 class Invoice:
-    """An invoice for an order, or a credit note (`cancels`). It never changes: a correction is a credit note
-    that names it in `about`, and usually a new invoice.
+    """An immutable invoice, or a credit note (`cancels`) for the invoice named in `about`.
 
-    `number` has no gaps in an event. Dates are local ones of the event: `date` is when it was issued,
-    `starts` and `ends` are those of the service, `due` is until when to pay. `paid_minor` was paid by then,
-    and `others_paid_minor` is the part of that in other registrations. `holder` is the buyer's holder version
-    in this registration, and `version` the registration's version that issued it. `box` has seller, buyer and
-    names; without it, those of the previous document apply. `range` names the event's last restore.
+    - `number` has no gaps in an event, and `range` identifies the event's last restore from backup.
+    - `date` (of issue), `starts` and `ends` (of the service) and `due` are the event's local dates.
+    - `paid_minor` was paid at issue, including `others_paid_minor` in the order's other registrations.
+    - `holder` is the buyer's holder version, and `version` the registration's version at issue.
+    - `box` holds the seller, buyer and attendee names; if unset, the previous document's `box` applies.
 
     Rules 10 and earlier stored no `order`, and split an invoice when a ticket was transferred. `received`
-    marks the part that went along, and `partly` a document that corrects only a part of the one in `about`.
+    marks the recipient's part, and `partly` a document that corrects only part of an invoice.
     """
 
     number: int
@@ -402,11 +400,11 @@ class PassUse:
 
 @dataclass(frozen=True, slots=True)
 class Pass:
-    """The state of a registration's passes: the visits that they were used for, the oldest first.
+    """The state of a registration's multi-visit passes. `uses` are the used visits, oldest first.
 
-    The organizer may have added `more` visits, or removed some, and set another end of their validity. A pass
-    that was transferred from another registration was `bought_ms`, and its visits may have been `booked_with`
-    those earlier registrations.
+    - `more` (visits added, or removed if negative) and `until_ms` (expiry) are the organizer's corrections.
+    - `bought_ms` is the original purchase time of a pass that was transferred from another registration.
+    - `booked_with` lists the earlier registrations under which a transferred pass's visits were booked.
     """
 
     uses: tuple[PassUse, ...] = ()
@@ -444,17 +442,18 @@ class FormerHolder:
 
 @dataclass(slots=True)
 class Registration:
-    """The state of one registration after a fact; `version` counts its facts, from 1.
+    """The state of one registration (order). `version` counts its recorded changes, from 1.
 
-    `arrival` is the arrival number of its command, which always determines its place on the waitlist. An
-    application that joins the waitlist takes that of its approval, and an entry the one that it draws.
-    `person` is the keyed hash of the contact's e-mail address. `hold_number` counts its holds;
-    `hold_deadline_ms` is log time. A confirmed registration has a deadline while add-ons are held: when the
-    first of them is released. `invoices` has all documents about it, the oldest first. `invoice_wish` is
-    there until the first of them is written. `booking` is the same for all dates that were booked together.
-    `card` is set once its passes change, and `visit` if it was booked with one. `holder` rises
-    with each transfer; `corrected` are its versions that only gave the same person another address, since
-    rules version 9. Since then, a ticket that was passed on from a date of a booking is `from_booking`.
+    - `arrival` is its command's log position, which orders the waitlist. An approval or draw can replace it.
+    - `person` is the keyed hash of the contact's e-mail address.
+    - `hold_number` counts the holds (temporary reservations), and `hold_deadline_ms` is log time.
+    - A confirmed registration has a deadline only while add-ons are held: the earliest of their deadlines.
+    - `invoices` holds all documents, oldest first. `invoice_wish` is kept until the first is issued.
+    - `booking` is an id shared by the registrations for occurrences that were booked together.
+    - `from_booking` is the booking from which a transferred ticket came (since rules 9).
+    - `card` is set once a purchased pass is used or changed, and `visit` if a pass paid for this order.
+    - `holder` is the holder version, which rises with each transfer and so invalidates older links.
+    - `corrected` lists the holder versions that only corrected the holder's address (since rules 9).
     """
 
     id: str
@@ -492,9 +491,9 @@ class Registration:
     """The number of the invitation that it accepted."""
     origin: Origin | UnsetType = UNSET
     approved: bool | UnsetType = UNSET
-    """Set if it began as an application. Once approved, it has days to pay for its seats."""
+    """False for an application, True once approved (which allows days to pay), and otherwise unset."""
     entry: Entry | UnsetType = UNSET
-    """Set if it was made while its event's draw was unfinished."""
+    """The entry in the event's draw (lottery), if the registration was made before the draw finished."""
 
     @property
     def has_fixed_address(self) -> bool:
@@ -512,7 +511,7 @@ class Registration:
         return self.arrival if self.entry is UNSET else self.entry.arrival
 
     def held_since(self, holder: int) -> int:
-        """The first holder version of the person who had this one; 1 stands for the very first."""
+        """Return the first holder version of the person who had version `holder`; 1 for the first holder."""
         while holder in (self.corrected or ()):
             holder = version_before(holder, self.holder_skips)
         return 1 if version_before(holder, self.holder_skips) == 0 else holder
@@ -549,7 +548,7 @@ class Registration:
 
     @property
     def is_passed_on(self) -> bool:
-        """Whether somebody else than its buyer has it."""
+        """Whether the registration was transferred away from its original buyer."""
         return not self.is_current_holder(1)
 
     def set_tickets(self, tickets: tuple[Ticket, ...]) -> None:
@@ -579,8 +578,10 @@ class Registration:
 
     @property
     def uses_invitation(self) -> bool:
-        """Whether its invitation cannot be accepted again. A ticket that was transferred out of it keeps the
-        invitation used, or one invitation could admit any number of people."""
+        """Whether this registration uses up its invitation.
+
+        Transferred tickets still count; otherwise one invitation could admit any number of people.
+        """
         if self.invitation is UNSET or self.status is RegistrationStatus.DELETED:
             return False
         return self.status in ACTIVE or any(ticket.passed_on for ticket in self.seats)

@@ -1,6 +1,8 @@
 """Rules for add-ons, such as a workshop or a dinner: which a ticket can have, and whether they get a seat.
 
-Add-ons are stored as `Ticket` objects in `Registration.seats`, with their ticket type in `category`.
+Add-ons are stored as `Ticket` objects in `Registration.seats`, with their ticket type in `category`. A `kind`
+combines a ticket type and a time slot, and a `need` is the number of seats required from each capacity pool.
+Lookup helpers return a `Decided` when the command must be refused.
 """
 
 from __future__ import annotations
@@ -135,7 +137,7 @@ def redecide_addons(
 
 
 def _decide_addon(context: Context, addon: Ticket, ticket: int, free: dict[str, int] | None) -> None:
-    """Give a new copy of an add-on its status, and take its place from `free`."""
+    """Set the status of `addon` in place and, if it gets a seat, deduct the seat from `free`."""
     need = context.event_state.need_of((addon.kind,))
     status = _addon_status(context, need, free)
     if status is AddOnStatus.GIVEN and free is not None:
@@ -144,9 +146,11 @@ def _decide_addon(context: Context, addon: Ticket, ticket: int, free: dict[str, 
 
 
 def _addon_status(context: Context, need: Need, free: dict[str, int] | None) -> AddOnStatus:
-    """Whether an add-on gets a seat, waits for one, or neither. `free` is None while its ticket has no seat.
+    """Return whether an add-on gets a seat, is waitlisted or is full.
 
-    Each kind of add-on has a waitlist of its own, as long as that of the event.
+    `free` is None if its ticket has no seat.
+
+    Each kind of add-on has its own waitlist, with the same size limit as the event's waitlist.
     """
     event = context.event_state
     if free is not None and has_room(free, need) and not must_queue(event, need, free):
@@ -177,7 +181,7 @@ def combination_refusal(context: Context, body: Register) -> Decided | None:
 
 
 def addon_conflict(context: Context, ticket_key: str, other_kinds: Sequence[str], kind: str) -> str | None:
-    """Why a ticket that has these other add-ons cannot have this one. Add-ons are named by `Ticket.kind`."""
+    """Return why a ticket with the add-ons `other_kinds` cannot also have the add-on `kind`, or None."""
     spec, (key, slot_key) = context.event.spec, split_seat_kind(kind)
     others = [split_seat_kind(other) for other in other_kinds]
     other_addons, other_slots = [other for other, _ in others], [slot for _, slot in others if slot]

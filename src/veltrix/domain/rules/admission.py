@@ -1,6 +1,9 @@
 """Checks whether a person may register or choose a ticket type, before free seats are considered.
 
-Each `…_refusal` function returns the first reason to refuse, or None. `policies.py` says who is exempt.
+Each `…_refusal` function returns the first reason to refuse the command, or None. `context.enforces` says
+whether a restriction applies to the command's sales channel (`policies.py`), and `context.has` whether the
+active rules version includes a change. `categories` are ticket type keys. `EventState.locked` holds the types
+that need an access code, where "" stands for the whole event.
 """
 
 from __future__ import annotations
@@ -224,7 +227,9 @@ def is_paid_to_organizer(context: Context, body: Register) -> bool:
 
 
 def states_prices(context: Context, body: Register) -> bool:
-    """Whether `Register.prices` are amounts that were paid, instead of a buyer's choice."""
+    """Return whether `Register.prices` records amounts already paid, rather than prices that a buyer
+    chose.
+    """
     is_paid_elsewhere = body.arrangement is Arrangement.PAID_ELSEWHERE and context.has(Fix.ONE_ADMISSION)
     return is_paid_elsewhere or is_paid_to_organizer(context, body)
 

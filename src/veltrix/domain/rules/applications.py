@@ -1,7 +1,8 @@
-"""Rules for the organizer's answer to an application.
+"""Rules for approving or declining an application, a registration that needs the organizer's approval.
 
-An application (see `registering.py`) is active, so it counts for the limits of a person and uses its access
-code. It has no seats, no charges and no waitlist position. Its add-ons only show what was available.
+An application (see `registering.py`) counts towards its contact's ticket limits and uses its access code. It
+has no seats, charges or waitlist position. Its add-ons' statuses only record what was available when the
+person applied.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from veltrix.domain.rules.lookup import find_any_registration, next_version
 
 
 def approve(context: Context, body: Approve) -> Decided:
-    """Admit the party at the prices of its application. If that is refused, nothing changes."""
+    """Give an application seats or a waitlist position, at its original prices. A refusal changes nothing."""
     application = _find_application(context, body.registration, body.declined_person or "")
     if isinstance(application, Decided):
         return application
@@ -54,6 +55,7 @@ def decline(context: Context, body: Decline) -> Decided:
 def _find_application(
     context: Context, registration_id: str, declined_person: str = ""
 ) -> Registration | Decided:
+    """Return the open application, or a refusal. A declined application of `declined_person` also counts."""
     event = context.event
     if refusal := finished_refusal(event):
         return refusal

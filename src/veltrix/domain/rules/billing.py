@@ -1,6 +1,8 @@
 """Finds the invoices and credit notes of an order, and turns its charges into invoice lines.
 
-All documents of an order are stored with one of its registrations, the billing registration.
+An order (one buyer's purchase) can span several registrations, and after a ticket transfer a registration can
+have charges for several orders. All documents of an order are stored with one registration, its billing
+registration. An invoice is open until a credit note cancels it. `seat` fields hold ticket numbers.
 """
 
 from __future__ import annotations
@@ -28,7 +30,7 @@ def invoices_of(registration: Registration, order: str) -> list[Invoice]:
 
 
 def invoiced_orders(registration: Registration) -> list[str]:
-    """The orders whose billing registration this is."""
+    """Return the ids of the orders whose documents are stored in this registration."""
     orders = [order_of_invoice(registration, invoice) for invoice in registration.invoices or ()]
     return list(dict.fromkeys(orders))
 
@@ -39,7 +41,7 @@ def order_awaiting_invoice(registration: Registration) -> str | None:
 
 
 def open_invoice(registration: Registration, order: str) -> Invoice | None:
-    """The order's last document, unless that is a credit note."""
+    """Return the order's current invoice; None if it has no documents or the last is a credit note."""
     documents = invoices_of(registration, order)
     return documents[-1] if documents and not documents[-1].cancels else None
 
@@ -92,7 +94,9 @@ def charged_to(
 
 
 def refunded_charges_minor(order: str, registration: Registration) -> int:
-    """What was refunded of money that paid the order's prices and fees in one registration."""
+    """Return the amount refunded from money that was paying the order's prices and fees in this
+    registration.
+    """
     refunds = () if registration.account is UNSET else registration.account.refunds
     return sum(
         part.amount_minor
@@ -117,9 +121,7 @@ def _settled_account(event: Event, registration: Registration) -> Account:
 
 
 def _retained(line: InvoiceLine, pot: Pot) -> InvoiceLine:
-    """Turn a line into one for retained money that no longer pays for a ticket, and so has no value
-    received.
-    """
+    """Mark a line as a retained amount, such as a cancellation fee, for which the buyer receives no value."""
     worth_minor = 0 if line.worth_minor else line.worth_minor
     return replace(line, worth_minor=worth_minor, kept=True, undecided=pot is not Pot.FEE or UNSET)
 

@@ -1,4 +1,9 @@
-"""The rule for cancelling a registration, a ticket or an add-on, and for the fee that this costs."""
+"""The rule that cancels a registration, a ticket or an add-on, and applies the cancellation fee.
+
+`Registration.seats` holds the tickets, and `body.seat` is a ticket's number. `envelope.seat` is set if the
+request came through a single ticket's link. Helpers return a `Decided` to refuse the command, and modify
+`after`, the registration's next version, in place.
+"""
 
 from __future__ import annotations
 
@@ -87,7 +92,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
         reason = APPLICATION_WITHDRAWN
     if registration.status is RegistrationStatus.ENTERED and kind is FactKind.REGISTRATION_CANCELLED:
         reason = ENTRY_WITHDRAWN
-        if context.event.draw is None:  # a fixed list never changes
+        if context.event.draw is None:  # the draw's entry list is not frozen yet
             after.entry = after.entry and replace(after.entry, listed=False)
     fact = context.fact(kind, after, seat=ticket_number, reason=reason)
     return accepted(fact, *confirm_if_paid(context, after, reason))
@@ -145,7 +150,7 @@ def _cancellable_by_registrant(
 
 
 def _transferred_ticket_numbers(registration: Registration) -> set[int]:
-    """The numbers of the tickets that were transferred but stayed in the party, with groups and add-ons."""
+    """Return the numbers of transferred tickets still in this registration, with their groups and add-ons."""
     return {
         item.number
         for ticket in registration.tickets()

@@ -1,6 +1,8 @@
-"""Rules for changing an active registration: move a ticket, add a ticket, change the answers.
+"""Rules for changing an active registration: a ticket's type or time slot, added tickets, and form answers.
 
-In stored fields, `seats` holds tickets and add-ons, `seat` a ticket number and `category` a ticket type.
+In stored fields, `seats` holds tickets and add-ons, `seat` a ticket number and `category` a ticket type. A
+`kind` combines a type and a slot. `envelope.seat` is set if the request came through a single ticket's link.
+Helpers return a `Decided` to refuse the command.
 """
 
 from __future__ import annotations
@@ -61,17 +63,19 @@ def move(context: Context, body: Move) -> Decided:
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
     after, taken = next_version(context, registration), Counter[str]()
-    firsts = {ticket.number: ticket.part_of for ticket in registration.seats if ticket.part_of}
-    numbers = [firsts.get(number, number) for number in (body.seat, *(body.together or ()))]
+    group_leaders = {ticket.number: ticket.part_of for ticket in registration.seats if ticket.part_of}
+    numbers = [group_leaders.get(number, number) for number in (body.seat, *(body.together or ()))]
     body = replace(body, seat=numbers[0])
-    for number in dict.fromkeys(numbers + [number for number, first in firsts.items() if first in numbers]):
+    for number in dict.fromkeys(
+        numbers + [number for number, first in group_leaders.items() if first in numbers]
+    ):
         moved = _move_ticket(context, after, number, body, taken)
         if isinstance(moved, Decided):
             return moved
         after.seats = tickets_with(after, moved)
     if after.seats == registration.seats:
         return accepted()
-    old, new = (active_ticket(side, body.seat) for side in (registration, after))
+    old, new = (active_ticket(version, body.seat) for version in (registration, after))
     if context.by_registrant and old and new and old.category != new.category:
         before = reprice_after_change(context.event, registration, after, old, new)
         charge_downgrade_fee(context.event, before, after, body.seat, context.now_ms)
@@ -109,8 +113,8 @@ def _move_ticket(
     assert ticket is not None, "add-ons are cancelled with their ticket"
     code = ticket_code(context, registration, ticket)
     key = body.category if body.seat in (number, item.part_of) else item.category
-    is_swap = body.slot is not UNSET and key == item.category
-    if not is_swap and (refusal := ticket_type_refusal(context, key, code)):
+    changes_only_slot = body.slot is not UNSET and key == item.category
+    if not changes_only_slot and (refusal := ticket_type_refusal(context, key, code)):
         return refusal
     kind = _kind_after_move(context, item, key, body.slot)
     if isinstance(kind, Decided):
@@ -119,12 +123,17 @@ def _move_ticket(
         return item
     if conflict := move_conflict(context, registration, ticket, item, kind):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
-    is_limited = context.by_registrant and not is_swap
-    if is_limited and "" in context.event_state.locked and code is not None and not code.opens((key,)):
+    is_buyer_type_change = context.by_registrant and not changes_only_slot
+    if (
+        is_buyer_type_change
+        and "" in context.event_state.locked
+        and code is not None
+        and not code.opens((key,))
+    ):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for this category")
     moved = _apply_move(context, registration, item, kind, code, taken)
     if (
-        is_limited
+        is_buyer_type_change
         and isinstance(moved, Ticket)
         and (reason := _why_organizer_moves(context, registration, key))
     ):
@@ -222,8 +231,10 @@ def _apply_move(
 
 
 def add_ticket(context: Context, body: AddTicket) -> Decided:
-    """Add a ticket at its price, without a code. If the registration has seats, it needs a free one that
-    nobody waits for."""
+    """Add a ticket at its price, without an access code.
+
+    If the registration already has seats, the ticket needs a free seat that nobody is waiting for.
+    """
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
@@ -271,6 +282,7 @@ def party_size(registration: Registration) -> int:
 
 
 def _companion_refusal(context: Context, registration: Registration, body: AddTicket) -> Decided | None:
+    """Refuse unless the contact's invitation and the sale allow them to add a ticket for a companion."""
     allowance = body.allowance
     if allowance is UNSET or allowance.person != registration.person or context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")

@@ -1,4 +1,9 @@
-"""The rule for checking in a ticket, on one of the event's check-in lists or for the whole event."""
+"""The rule for checking in a scanned ticket, and for undoing a check-in.
+
+A check-in list is a separate entrance, such as a day or a workshop; a ticket's `Visits` count its check-ins
+per list. `body.seat` is the ticket's number, and `holder` a counter that invalidates old codes after a
+transfer.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +39,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
     revalidated_ms = context.event.moves.revalidated_ms
     if at_ms == context.now_ms:  # a scan after a rescheduling counts, even in the same millisecond
         at_ms = max(at_ms, revalidated_ms)
-    if 0 <= at_ms < revalidated_ms:  # an offline door reports the previous date
+    if 0 <= at_ms < revalidated_ms:  # a late upload of a scan from before the rescheduling
         return _record_scan(context, kind, registration, ticket, body)
     spec = context.event.spec
     spec = spanned(context, spec) if spec.days else spec
@@ -121,7 +126,7 @@ def _checked_in(ticket: Ticket, visits: Visits, body: CheckIn) -> Ticket:
 
 
 def _undone(ticket: Ticket, earlier: Visits, body: CheckIn) -> Ticket:
-    """The ticket without its last check-in on the list; if the command names no list, without any."""
+    """Return the ticket with its last check-in on the list removed, or all check-ins if no list is named."""
     visits: tuple[Visits, ...] = ()
     if body.list_key is not UNSET:
         visits = _visits_of_other_lists(ticket, earlier.list_key)

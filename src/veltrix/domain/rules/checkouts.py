@@ -1,7 +1,8 @@
-"""Rules for checkouts: online payments that were begun at the organizer's provider (`Payment.opened`).
+"""Rules for checkouts: online payments in progress at the organizer's provider (`Payment.opened`).
 
-A hold that is due waits until the provider has said whether its checkout was paid. If not, the checkout is
-closed here, even if the provider cannot close its page.
+If a hold (a temporary seat reservation) reaches its deadline during a checkout, it is extended until the
+provider reports the result. An unpaid checkout is then closed here, even if the provider cannot close its
+payment page.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
 
 
 def close_payment(context: Context, body: ClosePayment) -> Decided:
-    """Forget a checkout that was not completed. A hold that only waited for this is due now."""
+    """Remove an unpaid checkout. A hold that was extended only for this checkout can expire at once."""
     detail = "only the payment provider closes payments"
     registration = find_for_bookkeeping(context, body.registration, detail)
     if isinstance(registration, Decided):

@@ -1,4 +1,7 @@
-"""The context that every rule receives with its command, and helpers that build a rule's result."""
+"""The context that every rule receives with its command, and helpers that build a rule's result.
+
+A rule is a pure function that accepts a command with facts (the changes to record) or refuses it.
+"""
 
 from __future__ import annotations
 
@@ -18,24 +21,25 @@ from veltrix.domain.state import EventState, PartitionState
 
 @dataclass(slots=True)
 class Context:
-    """A command in its context: the state before it, its arrival number and its log time.
-
-    `event_state` is the state of the command's event; only `create_event` has none, and does not use it.
-    `by_registrant`: the command comes from the person, not from the organizer or Veltrix.
-    """
+    """A command's envelope, with the state and time at which the command is decided."""
 
     state: PartitionState
     event_state: EventState
+    """The state of the command's event. It is missing for `create_event`, which does not use it."""
     envelope: Envelope
     arrival: int
+    """The command's position in the log, which orders the waitlist."""
     now_ms: int
+    """The log time of the command; see `decider.log_time`."""
     by_registrant: bool
+    """Whether the command comes from a buyer or attendee, rather than from the organizer or Veltrix."""
 
     @property
     def event(self) -> Event:
         return self.event_state.event
 
     def has(self, fix: Fix) -> bool:
+        """Return whether the active rules version includes this change of behaviour."""
         return self.state.rules_version >= fix.since
 
     @property
@@ -54,6 +58,7 @@ class Context:
         return SalesChannel.ORGANIZER
 
     def enforces(self, policy: Policy) -> bool:
+        """Return whether a sales restriction applies to this command's channel."""
         return policy not in OVERRIDES[self.channel]
 
     def fact(

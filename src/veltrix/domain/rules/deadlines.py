@@ -1,8 +1,9 @@
-"""Moves the deadlines of holds, and decides which holds continue as overdue when their time is up.
+"""Moves the deadlines of holds (temporary seat reservations), and extends some holds past their deadline.
 
-A hold continues until the event ends while a payment for it waits for the organizer's decision, and until the
-event starts if it is nearly paid. A bank transfer may get a grace period, because nobody knows of it before a
-statement is imported. The functions change `after`, a new version of the registration.
+An overdue hold lasts until the event ends while an unmatched bank payment (`Payment.questions`) may belong to
+it, and until the event starts if it is nearly paid. A bank transfer may also get a grace period, because its
+arrival is unknown until a bank statement is imported. The functions modify `after`, the registration's next
+version; its `seats` are the tickets and add-ons.
 """
 
 from __future__ import annotations
@@ -43,7 +44,9 @@ def move_deadlines(after: Registration, new_deadline_ms: Callable[[int], int]) -
 
 
 def set_next_deadline(after: Registration, until_ms: int) -> None:
-    """Set the deadline of a held registration; of a confirmed one, that of the add-ons which expire first."""
+    """Set a held registration's deadline or, if it is confirmed, the deadline of its first expiring
+    add-ons.
+    """
     if after.status is RegistrationStatus.HELD:
         after.hold_number += 1
         after.hold_deadline_ms = until_ms
@@ -85,7 +88,10 @@ def _usable_until_ms(event: EventState, order: Registration, tickets: list[Ticke
 
 
 def grant_grace(context: Context, after: Registration) -> bool:
-    """Continue the holds whose bank transfer has just become overdue. True if there are any."""
+    """Start the grace period of holds whose bank transfer is now overdue.
+
+    Return whether the deadline moved.
+    """
     spec, payment, due_ms = context.event.spec, after.payment, after.hold_deadline_ms
     if not (spec.transfer_grace_days and due_ms and payment and payment.method is PaymentMethod.TRANSFER):
         return False
@@ -151,7 +157,10 @@ def _nearly_paid_addons(registration: Registration) -> set[int]:
 
 
 def review_overdue_hold(context: Context, after: Registration) -> bool:
-    """Give an overdue hold a last few days once the reason to continue it is gone. True if that happened."""
+    """Set a final deadline a few days ahead if an overdue hold no longer qualifies for its extension.
+
+    Return whether the deadline was set.
+    """
     payment = after.payment
     if payment is UNSET or not payment.overdue:
         return False

@@ -1,4 +1,9 @@
-"""Rules for erasing personal data. They only record decisions; the relay destroys the keys in the vault."""
+"""Rules for erasing personal data.
+
+The command log is immutable, so personal data is stored in encrypted payloads (`box`) and erased by
+destroying their keys. These rules only record the decision; the relay, which publishes recorded changes,
+destroys the keys. `person` is the keyed hash of an e-mail address.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +23,11 @@ from veltrix.domain.rules.lookup import find_registration, next_version
 
 
 def erase_person(context: Context, body: ErasePerson) -> Decided:
-    """Record a person's erasure and cancel their applications and waiting draw entries, which nobody could
-    use.
-    """
+    """Record a person's erasure, and cancel their open applications and lottery entries without seats."""
     event = context.event
     facts = [Fact(FactKind.PERSON_ERASED, event.id, event.organizer, person=body.person)]
-    for entry in _entries_without_seats(context, body.person)[: limits.ENTRIES_PER_ERASURE]:
-        facts += cancel(context, Cancel(entry)).facts
+    for registration_id in _entries_without_seats(context, body.person)[: limits.ENTRIES_PER_ERASURE]:
+        facts += cancel(context, Cancel(registration_id)).facts
     for order in map(context.event_state.registrations.get, dict.fromkeys(body.applications or ())):
         if order and order.status is RegistrationStatus.APPLIED and order.person == body.person:
             facts += cancel(context, Cancel(order.id)).facts
@@ -50,16 +53,19 @@ def _entries_without_seats(context: Context, person: str) -> list[str]:
 
 
 def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
-    """Replace the personal data of a registration in any status, of a ticket's holder, or of a former one."""
+    """Replace the encrypted data of the contact, a ticket's holder or a former holder, in any order
+    status.
+    """
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
     after, number = next_version(context, registration), None if body.seat is UNSET else body.seat
     if body.order is not UNSET:
-        formers = registration.former_holders or ()
+        former_holders = registration.former_holders or ()
         after.former_holders = (
             tuple(
-                replace(former, box=body.box) if former.order == body.order else former for former in formers
+                replace(former, box=body.box) if former.order == body.order else former
+                for former in former_holders
             )
             or UNSET
         )
@@ -74,7 +80,10 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
 
 
 def attribute_key(context: Context, body: AttributeKey) -> Decided:
-    """Record a key's owner. Refused while a registration uses the key for other people's data too."""
+    """Accept that a key belongs to a person, unless a registration still uses it for other people's data.
+
+    No fact is needed: the stored decision itself links the person to the key.
+    """
     registration = context.event_state.registrations.get(body.registration)
     boxes = () if registration is None or body.whole else registration.boxes()
     if registration is not None and any(box.key_id == body.key_id for box in boxes):

@@ -1,5 +1,8 @@
-"""Rules for the life cycle of an event: create, change, open, close, cancel, end, delete, remind, and move or
-cancel one of its days."""
+"""Rules for an event's life cycle: create, change, open, close, cancel, end, delete, remind, and edit days.
+
+Each rule refuses its command or returns facts (recorded changes) with the event's next version. `spec` is the
+event's settings. `context.has(Fix.…)` selects behaviour by rules version, so that old logs replay unchanged.
+"""
 
 from __future__ import annotations
 
@@ -103,7 +106,7 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
     else:
         after = _announced(context, spec, body.note, silent=bool(body.silent))
         if context.has(Fix.RESCHEDULING) and after.spec == event.spec != spec:
-            changed = ""  # only the end was to change, which the slots prevent
+            changed = ""  # the only change was an earlier end, which the time slots prevent
         if not changed and after.changes == event.changes:
             return accepted()
         if body.rescheduling:
@@ -115,7 +118,7 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
 
 
 def _has_only_automatic_change(event: Event, version: int) -> bool:
-    """Whether the one change since this version is a reminder or the end, which nobody can foresee."""
+    """Return whether the only change since `version` was automatic: a reminder or the event's end."""
     was_reminded = event.changed_ms == event.reminded_ms != event.moves.rescheduled_ms
     return event.version == version + 1 and (was_reminded or event.status is EventStatus.ENDED)
 
@@ -175,6 +178,7 @@ def _with_day_limits(context: Context, spec: EventSpec) -> EventSpec:
 def _announced(
     context: Context, spec: EventSpec, note: str | UnsetType = UNSET, *, silent: bool = False
 ) -> Event:
+    """Return the event's next version with `spec`, recording changes of time or venue for announcements."""
     if not context.has(Fix.ANNOUNCED_CHANGES):
         return next_event_version(context, spec=spec)
     changes = announced_changes(
@@ -238,8 +242,10 @@ def cancel_event(context: Context, body: CancelEvent) -> Decided:
 
 
 def end_event(context: Context, body: EndEvent) -> Decided:
-    """Mark the event as ended, once log time has passed its end. An event that earlier rules stored with
-    later slots is extended instead."""
+    """Mark the event as ended once its end time has passed.
+
+    Older rules allowed time slots after the end; such an event is extended to its last slot instead.
+    """
     event = context.event
     if event.status is EventStatus.ENDED:
         return accepted()
@@ -294,7 +300,7 @@ def remind(context: Context, body: Remind) -> Decided:
 
 
 def move_day(context: Context, body: MoveDay) -> Decided:
-    """Give a day that is not over other times. It may pass other days, but not overlap one."""
+    """Reschedule a day that is not over. The order of days may change, but days must not overlap."""
     return _change_day(context, body, FactKind.EVENT_DAY_MOVED)
 
 
@@ -378,6 +384,7 @@ def with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:
 
 
 def has_registrations(context: Context) -> bool:
+    """Return whether any ticket number has been issued. Numbers start at 1, and restores skip some."""
     return context.event_state.next_seat > 1 + context.event_state.counters.seats_skipped
 
 

@@ -1,8 +1,8 @@
-"""Admits and prices a stored order when it gains or regains its seats. A ticket has lapsed if its days or
-its slot are over or cancelled.
+"""Rechecks and reprices an existing order when it gets, or gets back, its seats.
 
-`readmit` decides what the order still gets, and at which price. Approvals, draws, promotions and late
-payments differ only in their row of `policies.OVERRIDES`. The functions change `after`, a new version.
+This happens on approval, a lottery win, promotion from the waitlist or a late payment; these cases differ
+only in their `policies.OVERRIDES`. Tickets whose days or time slot are over or cancelled have lapsed, and are
+dropped. The functions modify `after`, the order's next version; its `seats` are the tickets and add-ons.
 """
 
 from __future__ import annotations
@@ -37,10 +37,11 @@ from veltrix.domain.waitlist_promotion import can_seat, give_seats, take_seats
 def readmit(
     context: Context, after: Registration, channel: SalesChannel, duplicate: Decided | None = None
 ) -> Decided | None:
-    """Drop the order's lapsed tickets and price the others, or return a refusal.
+    """Drop the order's lapsed tickets and reprice the rest. Return a refusal, or None on success.
 
-    `after` has an active status. An order that was inactive must also get back its code, its invitation and
-    its person's allowance. `duplicate` is the refusal if the person has applied or entered again meanwhile.
+    `after` must have an active status. If the order was inactive, its access codes, invitation and per-person
+    limits are checked again. The caller passes the refusal `duplicate` if the person has since applied or
+    entered again.
     """
     event, spec = context.event_state, context.event.spec
     before = event.registrations[after.id]
@@ -110,7 +111,7 @@ def _codes_have_uses_left(event: EventState, order: Registration) -> bool:
 
 
 def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> list[Fact]:
-    """The waitlist's next facts. Lapsed tickets leave it first, so that they block nobody."""
+    """Return the next waitlist changes, up to `most`. Lapsed tickets are removed first, to block nobody."""
     is_running = event.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
     if is_running and event.lapses.are_possible and (order := event.first_lapsed(now_ms)):
         return [_leave_waitlist(event, order, now_ms)]

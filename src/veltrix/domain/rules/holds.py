@@ -1,7 +1,9 @@
-"""Rules for holds: confirm, extend, release, expire, and correct after a wrong clock.
+"""Rules that confirm, extend, release, expire and correct holds, which reserve seats until a deadline.
 
-A held registration has one deadline for all its seats. A confirmed one has a deadline while add-ons are held:
-the earliest of theirs. No hold outlasts its event.
+A held registration has one deadline for all its tickets (`seats`). A confirmed registration has a deadline
+only while add-ons are held: the earliest of their deadlines. No hold outlasts its event. A provisional order
+is held briefly until its contact confirms it by mail (`money/unpaid.py`). Lookup helpers return a `Decided`
+to refuse the command.
 """
 
 from __future__ import annotations
@@ -84,8 +86,11 @@ def ask_to_confirm(context: Context, registration: Registration) -> Decided:
 
 
 def _verify_mailbox(context: Context, registration: Registration, mailbox: str) -> Decided:
-    """Give a provisional order the usual terms of payment. It then counts for the mailbox that confirmed it,
-    or one mailbox could confirm any number of orders that were passed on to it."""
+    """Give a provisional order the usual payment terms after its contact has confirmed it by mail.
+
+    The order then counts towards the confirming mailbox's limit of unpaid tickets. Otherwise one mailbox
+    could confirm any number of orders that were transferred to it.
+    """
     origin = registration.origin
     if registration.status not in SEATED:
         return _not_held(registration)
@@ -116,7 +121,7 @@ def _organizer_must_confirm(context: Context, registration: Registration) -> boo
 
 
 def extend_hold(context: Context, body: ExtendHold) -> Decided:
-    """Extend the hold of a registration and its add-ons. Only the event's end makes a deadline earlier."""
+    """Extend the hold of a registration and its add-ons, at most until the event's end."""
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
@@ -198,7 +203,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
 
 
 def _expire_registration(context: Context, registration: Registration) -> Registration:
-    """A held registration after its deadline: expired or overdue."""
+    """Return the next version of a held registration past its deadline: expired, or extended as overdue."""
     until_ms = overdue_until_ms(context.event.spec, registration)
     if until_ms <= context.now_ms:
         return next_version(context, registration, status=RegistrationStatus.EXPIRED, hold_deadline_ms=None)
@@ -208,7 +213,7 @@ def _expire_registration(context: Context, registration: Registration) -> Regist
 
 
 def _expire_addons(context: Context, registration: Registration) -> Registration:
-    """A confirmed registration after its deadline: each add-on that is due is expired or overdue."""
+    """Return the next version with each add-on past its deadline either expired or extended as overdue."""
     after, tickets = next_version(context, registration), list(registration.seats)
     for index, ticket in enumerate(tickets):
         if (
@@ -227,7 +232,7 @@ def _expire_addons(context: Context, registration: Registration) -> Registration
 
 
 def correct_hold(context: Context, body: CorrectHold) -> Decided:
-    """Move back the deadlines of a hold that was made while log time was ahead. Does nothing to others."""
+    """Move a hold's deadlines earlier if they were set while the log's clock was wrongly ahead."""
     registration = context.event_state.registrations.get(body.registration)
     if (
         registration is None

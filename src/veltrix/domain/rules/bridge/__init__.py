@@ -1,6 +1,6 @@
-"""The bridge between the journal and rules versions 1 to 10, which operators may still have pinned.
+"""Compatibility with versions 1 to 10 of the business rules, which operators may still have pinned.
 
-`accounts` derives an account from a registration as those rules stored it. `commands` translates the commands
-about money in both directions. `invoices` has the lines that those rules put on an invoice.
-`versions` says which version a command needs.
+These versions predate accounts and the bookkeeping journal. `accounts` derives an account from a registration
+that they stored. `commands` translates payment commands in both directions. `invoices` builds invoice lines
+as they did. `versions` computes the rules version that a command needs.
 """

@@ -1,7 +1,9 @@
-"""Derives the account of a registration that rules 1 to 10 last changed.
+"""Derives an `Account` for a registration that was last changed by rules versions 1 to 10.
 
-The result depends only on the registration, apart from VAT rates. So the rows that the conversion derives
-from old facts add up to the account that the current rules open.
+These versions stored no account, only lists of received and refunded `Money`, in which `of_giver` marks a
+previous holder's payment. Apart from VAT rates, the result depends only on the registration. The journal rows
+that are converted from old history therefore add up to the account with which the current rules continue.
+`Registration.seats` holds the tickets, and `kept_minor` is a cancellation fee.
 """
 
 from __future__ import annotations
@@ -44,7 +46,7 @@ from veltrix.domain.rules.legacy import methods, payers, refunds
 _SHARED_BY_TRANSFERS: Final = len(REGISTRATION) + 16
 """The length of the id prefix that a transferred ticket's registration shares with the original one."""
 _WITHOUT_SOURCE: Final = Money(MoneySource.BY_HAND, 0)
-"""Stands for all money that was recorded before rules 6."""
+"""A placeholder for payments recorded before rules version 6, which stored no source."""
 
 
 def account_of(spec: EventSpec, registration: Registration) -> Account:
@@ -63,7 +65,7 @@ def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates])
     """Derive the account quickly if the registration is unpaid or exactly paid by one payment, else return
     None.
     """
-    order, charged = order_of(registration), charged_order(registration)
+    order, charged_order_id = order_of(registration), charged_order(registration)
     charges, total_minor = [], 0
     for ticket in registration.seats:
         if ticket.kept_minor or ticket.held_until_ms is not None:
@@ -71,7 +73,12 @@ def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates])
         if ticket.price_minor and is_charged(registration, ticket):
             charges.append(
                 TicketCharge(
-                    ticket.number, charged, Pot.PRICE, ticket.price_minor, ticket.category, rates(ticket)
+                    ticket.number,
+                    charged_order_id,
+                    Pot.PRICE,
+                    ticket.price_minor,
+                    ticket.category,
+                    rates(ticket),
                 )
             )
             total_minor += ticket.price_minor
@@ -83,11 +90,14 @@ def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates])
     money = payment.money[0]
     if money.amount_minor != total_minor or money.of_giver:
         return None
-    identity = _payment_id(registration, money)
+    received_id = _payment_id(registration, money)
     received = ReceivedPayment(
-        identity, order, money.source, money.reference, money.at_ms or 0, money.day or "", total_minor
+        received_id, order, money.source, money.reference, money.at_ms or 0, money.day or "", total_minor
     )
-    funds = [Funds(identity, Pot.PRICE, charge.seat, charged, "", charge.amount_minor) for charge in charges]
+    funds = [
+        Funds(received_id, Pot.PRICE, charge.seat, charged_order_id, "", charge.amount_minor)
+        for charge in charges
+    ]
     return Account(order, tuple(charges), tuple(funds), (received,))
 
 
@@ -129,7 +139,10 @@ def open_account(spec: EventSpec, before: Registration, after: Registration) -> 
 
 
 def previous_order(registration: Registration) -> str:
-    """The order of whoever held the tickets before. Old rules did not record who that was."""
+    """Return an order id for the tickets' previous holder, whom the old rules did not record.
+
+    Holder version 1 is the original buyer; 0 gives a placeholder id for an unknown holder.
+    """
     if registration.from_booking is not UNSET and not _received_invoice(registration):
         return order_of_purchase(registration.from_booking)
     is_first = registration.is_passed_on and not _received_invoice(registration)
@@ -204,38 +217,49 @@ def _add_payments(books: Bookkeeper, registration: Registration) -> Counter[str]
     money, returned = registration.payment.money or (), registration.payment.returned or ()
     held = _by_payment(registration, money, registration.payment.paid_minor)
     arrived, order = held.copy(), charged_order(registration)
-    for old in returned:
-        taken = _by_payment(registration, old.taken or (), old.amount_minor)
+    for old_refund in returned:
+        taken = _by_payment(registration, old_refund.taken or (), old_refund.amount_minor)
         arrived += taken
-        identity = refund_id(registration.id, old.source, old.reference, str(old.at_ms or 0))
-        earlier = books.refunds[identity].parts if identity in books.refunds else ()
+        derived_id = refund_id(
+            registration.id, old_refund.source, old_refund.reference, str(old_refund.at_ms or 0)
+        )
+        earlier = books.refunds[derived_id].parts if derived_id in books.refunds else ()
         parts = (
             *earlier,
             *(Funds(payment, Pot.OWED, 0, order, "", minor) for payment, minor in taken.items()),
         )
-        books.refunds[identity] = Refund(
-            identity, RefundStatus.SENT, old.source, old.reference, old.at_ms or 0, old.day or "", parts
+        books.refunds[derived_id] = Refund(
+            derived_id,
+            RefundStatus.SENT,
+            old_refund.source,
+            old_refund.reference,
+            old_refund.at_ms or 0,
+            old_refund.day or "",
+            parts,
         )
-    known = [_WITHOUT_SOURCE, *(part for old in returned for part in old.taken or ()), *money]
+    known = [_WITHOUT_SOURCE, *(part for old_refund in returned for part in old_refund.taken or ()), *money]
     for part in sorted(known, key=lambda part: part.at_ms or 0):
-        identity = _payment_id(registration, part)
-        if arrived[identity]:
+        derived_id = _payment_id(registration, part)
+        if arrived[derived_id]:
             payer = previous_order(registration) if part.of_giver else books.order
             payment = ReceivedPayment(
-                identity,
+                derived_id,
                 payer,
                 part.source,
                 part.reference,
                 part.at_ms or 0,
                 part.day or "",
-                arrived[identity],
+                arrived[derived_id],
             )
-            books.payments[identity] = replace_fields(books.payments.get(identity, payment), payer=payer)
+            books.payments[derived_id] = replace_fields(books.payments.get(derived_id, payment), payer=payer)
     return held
 
 
 def _refundable(registration: Registration, held: Counter[str]) -> tuple[Counter[str], Counter[str]]:
-    """The undecided and the owed money by payment, as the old rules assigned it."""
+    """Split the excess money as the old rules did.
+
+    Return the undecided and the owed amounts by payment id.
+    """
     excess_minor = max(0, held.total() - methods.total_minor(registration))
     excess = _by_payment(registration, payers.going_back(registration), excess_minor) & held
     excess += Counter(dict(in_turn(excess_minor - excess.total(), reversed((held - excess).items()))))
@@ -264,7 +288,10 @@ def _retainable_price_minor(ticket: Ticket) -> int:
 def _add_paying(
     books: Bookkeeper, registration: Registration, paying: Counter[str], owed: Counter[str]
 ) -> None:
-    """Assign money to the charges: first of the tickets that it is known to have paid, then of the others."""
+    """Allocate payments to charges: first to the tickets that each is known to have paid, then to any others.
+
+    Money that is left over is added to `owed`.
+    """
     tickets, unpaid = {ticket.number: ticket for ticket in registration.seats}, Counter(books.charges)
     claims = sorted(unpaid, key=lambda claim: (tickets[claim.seat].held_until_ms is not None, claim.seat))
 

@@ -1,7 +1,8 @@
-"""Translates commands for rules 10 and earlier, where `RecordPayment` did everything about money.
+"""Translates commands between the current business rules and rules versions 10 and earlier.
 
-The current rules accept the old form too, because it may be appended just before they are adopted, or by a
-job that an earlier release began.
+The old versions use `RecordPayment` for refunds and reversals too, with a negative amount. The current rules
+also accept this old form, because a command may be logged just before an upgrade, or by a job that an earlier
+release began.
 """
 
 from __future__ import annotations
@@ -50,9 +51,10 @@ def needs_translation(command: Command) -> bool:
 
 
 def for_old_rules(command: Command) -> Command:
-    """The command as rules 10 read it.
+    """Convert a command to the form that rules version 10 reads.
 
-    They deduct an online refund when it begins, and a refund by bank file when it has been sent.
+    That version deducts an online refund when it begins, but a bank refund only once it has been sent. Steps
+    without an old equivalent become a command that has no effect.
     """
     if isinstance(command, CreateEvent | ChangeEvent):
         return replace(command, spec=command.spec.without_code_texts())
@@ -81,18 +83,28 @@ def for_old_rules(command: Command) -> Command:
 
 
 def for_current_rules(command: RecordPayment) -> RecordPayment | RecordRefund | ReversePayment | EndRefund:
-    """The command that an old `RecordPayment` means."""
-    subject, source = (command.registration, command.person), command.source or MoneySource.BY_HAND
+    """Convert an old-style `RecordPayment` to the equivalent current command."""
+    registration_and_person, source = (
+        (command.registration, command.person),
+        command.source or MoneySource.BY_HAND,
+    )
     if command.refund_failed:
-        return EndRefund(*subject, "", RefundStatus.FAILED, command.amount_minor, source, command.reference)
+        return EndRefund(
+            *registration_and_person, "", RefundStatus.FAILED, command.amount_minor, source, command.reference
+        )
     if command.amount_minor >= 0:
         return command
     amount_minor, reference = -command.amount_minor, command.reference
     if command.mistaken or command.moved:
         return ReversePayment(
-            *subject, amount_minor, source, reference, bool(command.moved), bool(command.accept_less)
+            *registration_and_person,
+            amount_minor,
+            source,
+            reference,
+            bool(command.moved),
+            bool(command.accept_less),
         )
     return RecordRefund(
-        *subject, amount_minor, source, reference,
+        *registration_and_person, amount_minor, source, reference,
         accept_less=bool(command.accept_less), day=command.day or "", announced=bool(command.told),
     )  # fmt: skip

@@ -1,4 +1,8 @@
-"""Which rules version a command needs. The command gateway enforces it."""
+"""Computes the oldest version of the business rules that supports a command.
+
+Operators can pin an older rules version. The command gateway uses these functions to reject commands with
+features that the active version lacks.
+"""
 
 from __future__ import annotations
 
@@ -60,15 +64,19 @@ _FIELD_VERSIONS: Final[dict[type[Command], dict[str, int]]] = {
     ReturnMoney: {"told": 10},
     Withdraw: {"admitted": 8},
 }  # fmt: skip
-"""Fields up to version 11 that are newer than their command. Those that older rules can safely ignore, such
-as the device of a check-in, are not listed."""
+"""The rules version, up to 11, that added each field to an existing command.
+
+Fields that older rules can safely ignore, such as a check-in's device, are not listed.
+"""
 _FIRST_QUESTION_KINDS: Final = (QuestionKind.TEXT, QuestionKind.CHOICE, QuestionKind.BOOLEAN)
 
 
 def required_rules(command: Command) -> int:
-    """The oldest rules version that can decide the command, if need be in the form of `for_old_rules`."""
+    """Return the oldest rules version that can decide the command, allowing translation by
+    `for_old_rules`.
+    """
     version = oldest_rules_for(command)
-    # A translation would silently lose whatever is newer than the journal.
+    # Commands newer than `Since.JOURNAL` are not translated, as that would silently drop fields.
     return oldest_rules_for(for_old_rules(command)) if version == Since.JOURNAL else version
 
 
@@ -98,7 +106,10 @@ def oldest_rules_for(command: Command) -> int:
 
 
 def rules_for_refund(event: Event, percent: int | None) -> int:
-    """The oldest version that refunds as asked. Earlier ones refund a cancelled event only in full."""
+    """Return the oldest rules version that supports this refund.
+
+    Older versions can refund a cancelled event only in full.
+    """
     if event.status is EventStatus.CANCELLED and percent not in (None, 100):
         return Fix.EXACT_PARTIAL_REFUND.since
     return _KIND_VERSIONS[ReturnMoney]

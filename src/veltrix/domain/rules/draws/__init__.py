@@ -1,5 +1,5 @@
-"""Rules for a draw.
+"""Rules for a draw (ticket lottery).
 
-`registering.py` makes the entries. Like applications, they have no seats, no charges and no waitlist
-position. A draw goes on when registration is closed, and stops for good when its event is cancelled or over.
+`registering.py` creates the entries, which are registrations without seats, charges or a waitlist position. A
+draw continues if registration is closed, and stops permanently if its event is cancelled or over.
 """

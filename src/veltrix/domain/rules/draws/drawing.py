@@ -1,6 +1,9 @@
-"""Rules for the steps of a draw: fix the list of entries, reveal the secret, and decide each entry.
+"""Rules for the steps of a draw (ticket lottery).
 
-The beacon is a public source of randomness that publishes a signature in numbered rounds.
+The steps are: freeze the list of entries, choose a future beacon round, confirm that both are published,
+reveal the secret, and give each entry seats or a waitlist position in the drawn order. The beacon is a public
+source of randomness that publishes a signature in numbered rounds. Repeating a completed step is accepted and
+changes nothing.
 """
 
 from __future__ import annotations
@@ -61,7 +64,7 @@ def close_draw(context: Context, body: CloseDraw) -> Decided:
 
 
 def _drawn_pools(event: EventState) -> tuple[DrawnPool, ...]:
-    """The pools of tickets. Those that only add-ons use are not part of the proof."""
+    """Return the free and taken seats of each pool that tickets use. Add-on pools are not in the proof."""
     spec = event.event.spec
     keys = {
         key for ticket_type in spec.categories if ticket_type.addon_to is None for key in ticket_type.pools
@@ -136,7 +139,7 @@ def reveal_draw(context: Context, body: RevealDraw) -> Decided:
 
 
 def continue_draw(context: Context, body: ContinuePromotions) -> Decided:
-    """Decide the next entries. Promotions need no step: the decider makes them around every command."""
+    """Decide the next batch of entries. Waitlist promotions need no code here; `judge` always runs them."""
     if not is_drawing(context.event, context.now_ms):
         return accepted()
     return _decide_next(context, limits.DRAWN_PER_DECISION)
@@ -149,7 +152,7 @@ def is_drawing(event: Event, now_ms: int) -> bool:
 
 
 def _decide_next(context: Context, max_entries: int) -> Decided:
-    """Decide the next entry: it wins seats, or joins the waitlist in drawn order even if that is full."""
+    """Decide the next entry: it wins seats or joins the waitlist, even if the waitlist is full."""
     event, draw = context.event_state, context.event.draw
     assert draw is not None, "it is revealed"
     turn = event.entries.next_turn(draw)
@@ -163,7 +166,7 @@ def _decide_next(context: Context, max_entries: int) -> Decided:
     before = event.registrations[turn.registration]
     assert before is not None and before.entry is not UNSET, "every undecided entry is loaded"
     after, entry = next_version(context, before), before.entry
-    arriving = Context(context.state, event, context.envelope, turn.arrival, context.now_ms, False)
+    entry_context = Context(context.state, event, context.envelope, turn.arrival, context.now_ms, False)
     need = event.need_of(tuple(ticket.category for ticket in after.tickets()))
     outcome = entry.outcome
     if draw.pools and entry.listed:
@@ -171,17 +174,17 @@ def _decide_next(context: Context, max_entries: int) -> Decided:
         outcome = EntryOutcome.WON if wins else EntryOutcome.WAITLISTED
     else:
         wins = wins_seats(event, need, turn.arrival)
-    following = partial(_decide_next, context, max_entries - 1) if max_entries > 1 else None
-    if entry.withdrew_late:  # what it has won goes to the waitlist after the draw
+    next_step = partial(_decide_next, context, max_entries - 1) if max_entries > 1 else None
+    if entry.withdrew_late:  # any seats won go to the waitlist after the draw
         (ended,) = cancel(context, Cancel(before.id)).facts
         assert ended.registration is not None
         ended.registration.entry = replace(entry, outcome=outcome)
-        return Decided([ended], then=following)
+        return Decided([ended], then=next_step)
     after.arrival = turn.arrival
     after.entry = Entry(entry.mailbox, entry.arrival, entry.listed, turn.place, UNSET, entry.need, outcome)
     decide = seat_winner if wins else join_waitlist
-    fact = decide(arriving, after, DRAWN)
-    return Decided([fact], then=following)
+    fact = decide(entry_context, after, DRAWN)
+    return Decided([fact], then=next_step)
 
 
 def _not_running(event: Event) -> Decided | None:

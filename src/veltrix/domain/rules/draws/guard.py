@@ -1,6 +1,8 @@
-"""Restricts how commands may change the listed entries of a draw whose winners are publicly verifiable.
+"""Protects the entry list of a draw (ticket lottery) whose winners are publicly verifiable.
 
-The guard reads facts instead of commands, so a new rule cannot bypass it.
+Before closing, removals from the list are recorded for publication; after closing, entries are locked. The
+decider passes each rule's result through `guard_entries`. The guard inspects the resulting facts (recorded
+changes) instead of the command, so a new rule cannot bypass it.
 """
 
 from __future__ import annotations
@@ -22,11 +24,11 @@ from veltrix.domain.rules.lookup import next_version
 
 
 def guard_entries(context: Context, decided: Decided) -> Decided:
-    """Refuse the decision, or complete the entries in its facts."""
+    """Refuse a decision that changes a locked entry; otherwise update the draw entries in its facts."""
     event = context.event
     if event.spec.draw is None or not event.has_pending_draw:
         return decided
-    publishes_removals, is_fixed = event.spec.draw.publishes_removals, event.draw is not None
+    publishes_removals, is_list_frozen = event.spec.draw.publishes_removals, event.draw is not None
     for fact in decided.facts:
         after = fact.registration
         if after is None or not after.entry or after.entry.outcome:
@@ -42,7 +44,10 @@ def guard_entries(context: Context, decided: Decided) -> Decided:
             if publishes_removals and has_closed and outcome is EntryOutcome.WITHDRAWN:
                 return _defer_withdrawal(context, before, before.entry)
             after.entry = replace(
-                after.entry, listed=is_fixed, outcome=outcome if is_fixed else UNSET, withdrew_late=UNSET
+                after.entry,
+                listed=is_list_frozen,
+                outcome=outcome if is_list_frozen else UNSET,
+                withdrew_late=UNSET,
             )
         elif reason := _why_locked(context, fact, before, after):
             return refused(Refusal.ENTRY_LOCKED, reason)
@@ -51,7 +56,7 @@ def guard_entries(context: Context, decided: Decided) -> Decided:
             after.entry = Entry(before.entry.mailbox, before.entry.arrival)
         else:
             after.entry = replace(after.entry, need=context.event_state.need_of(_ticket_types(after)))
-        if publishes_removals and not is_fixed and (removal := _removal(context, before, after)):
+        if publishes_removals and not is_list_frozen and (removal := _removal(context, before, after)):
             after.entry = replace(after.entry, removal=removal)
     return decided
 
@@ -84,6 +89,7 @@ def _why_skipped(context: Context) -> EntryOutcome:
 
 
 def _why_locked(context: Context, fact: Fact, before: Registration, after: Registration) -> str | None:
+    """Return why this change to a listed entry is forbidden, or None if it is allowed."""
     event = context.event_state
     if event.event.draw_phase(context.now_ms) is not DrawPhase.OPEN:
         is_changed = fact.reason != ERASURE and _content(after) != _content(before)

@@ -1,4 +1,4 @@
-"""The rule for a draw entry whose contact has confirmed their e-mail address."""
+"""The rule that admits a registration to a draw (ticket lottery) once its e-mail address is confirmed."""
 
 from __future__ import annotations
 
@@ -26,12 +26,11 @@ from veltrix.domain.rules.lookup import find_any_registration, next_version, not
 
 
 def verify_entry(context: Context, body: VerifyEntry) -> Decided:
-    """Add the entry to the draw's list, or queue it behind a closed list.
+    """Add a confirmed entry to the draw's list or, after closing, queue it behind the listed entries.
 
-    After the draw it is a new order.
-
-    Limits that depend on other registrations are checked only now, so that nobody can use up or probe the
-    allowance of somebody else's address. Such a refusal cancels the entry.
+    If the draw has finished, the entry is treated like a new order. Limits that depend on other registrations
+    are checked only now, so that nobody can use up or probe the allowance of somebody else's address.
+    Exceeding such a limit cancels the entry.
     """
     registration = find_any_registration(context, body.registration)
     if isinstance(registration, Decided):
