@@ -1,4 +1,4 @@
-"""Finds the sections of the manual that contain all words of a query, or their synonyms."""
+"""Finds the sections of the manual that contain the words of a query, or their synonyms."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ _ENDING: Final = re.compile(r"(?<=\w{3})(?:ings?|ie[sd]|e[sd]?|y|(?<!s)s)\b")
 _REFERENCE_PAGE: Final = re.compile(
     r"\b(?:reference|configuration|metrics|logs|runbooks|operations|problems|kinds|new|after-an-update)\.md"
 )
+_STOP_WORDS: Final = "a an the and or of to for in on with how what do can must need want is i we my our"
 
 _Term = Sequence[str]
 """The stems of a word or phrase of the query, and those of its synonyms."""
@@ -47,21 +48,27 @@ def words_of(query: str) -> list[str]:
 def search(words: Sequence[str]) -> list[Hit]:
     """Return the matching sections: guides first, then reference pages, then pages for contributors.
 
-    Within each group, matches in the title count most, and the API follows the other guides.
+    If no section has all terms, half of them suffice. Within each group, the sections with the most terms
+    come first, a term in the title counts twice, and the API follows the other guides.
     """
-    terms = list(_terms(_stems(" ".join(words))))
+    terms = [term for term in _terms(_stems(" ".join(words))) if term[0] not in _stems(_STOP_WORDS)]
+
+    def terms_in(stems: str) -> int:
+        return sum(bool(_count(term, stems)) for term in terms)
 
     def rank(entry: _Entry) -> tuple[float, ...]:
         return (
             entry.page.startswith("contributors/"),
             bool(_REFERENCE_PAGE.search(entry.page)),
-            sum(not _count(term, entry.title_stems) for term in terms),
+            -terms_in(entry.stems) - terms_in(entry.title_stems),
             entry.page.startswith("api/"),
             not entry.section.text,
             -sum(_count(term, entry.stems) for term in terms) / len(entry.stems),
         )
 
-    matches = [entry for entry in _index() if terms and all(_count(term, entry.stems) for term in terms)]
+    counts = [(entry, count) for entry in _index() if (count := terms_in(entry.stems))]
+    matches = [entry for entry, count in counts if count == len(terms)]
+    matches = matches or [entry for entry, count in counts if 2 * count >= len(terms)]
     return [
         Hit(entry.title, f"{entry.page}#{entry.section.anchor}", _excerpt(entry.section.text, terms[0]))
         for entry in sorted(matches, key=rank)[: limits.MANUAL_SEARCH_HITS_MAX]

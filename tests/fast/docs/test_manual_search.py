@@ -29,6 +29,9 @@ def paths_for(query):
         ("reduce seats", "organizers/reschedule.md#move-to-a-smaller-room"),
         ("give ticket away", "organizers/people.md#transfer-a-ticket"),
         ("five-visit pass", "organizers/series.md#sell-a-pass"),
+        ("how do I refund a ticket", "organizers/refunds.md"),
+        ("we must postpone our event because of rain", "organizers/reschedule.md"),
+        ("how to restore a backup quickly", "operators/backup.md"),
         ("idempotency", "api/basics.md#idempotency"),
     ],
 )
