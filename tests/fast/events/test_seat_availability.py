@@ -71,14 +71,14 @@ async def test_strangers_see_no_plan_of_a_draft_or_a_secret_venue(platform):
 
 async def test_concurrent_readers_share_one_availability_query_per_second(platform):
 
-    async def taken_spots(event):
+    async def taken_seats(event):
         await asyncio.sleep(0)
         return {}
 
     event = (await platform.ledger.event(await platform.open_event(**THEATRE))).event
-    queries, clock = Mock(taken_spots=AsyncMock(side_effect=taken_spots)), Mock()
+    queries, clock = Mock(taken_seats=AsyncMock(side_effect=taken_seats)), Mock()
     availability = SeatAvailability(queries, clock, platform.service.base.event_cache)
     for now_s, reads in (0, 1), (0.9, 1), (1, 2):
         clock.monotonic_s.return_value = now_s
         await asyncio.gather(*(availability.taken(event) for _ in range(20)))
-        assert queries.taken_spots.await_count == reads
+        assert queries.taken_seats.await_count == reads

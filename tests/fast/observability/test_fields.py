@@ -31,7 +31,7 @@ def _fields() -> Iterator[tuple[str, str]]:
                 continue
             callee = ast.unparse(node.func)
             is_logger_call = re.fullmatch(rf"(self\.)?_log\.({'|'.join(CALLS)})", callee)
-            if is_logger_call or callee in ("write", "bind", "bound", "backoff.record_failure"):
+            if is_logger_call or callee in ("write", "bind", "bound") or callee.endswith(".record_failure"):
                 for keyword in node.keywords:
                     if keyword.arg is not None and keyword.arg not in IGNORED_KEYWORDS:
                         yield keyword.arg, path.relative_to(SOURCE).as_posix()

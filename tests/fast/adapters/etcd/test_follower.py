@@ -42,7 +42,7 @@ class Client:
     def watch(self, _: Any) -> CancelledWatch:
         return CancelledWatch(self._reason)
 
-    def broke(self, _: CancelledWatch, *, login: bool) -> None:
+    def report_broken_watch(self, _: CancelledWatch, *, login: bool) -> None:
         if not self.reported.is_set():
             self.login_is_stale = login
             self.reported.set()

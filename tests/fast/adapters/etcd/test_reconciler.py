@@ -52,7 +52,7 @@ class FakeEtcd:
                 reads.append(self.keys.get(operation.request_range.key.decode()))
         return Txn(succeeded, self.revision, tuple(reads))
 
-    def together(self, call: Callable[..., Any], arguments: Sequence[tuple[Any, ...]]) -> list[Any]:
+    def run_parallel(self, call: Callable[..., Any], arguments: Sequence[tuple[Any, ...]]) -> list[Any]:
         return [call(*args) for args in arguments]
 
 
