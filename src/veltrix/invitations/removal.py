@@ -1,4 +1,8 @@
-"""Removes invitations with their stored mails: a single one, or all of an event."""
+"""Removes a single invitation, or all invitations of a deleted event, together with their stored mails.
+
+Invitations are numbered per event and stored in blocks of consecutive numbers. When an event is deleted, a
+background job deletes one block per step.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +70,10 @@ class InvitationRemoval:
             await self._jobs.run_now(job, 0)
 
     async def step(self, context: JobContext[DeletionParams, NoProgress]) -> int | None:
-        """Delete the last stored block of invitations, unless the event's deletion was refused."""
+        """Delete the last stored block of invitations, unless the event's deletion was refused.
+
+        Return 0 to run the next step immediately, or None if the job is finished.
+        """
         if await self._queries.event(context.event) is not None:
             return None
         deleted = await self.delete_last_block(context)

@@ -1,8 +1,9 @@
 """Reviews an event's invitations in the background: sends a webhook for each changed answer, and notifies
 invitees who have not answered when the event changes or is cancelled.
 
-Webhooks and counts derive answers with the same function, so they agree. Each event with invitations has a
-review record, which becomes due after any fact about the event and, because facts can be lost, every hour.
+Each event with invitations has a stored `Review`. It becomes due after any fact (a published state change)
+about the event, and also every hour, because facts can be lost. Answers are derived with `answer_of`, as for
+the invitation counts, so webhooks and counts agree.
 """
 
 from __future__ import annotations
@@ -41,6 +42,8 @@ _WEBHOOKS: Final = {
 
 
 class Review(msgspec.Struct):
+    """The stored review state of one event: which mailings to invitees were already started."""
+
     has_sent_cancellation: bool = False
     changed_version: int = 0
     """The event's version after the last change that invitees were notified of."""
@@ -101,6 +104,7 @@ class InvitationReviews:
                 raise
 
     async def _review(self, record: Record[Review]) -> None:
+        """Start the mailing for a change or cancellation, queue webhooks, and schedule the next review."""
         organizer, now_ms = record.document.organizer, self._ports.clock.now_ms()
         view = await self._ports.queries.event(record.id)
         event = None if view is None else view.event
@@ -115,8 +119,8 @@ class InvitationReviews:
                 is_cancellation=is_cancelled,
                 is_change=is_change,
             )
-            once = f"change {changed_version}" if is_change else str(params.last)
-            await self._jobs.start(key, self._sending, params, event=record.id, once=once)
+            idempotency_key = f"change {changed_version}" if is_change else str(params.last)
+            await self._jobs.start(key, self._sending, params, event=record.id, once=idempotency_key)
         if event is not None and await self._webhooks.endpoints_for(organizer, *_WEBHOOKS.values()):
             guests, give_way = await self._answers.guest_list(event.id), self._jobs.create_throttle()
             async for block in self._store.blocks(organizer, event.id):
@@ -137,9 +141,9 @@ class InvitationReviews:
             answer, number = answer_of(invitation, guests), invitation.number
             if answer == invitation.announced:
                 continue
-            data, identity = ChangeData(event.organizer, event.id), registration_of(invitation, guests)
+            data, registration_id = ChangeData(event.organizer, event.id), registration_of(invitation, guests)
             data.invitation = number
-            if identity and (registration := await self._ports.queries.registration(identity)):
+            if registration_id and (registration := await self._ports.queries.registration(registration_id)):
                 data.registration = public_registration(registration, self._links.base_url)
             batches[_WEBHOOKS[answer], invitation.announcements][invitation_subject(event.id, number)] = data
             announced[number] = answer.value, invitation.announcements + 1

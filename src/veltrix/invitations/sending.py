@@ -1,7 +1,8 @@
-"""The background job that mails invitations, their reminders, and changes or the cancellation of the event.
+"""The background job that mails invitations, reminders, and news of the event's change or cancellation.
 
-Other mail has priority: a step waits while the mail queue has a backlog. Each mail is stored under a key made
-of its invitation and round, so a repeated step, or another job, queues none twice.
+Invitations are numbered per event and stored in blocks. Each mail is queued as an admin action, which is a
+task for the notification service. Other mail has priority, so a step waits while the mail queue has a
+backlog. Each mail has an idempotency key, so neither a repeated step nor another job queues it twice.
 """
 
 from __future__ import annotations
@@ -53,11 +54,13 @@ _FINISHED: Final = {EventStatus.CANCELLED: Refusal.EVENT_CANCELLED, EventStatus.
 
 @dataclass(frozen=True)
 class EventInvitationMail(DirectMail):
-    """An invitation or reminder, with the organizer's `message` as lines. Its links only open a page."""
+    """The template data of an invitation or reminder. Its links open a page and do not record an answer."""
 
     kind = NoticeKind.EVENT_INVITATION
     card: EventCard
+    """The summary of the event that the mail shows."""
     message: Sequence[str]
+    """The lines of the organizer's message."""
     host: str
     price: str
     has_several_prices: bool
@@ -76,23 +79,27 @@ class InvitationCancelledMail(DirectMail):
 
 
 class SendingParams(msgspec.Struct, omit_defaults=True):
-    """The numbers of the first and the last invitation. Those that were never sent are sent. With
-    `remind_before_ms`, those that were sent by then are reminded. With `is_cancellation`, those that were
-    sent and led to nothing get that instead, whatever the daily limit. With `is_change`, they get the new
-    time or place."""
+    """The parameters of a sending job. By default, the job mails the invitations that were never sent."""
 
     first: int
+    """The number of the first invitation to consider."""
     last: int
+    """The number of the last invitation to consider."""
     remind_before_ms: int = 0
+    """If set, unanswered invitations that were sent by this time get a reminder."""
     is_cancellation: bool = False
+    """Mail the event's cancellation to invitees who have not answered, ignoring the daily limit."""
     is_change: bool = False
+    """Mail the event's new time or place to invitees who have not answered."""
 
 
 class SendingProgress(msgspec.Struct, omit_defaults=True):
-    """`last_action` is the number of the admin action with the last mail."""
+    """The stored progress of a sending job."""
 
     next_number: int = 0
+    """The invitation at which the next step starts; 0 before the first step."""
     last_action: int = 0
+    """The number of the admin action that holds the most recently queued mail."""
 
 
 _Context = JobContext[SendingParams, SendingProgress]
@@ -125,7 +132,10 @@ class InvitationSender:
         self.job_kind = JobKind("invitations", SendingParams, SendingProgress, self.step)
 
     async def step(self, context: _Context) -> int | None:
-        """Send the next mails of one block. The job ends when the event no longer takes registrations."""
+        """Send the next mails of one block, and return when the next step is due (0 means immediately).
+
+        Return None if the job is finished, which includes that the event no longer takes registrations.
+        """
         params, progress = context.params, context.progress
         event, first = (
             (await self._event_cache.latest(context.event)).event,
@@ -142,16 +152,16 @@ class InvitationSender:
         ]
         categories = await suppressed_categories(self._notification, event.organizer, addresses)
         suppressed = {due[index].number for index, stopped in enumerate(categories) if INVITATIONS in stopped}
-        wanted = [invitation for invitation in due if invitation.number not in suppressed]
+        sendable = [invitation for invitation in due if invitation.number not in suppressed]
         batch = (
-            wanted
+            sendable
             if params.is_cancellation
-            else wanted[: await self._quota.take(event.organizer, len(wanted))]
+            else sendable[: await self._quota.take(event.organizer, len(sendable))]
         )
         if batch or suppressed:
             await self._send(context, event, block, batch, suppressed)
-        if len(batch) < len(wanted):
-            progress.next_number = wanted[len(batch)].number
+        if len(batch) < len(sendable):
+            progress.next_number = sendable[len(batch)].number
             return self._quota.next_day_ms()
         is_full = len(due) == limits.INVITATIONS_PER_STEP
         progress.next_number = due[-1].number + 1 if is_full else first_of_next_block(first)
@@ -160,21 +170,22 @@ class InvitationSender:
         return self._clock.now_ms() + _PAUSE_MS if batch else 0
 
     async def _due(self, context: _Context, event: Event, block: Block, first: int) -> list[Invitation]:
+        """Return the block's next invitations that need this job's mail, starting at number `first`."""
         params, now_ms, due = context.params, self._clock.now_ms(), list[Invitation]()
         uses = await self._answers.counters(context.event)
         deliveries = await deliveries_of(self._notification.deliveries, block.invitations)
         for invitation in block.invitations:
             if params.is_cancellation:
-                is_wanted = bool(invitation.sent_ms)
+                needs_mail = bool(invitation.sent_ms)
             elif params.is_change:
-                is_wanted = bool(
+                needs_mail = bool(
                     invitation.sent_ms and (await self._unseen_change(event, invitation)).headline
                 )
             else:
-                is_wanted = invitation.sent_ms <= params.remind_before_ms and may_remind(
+                needs_mail = invitation.sent_ms <= params.remind_before_ms and may_remind(
                     invitation, deliveries[invitation.number], now_ms
                 )
-            if is_wanted and first <= invitation.number <= params.last:
+            if needs_mail and first <= invitation.number <= params.last:
                 await context.give_way()
                 is_notified = await self._is_notified(context, invitation)
                 if not is_notified and await self._answers.is_unanswered(context.event, invitation, uses):
@@ -190,6 +201,7 @@ class InvitationSender:
         return context.params.is_cancellation and await self._answers.has_ordered(context.event, invitation)
 
     async def _unseen_change(self, event: Event, invitation: Invitation) -> ChangeText:
+        """Describe the changes to the event that the invitee has not been mailed yet."""
         changes = changes_since(event, invitation.event_version + 1)
         return change_text(changes, event.spec, invitation.locale, await self._formatter(event, invitation))
 
@@ -226,7 +238,11 @@ class InvitationSender:
     async def _record(
         self, event: Event, mails: dict[int, int], suppressed: set[int], *, is_change: bool
     ) -> set[int]:
-        """Note the mail of each invitation. Returns those that were revoked or erased meanwhile."""
+        """Store the queued mails in their invitations, and return the numbers of invitations removed
+        meanwhile.
+
+        `mails` maps each invitation's number to the number of its admin action.
+        """
         now_ms, removed = self._clock.now_ms(), set(mails)
 
         def mark(block: Block) -> None:
@@ -257,9 +273,9 @@ class InvitationSender:
         spec, links = event.spec, self._links
         fmt = await self._formatter(event, invitation)
         url = f"{links.invitation_page(event.id, invitation.number, invitation.person)}?lang={fmt.language}"
-        address = email_hashes(links.signer, event.organizer, invitation.email)[0]
+        address_hash = email_hashes(links.signer, event.organizer, invitation.email)[0]
         card = event_card(spec, invitation.locale, fmt)
-        unsubscribe = links.unsubscribe_page(event.organizer, address, INVITATIONS)
+        unsubscribe = links.unsubscribe_page(event.organizer, address_hash, INVITATIONS)
         mail: DirectMail = InvitationCancelledMail(
             fmt.language, card, event=event.id, unsubscribe=unsubscribe
         )
@@ -284,8 +300,10 @@ class InvitationSender:
         round_ = "cancelled" if message is None else len(invitation.mails)
         if change.headline:
             round_ = f"change {event.changes[-1].version}"
-        once = f"invitation {event.id} {invitation.number} {round_}"
-        return await self._mailer.prepare(event.organizer, invitation.email, invitation.name, mail, once)
+        idempotency_key = f"invitation {event.id} {invitation.number} {round_}"
+        return await self._mailer.prepare(
+            event.organizer, invitation.email, invitation.name, mail, idempotency_key
+        )
 
 
 def _prices(spec: EventSpec, now_ms: int) -> list[int]:
@@ -322,7 +340,7 @@ def _deadline(spec: EventSpec, invitation: Invitation, fmt: Formatter) -> str:
 
 
 def closed_reason(event: Event, now_ms: int) -> Refusal | None:
-    """Why nobody can accept an invitation to the event, now or later."""
+    """Return why nobody can accept an invitation to the event, or None if accepting is possible."""
     if event.status is not EventStatus.OPEN:
         return _FINISHED.get(event.status, Refusal.NOT_OPEN)
     windows = event.spec.windows

@@ -2,6 +2,7 @@
 workbook with their totals.
 
 The workbook also lists the month's payments and refunds, so that they can be reconciled with the documents.
+The API calls the export "books", and a bank payment that is not yet matched to an order a "question".
 """
 
 from __future__ import annotations
@@ -57,9 +58,9 @@ class AccountingExport:
         files: TemporaryFiles,
         isolation: Isolation,
         operations: InvoiceOperations,
-        questions: UnmatchedPaymentStore,
+        unmatched_payments: UnmatchedPaymentStore,
     ) -> None:
-        self._questions = questions
+        self._questions = unmatched_payments
         self._reader = reader
         self._jobs = jobs
         self._files = files
@@ -93,7 +94,10 @@ class AccountingExport:
         return job_created(job, request.language)
 
     async def step(self, context: _Context) -> int | None:
-        """Write the whole file. If the process dies, another begins again."""
+        """Write the whole export in one step, which another process repeats if this process dies.
+
+        Return None when finished, or 0 to retry immediately because another month was closed meanwhile.
+        """
         params, progress, language = context.params, context.progress, language_of(context.job.language)
         books = await self._reader.read(context.organizer, params.month, context.give_way)
         if books is None:
@@ -123,20 +127,23 @@ class AccountingExport:
     async def _archive(
         self, context: _Context, documents: Sequence[ReportDocument], workbook: bytes
     ) -> AsyncIterator[bytes]:
-        """The workbook, and the files of all documents. Two processes render concurrently."""
+        """Yield the chunks of a ZIP archive with the workbook and the PDF and XML files of all documents."""
         sink = ArchiveBuffer()
         with zipfile.ZipFile(sink, "w") as archive:
             archive.writestr(f"{context.params.month}.xlsx", workbook)
             for batches in _batches(documents):
                 await context.give_way()
-                inputs = [await _render_inputs(batch) for batch in batches]
-                looks = await self._operations.looks(batches[0][0].event, chain(*inputs))
+                inputs_by_batch = [await _render_inputs(batch) for batch in batches]
+                brandings = await self._operations.looks(batches[0][0].event, chain(*inputs_by_batch))
                 rendered = await asyncio.gather(
-                    *(render_pdfs(self._isolation, looks, sheets, background=True) for sheets in inputs)
+                    *(
+                        render_pdfs(self._isolation, brandings, render_inputs, background=True)
+                        for render_inputs in inputs_by_batch
+                    )
                 )
-                for batch, sheets, pdfs in zip(batches, inputs, rendered, strict=True):
+                for batch, render_inputs, pdfs in zip(batches, inputs_by_batch, rendered, strict=True):
                     retained = [document.invoice for document in batch if document.texts is not None]
-                    await _add_files(archive, retained, sheets, pdfs)
+                    await _add_files(archive, retained, render_inputs, pdfs)
                     context.job.done += len(batch)
                 yield sink.drain()
         yield sink.drain()
@@ -144,29 +151,29 @@ class AccountingExport:
 
 async def _render_inputs(documents: Sequence[ReportDocument]) -> list[InvoiceRenderInput]:
     """Build the render input of each retained document, yielding to other tasks in between."""
-    sheets = []
+    render_inputs = []
     for document in documents:
         if document.texts is not None:
-            sheets.append(sheet_of(document.invoice, document.texts))
+            render_inputs.append(sheet_of(document.invoice, document.texts))
             await asyncio.sleep(0)
-    return sheets
+    return render_inputs
 
 
 async def _add_files(
     archive: zipfile.ZipFile,
     invoices: Sequence[Invoice],
-    sheets: Sequence[InvoiceRenderInput],
+    render_inputs: Sequence[InvoiceRenderInput],
     pdfs: Sequence[bytes],
 ) -> None:
-    for invoice, sheet, pdf in zip(invoices, sheets, pdfs, strict=True):
+    for invoice, render_input, pdf in zip(invoices, render_inputs, pdfs, strict=True):
         archive.writestr(f"{invoice.name}.pdf", pdf)
-        if sheet.xml:
-            archive.writestr(f"{invoice.name}.xml", sheet.xml, zipfile.ZIP_DEFLATED)
+        if render_input.xml:
+            archive.writestr(f"{invoice.name}.xml", render_input.xml, zipfile.ZIP_DEFLATED)
         await asyncio.sleep(0)
 
 
 def _batches(documents: Sequence[ReportDocument]) -> Iterator[list[list[ReportDocument]]]:
-    """Documents of one event at a time, in up to two batches that are rendered concurrently."""
+    """Yield up to two batches of documents at a time, all of the same event, to be rendered concurrently."""
     begin = 0
     while begin < len(documents):
         candidates = documents[begin : begin + 2 * limits.INVOICES_TOGETHER]

@@ -1,6 +1,8 @@
 """Combines a month's journal entries into payments and refunds as a bank or provider statement shows them.
 
-The journal has a separate entry (a share) for each ticket and registration that a payment concerns.
+The journal records every movement of money, with a separate entry (a share) for each ticket and registration
+that a payment concerns. The accounting export needs one line per payment instead. "Rules 10" is the last
+version of the business rules that did not write journal entries itself.
 """
 
 from __future__ import annotations
@@ -17,37 +19,43 @@ REFUND_KINDS: Final = (EntryKind.REFUND, EntryKind.REFUND_FAILED)
 
 
 class FactPosition(NamedTuple):
+    """The partition and sequence number of a fact, which is a stored state change."""
+
     partition: int
     seq: int
 
 
 class CashEntry(NamedTuple):
-    """An entry that moves real money. `origin` is the fact that brought its payment or refund to the
-    registration. It has the reference, which the registration may have dropped since."""
+    """A journal entry for money that was actually received or paid out."""
 
     row: JournalRow
     entry: Entry
     origin: FactPosition
+    """The fact that added the payment or refund.
+
+    It has the reference even if the registration no longer does.
+    """
 
 
 class CashDetails(NamedTuple):
-    """The references and payer of a payment or refund.
-
-    `reference` is the bank's or provider's, and `own_reference` the registration's. `payer` is the name on
-    the bank statement, else the buyer's, and is empty after an erasure. `is_converted` marks rules 10 or
-    earlier.
-    """
+    """The references and payer of a payment or refund."""
 
     reference: str
+    """The reference assigned by the bank or payment provider."""
     own_reference: str
+    """The payment reference that Veltrix assigned to the registration."""
     payer: str
+    """The name on the bank statement, else the buyer's name. Empty if the person was erased."""
     is_converted: bool
+    """Whether the entry was derived from data of rules 10 or earlier."""
 
 
 @dataclass(slots=True)
 class CashLine:
-    """One payment or refund; money that left is negative. `row`, `entry` and `details` are those of its first
-    share."""
+    """One payment or refund. Outgoing amounts are negative.
+
+    `row`, `entry` and `details` come from the line's first share.
+    """
 
     row: JournalRow
     entry: Entry
@@ -83,8 +91,11 @@ def _sort_key(row: JournalRow) -> tuple[str, int, int, int, int]:
 
 
 def _join_shares(lines: Iterable[CashLine]) -> list[CashLine]:
-    """Join the shares of a booking that have ids of their own: those of a refund, and those of a payment
-    under rules 10 or earlier. A provider refunds each occurrence separately."""
+    """Merge lines that have different ids but belong to one transaction for a booking of several occurrences.
+
+    This applies to refunds, and to payments under rules 10 or earlier. Refunds through a payment provider
+    stay separate, because the provider refunds each occurrence separately.
+    """
     joined: list[CashLine] = []
     latest: dict[tuple[str, ...], CashLine] = {}
     for line in lines:

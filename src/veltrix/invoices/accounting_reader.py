@@ -1,4 +1,9 @@
-"""Reads the books of a month from the ledger and the journal, and closes the month if it is over."""
+"""Collects the data (the "books") of the monthly accounting export, and closes the month if it is over.
+
+Invoices come from the stored registrations, charges and payments from the journal, and fees and payouts from
+the payment providers' statements. Closing a month stores the journal position that was read, so later exports
+show the same figures. Long loops await `give_way` to let other work run.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +41,9 @@ from veltrix.schemas.personal_data import decrypt_payloads
 
 
 class UnaccountedLine(NamedTuple):
-    """Online money that is in no registration's account. `day` is when that was learned."""
+    """An online payment or refund that belongs to no registration, with the day on which it was
+    discovered.
+    """
 
     day: str
     entry: BookEntry
@@ -51,6 +58,8 @@ class Buyer(NamedTuple):
 
 
 class Books(NamedTuple):
+    """All data of one month's accounting export."""
+
     report: MonthlyReport
     cash_lines: list[CashLine]
     unaccounted: list[UnaccountedLine]
@@ -79,24 +88,28 @@ class BooksReader:
     async def read(self, organizer: str, month: str, give_way: Throttle) -> Books | None:
         """Read a month's books. Return None if another month was closed meanwhile, which requires a retry."""
         now_ms = self._ports.clock.now_ms()
-        closed = await self._closings.load(organizer)
-        closing = closed.closings.get(month)
-        closes = closing is None and _is_over(month, (await self._load_events(organizer)).values(), now_ms)
-        late = {} if closing is None else await self._late_statements(organizer, closed, closing)
+        closed_months = await self._closings.load(organizer)
+        closing = closed_months.closings.get(month)
+        should_close = closing is None and _is_over(
+            month, (await self._load_events(organizer)).values(), now_ms
+        )
+        late_statements = (
+            {} if closing is None else await self._late_statements(organizer, closed_months, closing)
+        )
         if closing is not None:
-            statements, closed_ms = closing.statements | late, closing.closed_ms
+            statements, closed_ms = closing.statements | late_statements, closing.closed_ms
         else:
-            statements = await self._statements.read_until(organizer, now_ms, required=closes)
+            statements = await self._statements.read_until(organizer, now_ms, required=should_close)
             closed_ms = self._ports.clock.now_ms()
             await self._journal.catch_up()  # schedules the corrections
             await self._reconciler.correct_now(organizer)
-        latest = await self._journal.catch_up()
+        journal_position = await self._journal.catch_up()
         events = await self._load_events(organizer)
         titles = {event.id: event.spec.title for event in events.values()}
         report = MonthlyReport(
             month,
-            closed,
-            latest if closing is None else closing.position,
+            closed_months,
+            journal_position if closing is None else closing.position,
             titles if closing is None else titles | closing.titles,
             *await self._load_documents(events.values(), give_way),
         )
@@ -104,15 +117,15 @@ class BooksReader:
             report.add_fact(rows)
         lines = cash_lines(await self._with_details(report.cash_entries, events, give_way))
         provider = ProviderBalance(
-            month, statements, lines, closing is None or closing.is_itemized or bool(late)
+            month, statements, lines, closing is None or closing.is_itemized or bool(late_statements)
         )
         async for page in self._statements.rows.records.pages(organizer):
             for row in (record.value for record in page):
-                if row.recorded_ms <= closed_ms or row.account_id in late:
-                    provider.add_row(row, closed.month_of_provider_row(row))
+                if row.recorded_ms <= closed_ms or row.account_id in late_statements:
+                    provider.add_row(row, closed_months.month_of_provider_row(row))
             await give_way()
-        if closes and not await self._closings.add(
-            organizer, closed, report.closing(closed_ms, statements), now_ms
+        if should_close and not await self._closings.add(
+            organizer, closed_months, report.closing(closed_ms, statements), now_ms
         ):
             return None
         unaccounted = await self._unaccounted_lines(organizer, month, events)
@@ -121,7 +134,7 @@ class BooksReader:
     async def _late_statements(
         self, organizer: str, closed: ClosedMonths, closing: Closing
     ) -> dict[str, bool]:
-        """The statements that were missing when the month was closed, and have been read since."""
+        """Return `{account: True}` for each statement that was missing at closing and has been read since."""
         awaited = [
             account for account in closing.statements if closed.awaits_statement(closing.month, account)
         ]
@@ -158,7 +171,7 @@ class BooksReader:
     async def _load_documents(
         self, events: Iterable[Event], give_way: Throttle
     ) -> tuple[list[ReportDocument], dict[str, str]]:
-        """All documents, and the `shares` of `MonthlyReport`."""
+        """Return all invoices and credit notes of the events, and the result of `_invoiced_orders`."""
         documents: list[ReportDocument] = []
         received: dict[str, tuple[str, int]] = {}
         for event in events:
@@ -176,7 +189,7 @@ class BooksReader:
         return documents, _invoiced_orders(received, documents)
 
     async def _facts(self, organizer: str, give_way: Throttle) -> AsyncIterator[list[JournalRow]]:
-        """The organizer's rows, fact by fact."""
+        """Yield the organizer's journal rows, grouped by the fact (state change) that caused them."""
         rows: list[JournalRow] = []
         async for page in read_pages(
             partial(self._journal.rows, organizer, ""), None, lambda row: row.position
@@ -205,25 +218,27 @@ class BooksReader:
         return described
 
     async def _load_buyer(self, fact: FactPosition, order: str) -> tuple[Registration, Buyer]:
-        """The fact's registration, and the order's buyer. Where old rules did not record the buyer, the
-        holder of that time stands for them."""
+        """Return the registration as it was at `fact`, and the order's buyer.
+
+        Old versions of the rules did not record the buyer; the ticket holder at that time is used instead.
+        """
         queries, (partition, seq) = self._ports.queries, fact
         (numbered,) = await queries.facts(partition, seq - 1, 1)
         original = numbered.fact.registration
         assert original is not None, "only facts about a registration have rows"
-        present = await queries.registration(original.id) or original
-        buyer = await find_buyer(queries, present, order)
-        event_id, box = (
+        current = await queries.registration(original.id) or original
+        buyer = await find_buyer(queries, current, order)
+        event_id, payload = (
             (original.event, original.box) if buyer is None else (buyer.registration.event, buyer.box)
         )
-        (payer,) = await decrypt_payloads(self._ports.vault, event_id, [box])
+        (payer,) = await decrypt_payloads(self._ports.vault, event_id, [payload])
         return original, Buyer("" if payer is None else payer.name, payment_reference(original, order))
 
     async def _load_details(self, event: Event, cash: CashEntry) -> CashDetails:
         original, (name, own_reference) = await self._load_buyer(cash.origin, cash.entry.payer)
         references = _references(event, original)
-        if name and is_imported_reference(paid := references.get(cash.entry.payment, "")):
-            transfer = (await self._accounts.transfers(event.organizer, [paid])).get(paid)
+        if name and is_imported_reference(bank_reference := references.get(cash.entry.payment, "")):
+            transfer = (await self._accounts.transfers(event.organizer, [bank_reference])).get(bank_reference)
             name = (transfer and transfer.holder) or name
         return CashDetails(
             references.get(cash.entry.refund or cash.entry.payment, ""),
@@ -243,8 +258,11 @@ def _references(event: Event, registration: Registration) -> dict[str, str]:
 def _invoiced_orders(
     received: Mapping[str, tuple[str, int]], documents: Iterable[ReportDocument]
 ) -> dict[str, str]:
-    """For each order that received a part of an invoice, given by event and number, the order that first had
-    those tickets. A ticket may have been transferred several times."""
+    """Map each order that was created by a ticket transfer to the order that originally bought the tickets.
+
+    `received` maps such an order to the event id and number of the invoice that lists its tickets. Chains of
+    several transfers are followed to their start.
+    """
     orders = {(document.event.id, document.invoice.number): document.order for document in documents}
     first_orders: dict[str, str] = {}
     for order, invoice in sorted(received.items(), key=lambda item: item[1]):

@@ -1,5 +1,9 @@
-"""Writes the workbook of the monthly accounting export: documents by tax rate, payments and refunds, their
-totals, the sales and open amounts behind those, and the balance at the provider."""
+"""Builds the sheets of the monthly accounting workbook.
+
+The sheets list invoices and credit notes by tax rate, payments and refunds, totals, sales without an invoice,
+open amounts, and the balance at the payment providers. The dictionaries below define each sheet's columns;
+their keys select the translated headings.
+"""
 
 from __future__ import annotations
 
@@ -57,24 +61,32 @@ _SUMMED: Final = (
 
 
 def sheets_of(books: Books, language: str) -> Iterator[Sheet]:
-    words, report = texts(language, "invoices")["books"], books.report
+    """Yield the workbook's sheets in order, with labels in `language`."""
+    labels, report = texts(language, "invoices")["books"], books.report
 
     def sheet(title: str, types: Mapping[str, ColumnType], rows: Iterable[list[Any]]) -> Sheet:
-        columns = [Column(name, kind, words[name]) for name, kind in types.items()]
-        return Sheet(SheetSpec(columns, "UTC", title=words[title]), _pages(rows))
+        columns = [Column(name, kind, labels[name]) for name, kind in types.items()]
+        return Sheet(SheetSpec(columns, "UTC", title=labels[title]), _pages(rows))
 
     documents = (row for document in report.documents for row in _document_rows(report, document, language))
     yield sheet("documents", _DOCUMENTS, documents)
     yield sheet("money", _MONEY, (_cash_row(report, line, language) for line in books.cash_lines))
     taxes = [
-        [words[f"{kind}_taxes"], tax.currency, tax.tax_percent, tax.net_minor, tax.tax_minor, tax.total_minor]
+        [
+            labels[f"{kind}_taxes"],
+            tax.currency,
+            tax.tax_percent,
+            tax.net_minor,
+            tax.tax_minor,
+            tax.total_minor,
+        ]
         for kind, totals in report.taxes()._asdict().items()
         for tax in totals
     ]
     yield sheet("taxes", _TAXES, taxes)
     sums = report.sums()
     rows = [
-        [words[kind], currency, sums[currency, kind]]
+        [labels[kind], currency, sums[currency, kind]]
         for currency in sorted({currency for currency, _ in sums})
         for kind in (*_SUMMED, *_SUMMED_IF_ANY)
         if kind in _SUMMED or sums[currency, kind]
@@ -83,7 +95,7 @@ def sheets_of(books: Books, language: str) -> Iterator[Sheet]:
     yield sheet("open", _OPEN, _open_rows(report, language))
     if books.unaccounted:
         rows = [
-            [day, words[f"unaccounted_{entry.kind}"], item.shown_id, item.currency, entry.amount_minor]
+            [day, labels[f"unaccounted_{entry.kind}"], item.shown_id, item.currency, entry.amount_minor]
             for day, entry, item in books.unaccounted
         ]
         yield sheet("unaccounted", _UNACCOUNTED, rows)
@@ -91,14 +103,14 @@ def sheets_of(books: Books, language: str) -> Iterator[Sheet]:
         return
     yield sheet("sales", _SALES, _sale_rows(books, language))
     yield sheet("owed", _OWED, _owed_rows(books, language))
-    if rows := [[words[name], *amount] for name, *amount in books.provider.lines()]:
+    if rows := [[labels[name], *amount] for name, *amount in books.provider.lines()]:
         if books.provider.is_itemized and len(books.provider.statements) > 1:
             rows += [
-                [words["closing_at"].format(provider=account.capitalize()), currency, amount_minor]
+                [labels["closing_at"].format(provider=account.capitalize()), currency, amount_minor]
                 for (account, currency), amount_minor in sorted(books.provider.closings.items())
             ]
         unread = [name for name, is_read in books.provider.statements.items() if not is_read]
-        rows += [[words["unread"].format(provider=name.capitalize()), "", None] for name in unread]
+        rows += [[labels["unread"].format(provider=name.capitalize()), "", None] for name in unread]
         yield sheet("balance", _SUMS, rows)
         yield sheet("transactions", _TRANSACTIONS, _transaction_rows(books.provider, language))
 
@@ -133,7 +145,7 @@ def _transaction_rows(provider: ProviderBalance, language: str) -> Iterator[list
 
 
 def _document_rows(report: MonthlyReport, document: ReportDocument, language: str) -> Iterator[list[Any]]:
-    """A row for each VAT rate of a document."""
+    """Yield a row for each VAT rate of an invoice or credit note."""
     invoice, content = document.invoice, document.texts
     buyer = None if content is None else content.buyer
     for index, rate in enumerate(rate_sums(invoice.lines)):
@@ -159,18 +171,18 @@ def _open_rows(report: MonthlyReport, language: str) -> Iterator[list[Any]]:
 
 
 def _cash_row(report: MonthlyReport, line: CashLine, language: str) -> list[Any]:
-    words = texts(language, "console")["payments"]
+    labels = texts(language, "console")["payments"]
     kinds = texts(language, "console")["finances"]["kinds"]
     reference = line.details.reference
     is_internal = not reference or is_imported_reference(reference) or is_file_id(reference)
     return [
         line.entry.day,
         report.title(line.row.event, language),
-        line.details.payer or words["erased_person"],
+        line.details.payer or labels["erased_person"],
         ", ".join(report.invoice_names(line.orders)),
         kinds[line.entry.kind]
         if line.entry.kind in CHARGEBACK_KINDS
-        else words["sources"][line.entry.source],
+        else labels["sources"][line.entry.source],
         line.details.own_reference if is_internal else reference,
         line.row.currency,
         line.amount_minor,

@@ -1,7 +1,8 @@
-"""Renders invoices as mail attachments; implements the port `Attachments`.
+"""Renders invoices as mail attachments for the notification service; implements `Attachments`.
 
-Rendering one takes 50 ms of CPU and more than a second in total, so it runs in a separate process while the
-mail waits in the notice store. After a restart, the mail requests its attachment again.
+Rendering an invoice takes 50 ms of CPU and more than a second in total, so it runs in a separate process.
+Meanwhile the mail (a "notice") stays queued, and the service calls `find` again later. Results are kept only
+in memory, so they are rendered again after a restart.
 """
 
 from __future__ import annotations
@@ -54,6 +55,7 @@ class _RenderRequest:
     """The invoices of one mail."""
 
     notice: str
+    """The id of the queued mail."""
     event: Event
     registration: Registration
     invoices: Sequence[Invoice]
@@ -122,7 +124,7 @@ class InvoiceAttachments:
             batch = same_event[: limits.INVOICES_TOGETHER]
             try:
                 files = await self._render_batch(batch)
-            except PortError as error:  # the mails ask again
+            except PortError as error:  # `find` queues these mails again when they are retried
                 _log.warning("invoices_postponed", event=first.event.id, error=str(error))
                 self._waiting.clear()
                 return
@@ -139,20 +141,20 @@ class InvoiceAttachments:
     async def _render_batch(self, batch: Sequence[_RenderRequest]) -> list[list[Attachment]]:
         """Return the attachments of each mail. If the batch fails, each invoice is retried alone."""
         all_texts = await read_texts(self._vault, [queued.registration for queued in batch])
-        sheets, texts_by_name = (
+        documents, texts_by_name = (
             list[tuple[_RenderRequest, Invoice, InvoiceRenderInput]](),
             dict[str, InvoiceTexts](),
         )
         for request, contents in zip(batch, all_texts, strict=True):
             for invoice, content in zip(request.registration.invoices or (), contents, strict=True):
                 if content is not None and invoice in request.invoices:
-                    sheets.append((request, invoice, sheet_of(invoice, content)))
+                    documents.append((request, invoice, sheet_of(invoice, content)))
                     texts_by_name[invoice.name] = content
-        inputs = [sheet for _, _, sheet in sheets]
-        looks = await load_invoice_brandings(self._brandings, self._read_image, batch[0].event, inputs)
-        pdfs = await self._render_pdfs(looks, inputs)
+        inputs = [render_input for _, _, render_input in documents]
+        brandings = await load_invoice_brandings(self._brandings, self._read_image, batch[0].event, inputs)
+        pdfs = await self._render_pdfs(brandings, inputs)
         files: dict[str, list[Attachment]] = {queued.notice: [] for queued in batch}
-        for (request, invoice, _), pdf in zip(sheets, pdfs, strict=True):
+        for (request, invoice, _), pdf in zip(documents, pdfs, strict=True):
             name, notes = f"{invoice.name}.pdf", _notes(request, invoice, texts_by_name[invoice.name])
             title = f"{kind_of(invoice, texts_by_name[invoice.name], request.language)} {invoice.name}"
             files[request.notice].append(
@@ -160,16 +162,19 @@ class InvoiceAttachments:
             )
         return list(files.values())
 
-    async def _render_pdfs(self, looks: BrandingData, sheets: Sequence[InvoiceRenderInput]) -> list[bytes]:
+    async def _render_pdfs(
+        self, brandings: BrandingData, documents: Sequence[InvoiceRenderInput]
+    ) -> list[bytes]:
         with suppress(Exception):  # retry even a single invoice, because a pause can cause a timeout
-            return await render_pdfs(self._isolation, looks, sheets)
-        return [await self._render_single(looks, sheet) for sheet in sheets]
+            return await render_pdfs(self._isolation, brandings, documents)
+        return [await self._render_single(brandings, render_input) for render_input in documents]
 
-    async def _render_single(self, looks: BrandingData, sheet: InvoiceRenderInput) -> bytes:
+    async def _render_single(self, brandings: BrandingData, render_input: InvoiceRenderInput) -> bytes:
+        """Return the PDF of one invoice, or empty bytes if rendering fails."""
         try:
-            return (await render_pdfs(self._isolation, looks, [sheet]))[0]
+            return (await render_pdfs(self._isolation, brandings, [render_input]))[0]
         except Exception as error:
-            _log.warning("invoice_not_drawn", invoice=sheet.data["title"], error=type(error).__name__)
+            _log.warning("invoice_not_drawn", invoice=render_input.data["title"], error=type(error).__name__)
             return b""
 
 

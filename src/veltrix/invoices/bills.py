@@ -1,6 +1,9 @@
-"""The bill of an order: its charges in all its registrations (parts), compared with its open invoice.
+"""Compares what an order is charged now with what its invoice says, and builds the command to correct it.
 
-One part, the billing registration, stores all invoices of the order.
+An order can span several registrations (its parts), after a booking of several occurrences, a ticket transfer
+or a rebooking. One part, the billing registration, stores all invoices of the order. The "open" invoice is
+the current one, which no credit note has cancelled. "Old rules" are versions 10 and earlier of the business
+rules; see `bills_legacy`. The stored field `seats` holds tickets or their numbers.
 """
 
 from __future__ import annotations
@@ -51,10 +54,13 @@ _DATE_CHARS: Final = len("2031-03-18")
 
 
 class Bill:
-    """The current charges and the documents of one order.
+    """The current charges and the issued documents of one order.
 
-    `registration` is the billing registration, and `entry` its event. `documents` are the invoices and credit
-    notes, and `invoice` is the open one. `lines` and `paid_minor` cover all parts.
+    - `registration` is the billing registration, and `entry` is its cached event.
+    - `documents` are the invoices and credit notes, and `invoice` is the open invoice.
+    - `lines` and `paid_minor` are the current charges and the paid amount of all parts.
+    - `has_journal` is false while the event's partition still runs the old rules.
+    - `is_wished` means that an invoice was requested at checkout and is not issued yet.
     """
 
     def __init__(self, order: str, parts: OrderParts, *, has_journal: bool) -> None:
@@ -91,15 +97,19 @@ class Bill:
 
     @property
     def asking_ends_ms(self) -> int:
+        """The time until which the buyer can request an invoice."""
         return max(asking_ends_ms(part.entry.event.spec) for part in self.all_parts)
 
     @property
     def invoiced_lines(self) -> tuple[InvoiceLine, ...]:
+        """The open invoice's lines, without transferred tickets that another registration corrects."""
         return () if self.invoice is None else without_tickets(self.invoice.lines, self._elsewhere)
 
     def is_outdated(self) -> bool:
-        """Whether the documents need a correction. Those that were right under old rules stay until a
-        registration changes."""
+        """Return whether the invoice needs a correction.
+
+        An invoice that was correct under the old rules stays valid until one of the registrations changes.
+        """
         if not self.documents or self.parts.is_incomplete:
             return False
         if self.has_journal and all(part.registration.account is UNSET for part in self.all_parts):
@@ -109,7 +119,7 @@ class Bill:
         return self._differs(self.lines, self.paid_minor)
 
     def is_only_rebooked(self) -> bool:
-        """Whether the same is charged as invoiced, apart from the occurrences."""
+        """Return whether the charges equal the invoiced amounts if their occurrences are ignored."""
         charged, invoiced = (
             amounts_of(replace(line, event=UNSET) for line in lines)
             for lines in (self.lines, self.invoiced_lines)
@@ -167,7 +177,10 @@ class Bill:
         )
 
     def command(self, prefix: str, language: str, box: EncryptedPayload) -> IssueInvoice:
-        """The command that credits the open invoice and invoices what is charged now."""
+        """Build the command that cancels the open invoice and invoices the current charges.
+
+        `box` holds the encrypted names and addresses.
+        """
         _, others = self._charged(language, by_old_rules=not self.has_journal)
         deadlines = [
             part.registration.hold_deadline_ms
@@ -187,10 +200,10 @@ class Bill:
         )
 
     def requested_command(self, prefix: str, language: str, box: EncryptedPayload) -> IssueInvoice:
-        """Like `command`, for a new recipient or address.
+        """Build the command for an invoice with a new recipient or address.
 
-        It includes the lines that old rules split off, unless those rules still apply and add them
-        themselves.
+        Unlike `command`, it repeats the lines of tickets that were transferred under the old rules. If the
+        old rules still apply, they add these lines themselves.
         """
         command = self.command(prefix, language, box)
         repeated = self._repeated.lines if self.has_journal else ()
@@ -202,6 +215,7 @@ class Bill:
         )
 
     def _differs(self, lines: tuple[InvoiceLine, ...], paid_minor: int) -> bool:
+        """Return whether the open invoice has other amounts than `lines`, or is wrongly marked as paid."""
         events = {
             number: part.entry.event.id
             for part in reversed(self.all_parts)
@@ -209,15 +223,15 @@ class Bill:
         }
         if amounts_of(self.invoiced_lines, events) != amounts_of(lines, events):
             return True
-        is_spread = bool(self._others.lines) and not self._elsewhere
-        if not is_spread or self.invoice is None:
+        spans_registrations = bool(self._others.lines) and not self._elsewhere
+        if not spans_registrations or self.invoice is None:
             return False
         # An invoice that was paid stays right after a refund, but not after the reversal of a mistake.
         refunded_minor = sum(refunded_charges_minor(self.order, part.registration) for part in self.all_parts)
         return is_wrongly_marked_paid(self.invoice, paid_minor + refunded_minor)
 
     def _charged(self, language: str, *, by_old_rules: bool) -> tuple[Charged, Charged]:
-        """The charges of the billing registration, and those of the others as lines of its invoice."""
+        """Return the charges of the billing registration, and the combined charges of all other parts."""
         if by_old_rules:
             own, *others = bills_legacy.charged(self.order, self.parts, language)
         else:
@@ -234,6 +248,7 @@ class Bill:
         return own, Charged(lines, sum(charged.paid_minor for charged in others))
 
     def _on_invoice(self, line: InvoiceLine, part: Part) -> InvoiceLine:
+        """Convert another part's line for the shared invoice: renumber its tickets and add its occurrence."""
         event = part.entry.event
         return replace(
             line,
@@ -244,7 +259,7 @@ class Bill:
 
 
 def orders_of(registration: Registration) -> list[str]:
-    """The orders that concern a registration: its holder's, those that it charges, and earlier ones."""
+    """Return the ids of all orders that concern a registration, starting with the current holder's order."""
     account = registration.account
     if account is UNSET:
         others = [charged_order(registration)]
@@ -259,7 +274,7 @@ class Bills:
         self._gateway = gateway
 
     async def load(self, registration: Registration, order: str) -> Bill:
-        """The bill of one of the registration's orders."""
+        """Load the bill of `order`, which must be one of the registration's orders."""
         parts = await self.finder.parts(registration, order)
         return Bill(order, parts, has_journal=await self._gateway.has_journal(parts.billing.entry.partition))
 

@@ -1,7 +1,9 @@
-"""Invoices of rules 10 and earlier: for old data, and for partitions that are pinned.
+"""Computes invoice lines as versions 10 and earlier of the business rules (the "old rules") did.
 
-Those rules derived lines from tickets and payments. A transferred ticket took a copy of its lines along
-(`Invoice.received`), which its new registration corrects in the buyer's name, as an order of its own.
+`bills` needs this for old data, and for partitions that are pinned to such a version. The old rules derived
+lines from tickets and payments. When a ticket was transferred, its lines were "split off": copied to the new
+registration (`Invoice.received`), which issues any later corrections to the original buyer. A line's `seats`
+are ticket numbers.
 """
 
 from __future__ import annotations
@@ -27,9 +29,9 @@ from veltrix.invoices.order_parts import OrderParts, Part
 
 
 def charged(order: str, parts: OrderParts, language: str) -> list[Charged]:
-    """What the old rules invoice for each part, the billing one first.
+    """Return what the old rules charge for each registration of the order, the billing registration first.
 
-    The invoice of a booking had lines of other registrations, but only of other occurrences.
+    Another registration is included only if it is for a different occurrence and has no invoice of its own.
     """
     billing = parts.billing.registration
     if charged_order(billing) != order:
@@ -52,7 +54,7 @@ def _charged(part: Part, registration: Registration, language: str) -> Charged:
 
 
 def _with_its_lines(part: Part, invoice: Invoice | None) -> Registration:
-    """The registration with its lines of the booking's invoice, as if they were an invoice of its own."""
+    """Return a copy of the part's registration whose only invoice has that part's lines of `invoice`."""
     if invoice is None:
         return part.registration
     local_numbers = {number: local for local, number in part.numbers.items()}
@@ -88,7 +90,7 @@ def split_off_corrections(order: str, parts: OrderParts) -> Iterator[tuple[Part,
 
 
 def corrected_tickets(parts: OrderParts) -> set[int]:
-    """The split-off tickets whose lines have been credited in their new registrations."""
+    """Return the numbers of split-off tickets for which the new registration has issued a credit note."""
     corrected = (numbers for part, numbers in _receivers(parts) if len(part.registration.invoices or ()) > 1)
     return set[int]().union(*corrected)
 

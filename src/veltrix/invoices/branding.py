@@ -1,4 +1,4 @@
-"""Loads the logo and colour for an invoice: those that the organizer had when it was issued."""
+"""Loads an invoice's branding: the logo and colour that the organizer had when the invoice was issued."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ async def load_invoice_brandings(
     event: Event,
     documents: Iterable[InvoiceRenderInput],
 ) -> BrandingData:
-    """Load the template data for each branding of these documents.
+    """Return the PDF template data for each distinct branding (the field `look`) of the documents.
 
-    Those without one get the current branding.
+    Documents without a stored branding get the organizer's current branding.
     """
     template_data = {}
     for stored in {document.look for document in documents}:

@@ -1,7 +1,8 @@
-"""Settles the accounts of a cancelled event, for which nobody owes anything any more.
+"""Background work that clears the unpaid charges of a cancelled event.
 
-The cancellation is one fact about the event, and changes no registration. So each registration with unpaid
-charges gets a `SettleAccount`, with which its invoice is corrected. A record keeps the progress.
+Cancelling an event does not change its registrations, although nobody owes anything afterwards. This module
+therefore submits a `SettleAccount` command for each registration with unpaid charges, which also corrects its
+invoice. Progress is stored after each page of registrations.
 """
 
 from __future__ import annotations
@@ -33,10 +34,12 @@ _NEVER: Final = 0
 
 
 class Settlement(msgspec.Struct):
-    """The progress of a settlement: the last arrival number processed, and whether the rules had accounts."""
+    """The stored progress of settling one cancelled event."""
 
     arrival: int = -1
+    """The arrival number (sort key) of the last registration processed; -1 at the start."""
     has_journal: bool = False
+    """Whether the active rules version supports `SettleAccount`. If not, the run is repeated later."""
 
 
 class CancelledEvents:
@@ -59,6 +62,7 @@ class CancelledEvents:
         self._work = DueWork(WorkKind.CANCELLED_EVENT, self._records, self._settle_page, retries, at_once=1)
 
     async def event_cancelled(self, organizer: str, event: str) -> None:
+        """Schedule the settlement of an event that was cancelled."""
         now_ms = self._ports.clock.now_ms()
         await self._records.add(
             self._records.new(organizer, event, Settlement(), now_ms, event=event, due_ms=now_ms)
@@ -72,18 +76,22 @@ class CancelledEvents:
     async def _settle_page(self, record: Record[Settlement]) -> None:
         """Settle the next page of registrations. Under old rules without accounts, only correct invoices."""
         queries = self._ports.queries
-        await queries.barrier()  # a former primary may lack the event or its newest orders
+        await queries.barrier()  # a former database primary may lack the event or its newest orders
         if await queries.event(record.id) is None:
             await self._records.remove(record.document.organizer, record.id)
             return
-        entry = await self._event_cache.latest(record.id)
+        cached_event = await self._event_cache.latest(record.id)
         if record.value.arrival < 0:
-            record.value.has_journal = await self._gateway.has_journal(entry.partition)
+            record.value.has_journal = await self._gateway.has_journal(cached_event.partition)
         page = await queries.registrations(Filter(record.id), record.value.arrival, limits.JOB_CHUNK)
         unpaid = [
-            registration for registration in page if account_of(entry.event.spec, registration).due_minor()
+            registration
+            for registration in page
+            if account_of(cached_event.event.spec, registration).due_minor()
         ]
-        await asyncio.gather(*(self._settle(entry, registration, record.value) for registration in unpaid))
+        await asyncio.gather(
+            *(self._settle(cached_event, registration, record.value) for registration in unpaid)
+        )
         now_ms = self._ports.clock.now_ms()
         if page:
             await self._records.change(
@@ -93,11 +101,13 @@ class CancelledEvents:
             due_ms = _NEVER if record.value.has_journal else now_ms + limits.INVOICE_RETRY_MAX_MS
             await self._records.change(record, Settlement(), due_ms=due_ms)
 
-    async def _settle(self, entry: CachedEvent, registration: Registration, settlement: Settlement) -> None:
+    async def _settle(
+        self, cached_event: CachedEvent, registration: Registration, settlement: Settlement
+    ) -> None:
         if not settlement.has_journal:
             for order in orders_of(registration):
                 await self._reconciler.review(registration, order)
             return
         command, name = SettleAccount(registration.id), f"{registration.id}/{registration.version}"
-        if await self._commands.submit_named(entry, command, "cancelled event", name) is None:
+        if await self._commands.submit_named(cached_event, command, "cancelled event", name) is None:
             raise Problem("overloaded")

@@ -1,5 +1,9 @@
-"""The content of an invoice: the amounts that the decider (the business rules) computed, and the names and
-addresses that are stored encrypted with them."""
+"""Defines and decrypts the texts of an invoice, and derives values to display.
+
+The business rules compute an invoice's amounts (`Invoice`). Names, addresses and other texts (`InvoiceTexts`)
+are stored with it in an encrypted payload, the field `box`. The stored field `seats` holds tickets or their
+numbers, and `invoice_wish` an invoice that was requested at checkout.
+"""
 
 from __future__ import annotations
 
@@ -60,8 +64,11 @@ class InvoiceParty(msgspec.Struct, omit_defaults=True):
     email: str = ""
     tax_number: str = ""
     registration: str = ""
+    """The company's entry in a commercial register."""
     order: str = ""
+    """The buyer's own purchase order number."""
     leitweg_id: str = ""
+    """The routing id of a German public authority, for XRechnung."""
     contact: str = ""
     phone: str = ""
     late_penalty: str = ""
@@ -78,7 +85,7 @@ class InvoiceParty(msgspec.Struct, omit_defaults=True):
 
 
 class InvoiceBankAccount(msgspec.Struct, omit_defaults=True):
-    """Where to pay, with the reference of the registration."""
+    """The bank account to pay into, and the payment reference to quote."""
 
     holder: str
     iban: str
@@ -102,61 +109,67 @@ class NumberStyle(msgspec.Struct, frozen=True):
 
 
 class InvoiceConventions(msgspec.Struct, omit_defaults=True):
-    """What `invoices/conventions.py` chose for an invoice: the lines of both addresses without name and
-    country, and all in which it differs from the texts and formats of its language."""
+    """The country-specific formatting that `invoices/conventions.py` chose for an invoice.
+
+    The address lines of seller and buyer exclude name and country.
+    """
 
     seller_lines: list[str]
     buyer_lines: list[str]
     paper: str = "a4"
     words: dict[str, str] = {}
+    """Labels that override the default translations, by text key."""
     numbers: NumberStyle | None = None
+    """The number format, or None for the language's default."""
     month_first: bool = False
 
 
 class InvoiceTexts(msgspec.Struct, omit_defaults=True):
-    """The content that is stored encrypted with an invoice.
-
-    - `exempt` is the reason why no tax is due where the rate is zero.
-    - `names` has the attendees by ticket number. An invoice requested with the order lists them in `places`.
-    - `deductible` makes a receipt show which part of the price is a donation.
-    - `at_door` means payment at the door, and `any_day` that there is no fixed day, as for a pass.
-    - `paid_on` is the day of a receipt's last payment, or `PAID_ON_ISSUE` for the first document's date.
-    - `look` is missing up to release 0.5, whose documents keep their original wording.
-    - `conventions` is missing up to release 0.7.0, whose documents keep the German ones.
-    - `buyer_email` is stored only if the `profile` needs it.
-    - `about_date`, the date of the document that this one cancels or replaces, is never stored.
-    """
+    """The content that is stored encrypted with an invoice."""
 
     seller: InvoiceParty
     buyer: InvoiceParty
     receipt: bool = False
     deductible: bool = False
+    """Whether a receipt shows which part of the price is a donation."""
     exempt: str = ""
+    """The reason why no tax is due on lines with a rate of zero."""
     note: str = ""
     names: dict[int, str] = {}
+    """The attendees' names by ticket number."""
     account: InvoiceBankAccount | None = None
     places: list[str] = []
+    """The attendees' names in ticket order. Used at checkout, when tickets have no numbers yet."""
     at_door: bool = False
+    """Whether the buyer pays at the door."""
     any_day: bool = False
+    """Whether the tickets have no fixed day, as with a pass."""
     paid_on: str = ""
+    """The day of a receipt's last payment, or `PAID_ON_ISSUE` for the first document's date."""
     look: InvoiceBranding | None = None
+    """The logo and colour. None up to release 0.5, whose documents keep their original wording."""
     profile: Profile | None = None
     buyer_email: str = ""
+    """The buyer's e-mail address, stored only if `profile` requires it."""
     about_date: str = ""
+    """The date of the document that is cancelled or replaced. Added on reading, never stored."""
     conventions: InvoiceConventions | None = None
+    """The formatting. None up to release 0.7.0, whose documents keep German conventions."""
 
 
 _decoder = msgspec.json.Decoder(InvoiceTexts)
 
 
 def buyer_of(texts: InvoiceTexts) -> Buyer:
-    """The buyer as people entered it."""
+    """Return the invoice's recipient as the API's `Buyer`."""
     return Buyer(**{name: value for name in BUYER_FIELDS if (value := getattr(texts.buyer, name))})
 
 
 async def read_texts(vault: Vault, registrations: Sequence[Registration]) -> list[list[InvoiceTexts | None]]:
-    """The texts of all invoices of these registrations, with one read of the key store. None where the legal
-    period is over, or the key is lost."""
+    """Decrypt the texts of each registration's invoices, with a single read of the key store.
+
+    An item is None if the retention period is over or the key is lost.
+    """
     boxes = [_boxes_of(registration) for registration in registrations]
     key_ids = {box.key_id for payloads in boxes for box in payloads if box is not None}
     keys = await vault.keys(sorted(key_ids)) if key_ids else {}
@@ -177,7 +190,7 @@ async def read_texts(vault: Vault, registrations: Sequence[Registration]) -> lis
 
 
 def _dated(texts: InvoiceTexts | None, invoice: Invoice, registration: Registration) -> InvoiceTexts | None:
-    """Add `about_date`. Documents without a profile never had it."""
+    """Fill in `about_date`, which only documents with a national profile have."""
     if texts is None or texts.profile is None or invoice.about is UNSET:
         return texts
     dates = (earlier.date for earlier in registration.invoices or () if earlier.name == invoice.about)
@@ -185,7 +198,7 @@ def _dated(texts: InvoiceTexts | None, invoice: Invoice, registration: Registrat
 
 
 def _completed(texts: InvoiceTexts | None, registration: Registration) -> InvoiceTexts | None:
-    """Add what was not known yet when somebody asked for the invoice with their order."""
+    """Fill in what was unknown at checkout: ticket numbers, and the payment's method, reference and day."""
     if texts is None or not texts.places:
         return texts
     numbers = [ticket.number for ticket in registration.seats if ticket.addon is UNSET]
@@ -244,7 +257,7 @@ def owed_minor(invoice: Invoice) -> int:
 
 
 def gift_minor(invoice: Invoice, texts: InvoiceTexts) -> int:
-    """Which part of a receipt is a gift: what was paid beyond the tickets' worth."""
+    """Return the donated part of a receipt, which is the price in excess of the tickets' value."""
     if not texts.deductible:
         return 0
     return sum(
@@ -263,13 +276,13 @@ def lacks_address(invoice: Invoice, texts: InvoiceTexts) -> bool:
 
 
 def kind_of(invoice: Invoice, content: InvoiceTexts, language: str) -> str:
-    """What the document is called: an invoice, a receipt, or the credit note for one."""
+    """Return the translated name of the document type: invoice, receipt or credit note."""
     name = "receipt" if content.receipt else "invoice"
     return str(texts_in(language, "invoices")[f"{name}_cancelled" if invoice.cancels else name])
 
 
 def day_of(day: str, texts: InvoiceTexts, language: str) -> str:
-    """A day in ISO 8601 as the invoice writes it."""
+    """Format an ISO 8601 date according to the invoice's language and conventions."""
     parsed = date.fromisoformat(day[:10])
     if texts.conventions is None or not texts.conventions.month_first:
         return format_day(parsed, language)

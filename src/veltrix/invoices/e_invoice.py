@@ -61,8 +61,11 @@ def has_electronic(invoice: Invoice, texts: InvoiceTexts) -> bool:
 
 
 def write_electronic(invoice: Invoice, texts: InvoiceTexts, terms: str, notes: Mapping[str, str]) -> bytes:
-    """The invoice as XML. `terms` say in words how to pay, or what this document is about. `notes` are legal
-    notes by their subject code."""
+    """Return the invoice as XML.
+
+    `terms` is the text that says how to pay, or which document is corrected. `notes` maps subject codes to
+    legal notes.
+    """
     specification = _XRECHNUNG if texts.profile is Profile.XRECHNUNG else _EN_16931
     type_code = _CREDIT_NOTE if invoice.cancels else _INVOICE
     content = (
@@ -106,6 +109,7 @@ def write_electronic(invoice: Invoice, texts: InvoiceTexts, terms: str, notes: M
 
 
 def _lines(invoice: Invoice, texts: InvoiceTexts) -> list[str]:
+    """Return an XML element for each invoice line. A line's `seats` are its ticket numbers."""
     items = []
     for number, (line, net_minor) in enumerate(
         zip(invoice.lines, line_nets(invoice.lines), strict=True), start=1
@@ -196,7 +200,7 @@ def _party(name: str, party: InvoiceParty, siren: str, electronic_address: str, 
 
 
 def _payment_means(invoice: Invoice, texts: InvoiceTexts) -> str:
-    """The account, if there is something to transfer. XRechnung wants a code in any case."""
+    """Return the element with the bank account if an amount is due. XRechnung always requires a type code."""
     account, name = texts.account, "ram:SpecifiedTradeSettlementPaymentMeans"
     if account is None or not owed_minor(invoice):
         return (
@@ -259,7 +263,9 @@ def _settlement(invoice: Invoice, texts: InvoiceTexts, terms: str) -> str:
 
 
 def _rate(tax_bp: int) -> tuple[str, str]:
-    """Category and rate: `S` is taxed, `E` is exempt for a reason."""
+    """Return the elements for the tax category (`S` is taxed, `E` exempt) and a rate given in basis
+    points.
+    """
     return (
         _leaf("ram:CategoryCode", "S" if tax_bp else "E"),
         _leaf("ram:RateApplicablePercent", f"{Decimal(tax_bp) / 100:.2f}"),

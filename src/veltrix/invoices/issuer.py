@@ -50,6 +50,8 @@ class _ProfileDetails(msgspec.Struct):
 
 
 class _BasicDetails(msgspec.Struct, forbid_unknown_fields=True):
+    """The stored seller fields that release 0.7.0 can read. `InvoiceDetails` describes them."""
+
     name: Line
     street: Line = ""
     postal_code: Line = ""
@@ -96,7 +98,7 @@ class InvoiceDetails(_BasicDetails):
             normalize_postcode(self.postal_code, self.country),
             self.city,
             self.country,
-            parse_vat_id(self.vat_id, self.country) or self.vat_id,  # earlier releases stored labels too
+            parse_vat_id(self.vat_id, self.country) or self.vat_id,  # old values may include a label
             self.email,
             self.tax_number,
             self.registration,
@@ -155,7 +157,7 @@ class InvoiceDetailsOperations:
         return address if address.street and address.city and address.country else None
 
     async def of(self, organizer: str) -> InvoiceDetails:
-        """The organizer's details. Raises `Problem` no_invoice_details."""
+        """Return the organizer's details, bypassing the cache. Raises `Problem` if none are saved."""
         basic = await self._records.get(organizer, INVOICE_DETAILS_ID)
         if basic is None:
             raise Problem("no_invoice_details")

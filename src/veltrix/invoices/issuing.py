@@ -1,5 +1,10 @@
-"""Issues and reads the invoices of orders. Issuing collects the names and addresses to store encrypted with
-the invoice, and submits the command that assigns its number."""
+"""Issues and reads the invoices of orders, for the API and the checkout.
+
+Issuing collects names and addresses (`InvoiceTexts`), encrypts them, and submits the command that assigns the
+invoice number. An order can span several registrations; its `Bill` names the billing registration, which
+stores the invoices. A caller is either the organizer, or a buyer who uses the secret link to their
+registration (`access.link`). In stored and public names, `seats` are tickets and `practice` is test mode.
+"""
 
 from __future__ import annotations
 
@@ -72,7 +77,10 @@ Submit = Callable[[RegistrationAccess, IssueInvoice], Awaitable[object]]
 
 
 class OrderDocument(NamedTuple):
-    """An invoice or a credit note, and where it is stored. `texts` is None if its key is gone."""
+    """An invoice or credit note with the registration that stores it.
+
+    `texts` is None if it cannot be decrypted.
+    """
 
     invoice: Invoice
     texts: InvoiceTexts | None
@@ -90,7 +98,7 @@ class InvoiceService:
         online_sales: OnlineSales,
         brandings: BrandingStore,
         details: InvoiceDetailsOperations,
-        series: InvoicePrefixOperations,
+        prefixes: InvoicePrefixOperations,
         keys: InvoiceKeyRetention,
         reconciler: InvoiceReconciler,
     ) -> None:
@@ -101,23 +109,29 @@ class InvoiceService:
         self._online_sales = online_sales
         self._brandings = brandings
         self.details = details
-        self.series = series
+        self.series = prefixes
         self.keys = keys
         self.bills = reconciler.bills
         self.reconciler = reconciler
 
-    async def bills_for(self, subject: RegistrationAccess, key: ApiKey | None) -> list[Bill]:
-        """The bills that the caller may see: by link that of their own order, else those of all orders."""
-        registration = subject.registration
-        if subject.link is None:
+    async def bills_for(self, access: RegistrationAccess, key: ApiKey | None) -> list[Bill]:
+        """Return the bills that the caller may see.
+
+        A buyer sees only the bill of their own order. An organizer sees the bills of all the registration's
+        orders, limited to the events that the API key may access.
+        """
+        registration = access.registration
+        if access.link is None:
             bills = [await self.bills.load(registration, order) for order in orders_of(registration)]
             return [bill for bill in bills if key is not None and key.sees(bill.entry.event.id)]
-        bill = await self.bills.load(registration, subject.order)
+        bill = await self.bills.load(registration, access.order)
         return [] if await self._has_stale_address(registration, bill) else [bill]
 
     async def _has_stale_address(self, registration: Registration, bill: Bill) -> bool:
-        """Whether an address correction has reached the billing registration but not yet this one, whose
-        link may then be in a stranger's hands.
+        """Return whether the buyer's e-mail address was corrected in the billing registration but not yet
+        here.
+
+        The link to `registration` may then have been mailed to a stranger.
         """
         if len(registration.corrected or ()) >= len(bill.registration.corrected or ()):
             return False
@@ -127,10 +141,10 @@ class InvoiceService:
     async def _buyer_in(self, registration: Registration, bill: Bill) -> Person | None:
         """Return the buyer, or None if erased. The holder is used if old rules did not record the buyer."""
         contact = await find_buyer(self._ports.queries, registration, bill.order)
-        event, box = (
+        event, payload = (
             (contact.registration.event, contact.box) if contact else (registration.event, registration.box)
         )
-        (person,) = await decrypt_payloads(self._ports.vault, event, [box])
+        (person,) = await decrypt_payloads(self._ports.vault, event, [payload])
         return person
 
     async def documents(self, bill: Bill) -> list[OrderDocument]:
@@ -155,19 +169,22 @@ class InvoiceService:
         ]
 
     async def write(
-        self, subject: RegistrationAccess, bill: Bill | None, buyer: Buyer, language: str, submit: Submit
+        self, access: RegistrationAccess, bill: Bill | None, buyer: Buyer, language: str, submit: Submit
     ) -> None:
-        """Issue an invoice to this buyer, unless the open one says the same. Raises `Problem`.
+        """Issue an invoice to `buyer`, unless it would be identical to the current invoice.
 
-        People get it in the `language` of their request, and from the organizer in that of their mails.
+        Raises `Problem`.
+
+        `language` applies if the buyer makes the request. If the organizer does, the invoice uses the
+        language of the current invoice, or else the buyer's preferred language.
         """
-        is_test_mode = await self.uses_test_money(subject)
-        may_sample = subject.link is None or subject.registration.is_test
+        is_test_mode = await self.uses_test_money(access)
+        may_sample = access.link is None or access.registration.is_test
         if is_test_mode and (not may_sample or bill is None or not bill.accepts_sample_invoice):
             raise Problem("practice_invoice")
         if bill is None:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-        billing = await self._billing_access(subject, bill)
+        billing = await self._billing_access(access, bill)
         details = await self.details.of(bill.entry.event.organizer)
         _validate_buyer(bill, buyer, details, language)
         if details.receipts and bill.is_unpaid:
@@ -177,7 +194,7 @@ class InvoiceService:
             raise Problem("person_erased")
         existing = await self.present_texts(bill) if bill.documents or is_test_mode else None
         texts = await self._order_texts(bill, _texts(details, buyer, person.name, person.email), existing)
-        if subject.link is None:
+        if access.link is None:
             preferred = person.locale or bill.entry.event.spec.title.default
             language = preferred if bill.invoice is None else bill.invoice.language
         if is_test_mode and existing is not None:
@@ -185,10 +202,10 @@ class InvoiceService:
                 raise Problem("practice_invoice")
             return
         if existing is not None and _repeats_open_invoice(
-            bill, existing, texts, by_organizer=subject.link is None
+            bill, existing, texts, by_organizer=access.link is None
         ):
             return
-        max_documents = limits.INVOICES_ASKED_MAX if subject.link is None else limits.INVOICES_BY_BUYER_MAX
+        max_documents = limits.INVOICES_ASKED_MAX if access.link is None else limits.INVOICES_BY_BUYER_MAX
         if len(bill.documents) >= max_documents:
             raise Problem("too_many_invoices")
         event, registration = bill.entry.event, bill.registration
@@ -198,29 +215,34 @@ class InvoiceService:
         language = await self._language(event, language)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)
         await self.keys.keep(event.organizer, registration, key_id, texts.look.logo)
-        nonce, plain = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
-        box = encrypt_content(plain, key, nonce, event.id, registration.id, key_id)
-        command = bill.requested_command(prefix, language, box)
+        nonce, plaintext = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
+        payload = encrypt_content(plaintext, key, nonce, event.id, registration.id, key_id)
+        command = bill.requested_command(prefix, language, payload)
         await submit(billing, command)
         if issued := await self._ports.queries.registration(registration.id):
             await self.reconciler.review(issued, bill.order)  # another part may have changed meanwhile
 
-    async def _billing_access(self, subject: RegistrationAccess, bill: Bill) -> RegistrationAccess:
-        """The caller's access to the billing registration, if they may have an invoice issued now."""
+    async def _billing_access(self, access: RegistrationAccess, bill: Bill) -> RegistrationAccess:
+        """Return the caller's access to the billing registration.
+
+        Raises `Problem` if they may not issue now.
+        """
         if bill.parts.is_incomplete:
             raise Problem("unavailable").retry_after(1)
-        if subject.link is None:
+        if access.link is None:
             return RegistrationAccess(bill.registration, bill.entry)
         holder = _buyer_version(bill)
-        if holder is None or not await self.may_ask(subject, bill):
-            is_over = bill.invoice is None and len(orders_of(subject.registration)) == 1
+        if holder is None or not await self.may_ask(access, bill):
+            is_over = bill.invoice is None and len(orders_of(access.registration)) == 1
             raise Problem((Refusal.EVENT_ENDED if is_over else Refusal.ORGANIZER_MUST_CHANGE).value)
         link = self._signer.link(bill.registration.id, holder)
         return RegistrationAccess(bill.registration, bill.entry, holder, link)
 
-    async def _order_texts(self, bill: Bill, texts: InvoiceTexts, known: InvoiceTexts | None) -> InvoiceTexts:
+    async def _order_texts(
+        self, bill: Bill, texts: InvoiceTexts, previous_texts: InvoiceTexts | None
+    ) -> InvoiceTexts:
         """Add the attendees and how to pay. New holders are never named on the buyer's invoice."""
-        texts.names = {} if known is None else dict(known.names)
+        texts.names = {} if previous_texts is None else dict(previous_texts.names)
         parts = [part for part in bill.all_parts if order_of(part.registration) == bill.order]
         decrypted = await decrypt_registrations(self._ports.vault, [part.registration for part in parts])
         for part, data in zip(parts, decrypted, strict=True):
@@ -243,7 +265,7 @@ class InvoiceService:
 
     async def wish(
         self,
-        entry: CachedEvent,
+        cached_event: CachedEvent,
         command: str,
         body: RegisterBody,
         register: Register,
@@ -251,12 +273,13 @@ class InvoiceService:
         dates: int,
         moved: bool,
     ) -> InvoiceWish:
-        """Build the invoice request of a new order for `dates` occurrences. Raises `Problem`.
+        """Build the request for an invoice that is sent with a new order at checkout. Raises `Problem`.
 
-        The invoice is issued once something is charged. A buyer who has `moved` from another occurrence is
-        asked later for a missing address.
+        The invoice is issued once something is charged. `command` is the command id, and `dates` the number
+        of occurrences ordered. `moved` marks a rebooking from another occurrence, for which a missing address
+        is accepted and requested later.
         """
-        event = entry.event
+        event = cached_event.event
         details = await self.details.of(event.organizer)
         buyer, prices = (
             body.invoice or Buyer(),
@@ -281,10 +304,10 @@ class InvoiceService:
         language = await self._language(event, locale)
         texts.conventions = choose_conventions(texts.seller, texts.buyer, language)
         await self.keys.keep_wish(event, command, key_id, texts.look.logo)
-        nonce, plain = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
-        box = encrypt_content(plain, key, nonce, event.id, command, key_id)
+        nonce, plaintext = self._submitter.random_bytes.token(NONCE_BYTES), msgspec.json.encode(texts)
+        payload = encrypt_content(plaintext, key, nonce, event.id, command, key_id)
         return InvoiceWish(
-            prefix, language, box, receipt=details.receipts or UNSET, together=dates > 1 or UNSET
+            prefix, language, payload, receipt=details.receipts or UNSET, together=dates > 1 or UNSET
         )
 
     async def _language(self, event: Event, locale: str) -> str:
@@ -319,7 +342,11 @@ class InvoiceService:
         return None if texts is None else buyer_of(texts)
 
     async def of_person(self, registration: Registration, holders: Collection[int]) -> list[PersonInvoice]:
-        """Return the invoices of these holder versions, for the person's data export."""
+        """Return a person's invoices for their data export.
+
+        `holders` are the values of the registration's holder version, a counter that rises with each ticket
+        transfer, under which the person held it.
+        """
 
         def shown(invoice: Invoice | None, texts: InvoiceTexts | None) -> PersonInvoice:
             years = self._settings.current.invoice_years
@@ -353,23 +380,24 @@ class InvoiceService:
             return False
         return needs_address(bill.registration.seats[0].currency, bill.total_minor)
 
-    async def uses_test_money(self, subject: RegistrationAccess) -> bool:
+    async def uses_test_money(self, access: RegistrationAccess) -> bool:
         """Whether the registration is paid only with test money, and so gets no invoice number."""
-        order = subject.registration
-        if order.payment is UNSET or order.has_sample_invoice or order.invoices:
-            return order.has_sample_invoice
+        registration = access.registration
+        if registration.payment is UNSET or registration.has_sample_invoice or registration.invoices:
+            return registration.has_sample_invoice
         awaits_payment = (
-            order.payment.method is PaymentMethod.ONLINE and order.status is RegistrationStatus.HELD
+            registration.payment.method is PaymentMethod.ONLINE
+            and registration.status is RegistrationStatus.HELD
         )
-        return awaits_payment and not await self._online_sales.accepts_real_payments(subject.entry.event)
+        return awaits_payment and not await self._online_sales.accepts_real_payments(access.entry.event)
 
-    async def may_ask(self, subject: RegistrationAccess, bill: Bill) -> bool:
+    async def may_ask(self, access: RegistrationAccess, bill: Bill) -> bool:
         """Whether the buyer may request an invoice: something is charged, the deadline has not passed, and
         the order is not in test mode.
         """
         if not bill.total_minor or _buyer_version(bill) is None or self.is_too_late(bill):
             return False
-        return subject.registration.is_test or not await self.uses_test_money(subject)
+        return access.registration.is_test or not await self.uses_test_money(access)
 
     def today(self) -> str:
         """The date in UTC, for comparison with the last day of a retention period."""
@@ -381,7 +409,9 @@ class InvoiceService:
 
 
 def _buyer_version(bill: Bill) -> int | None:
-    """The buyer's holder version in the billing registration. Old rules did not record former holders."""
+    """Return the holder version under which the buyer held the billing registration, or None if
+    unrecorded.
+    """
     if order_of(bill.registration) == bill.order:
         return bill.registration.holder
     formers = bill.registration.former_holders or ()
@@ -399,16 +429,16 @@ def _validate_buyer(bill: Bill, buyer: Buyer, details: InvoiceDetails, language:
 
 
 def _repeats_open_invoice(
-    bill: Bill, known: InvoiceTexts, texts: InvoiceTexts, *, by_organizer: bool
+    bill: Bill, previous_texts: InvoiceTexts, texts: InvoiceTexts, *, by_organizer: bool
 ) -> bool:
     """Whether a new invoice would repeat the open one. Only the organizer corrects seller and tax rates."""
-    if known.buyer != texts.buyer or not bill.has_present_days() or bill.is_outdated():
+    if previous_texts.buyer != texts.buyer or not bill.has_present_days() or bill.is_outdated():
         return False
     invoiced, charged = (
         {(line.category, line.price_minor, line.tax_bp) for line in lines if line.price_minor}
         for lines in (bill.invoiced_lines, bill.lines)
     )
-    return not by_organizer or (known.seller == texts.seller and invoiced == charged)
+    return not by_organizer or (previous_texts.seller == texts.seller and invoiced == charged)
 
 
 def _account(spec: EventSpec, reference: str = "") -> InvoiceBankAccount | None:

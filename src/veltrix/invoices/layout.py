@@ -1,4 +1,9 @@
-"""Formats the labels and amounts of an invoice in its language, as data for the PDF template."""
+"""Formats the labels and amounts of an invoice in its language, as data for the PDF template.
+
+In the stored invoice, `cancels` marks a credit note, `about` names the document that is cancelled or
+replaced, and a line's `seats` are ticket numbers. Amounts ending in `_minor` are in minor units, such as
+cents.
+"""
 
 from __future__ import annotations
 
@@ -43,6 +48,7 @@ def electronic_of(invoice: Invoice, content: InvoiceTexts) -> bytes | None:
 
 
 def _lines_until_0_7(party: InvoiceParty) -> list[str]:
+    """Return the address lines as releases up to 0.7.0 printed them."""
     return [party.street, f"{party.postal_code} {party.city}".strip()]
 
 
@@ -266,12 +272,14 @@ class _InvoiceLayout:
         return [[label, value] for label, value in rows if value]
 
     def _about(self) -> str:
+        """Return the sentence that names the cancelled or replaced document, or "" if there is none."""
         if self._invoice.about is UNSET:
             return ""
         name = "cancels" if self._invoice.cancels else "replaces"
         return str(self._words[self._of_part(name)].format(name=self._invoice.about))
 
     def _of_part(self, name: str) -> str:
+        """Return the text key `name`, or its variant for a partial correction."""
         return f"{name}_part" if self._invoice.partly else name
 
     def _banner(self) -> str:
@@ -291,15 +299,16 @@ class _InvoiceLayout:
         exempt = (
             (self._content.exempt or self._words["exempt"]) if untaxed and not self._content.receipt else ""
         )
-        if exempt and self._taxed:  # it is about some lines only
+        if exempt and self._taxed:  # the exemption applies only to the untaxed lines
             colon = texts(self._invoice.language, "formats")["colon"]
             exempt = f"{format_percent(0, self._invoice.language)}{colon} {exempt}"
-        # What an organizer writes below receipts makes them valid for the tax office.
+        # The organizer's note makes a receipt valid for the tax office, so a cancellation omits it.
         note = "" if self._content.receipt and self._invoice.cancels else self._content.note
         notes = self._reduction(), exempt, note, " ".join(self._legal_notes().values())
         return list(filter(None, notes))
 
     def _reduction(self) -> str:
+        """Return the note that lists refunded days of the event, or "" if there are none."""
         invoice = self._invoice
         if invoice.cancels or not invoice.refunded_dates:
             return ""

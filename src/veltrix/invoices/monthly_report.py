@@ -1,7 +1,10 @@
-"""Adds up one month from documents and the journal: VAT by rate, the sums of both sides, and open invoices.
+"""Computes the figures of the monthly accounting export: VAT by rate, totals and open invoices.
 
-VAT is due on an invoice's date, and for orders without an invoice when money moves. In the month of an
-order's first invoice, its earlier sales are taken back.
+The inputs are the documents (invoices and credit notes) and the journal, which records charges and movements
+of money (entries). Journal rows are added in groups, one for each fact (state change) that caused them.
+
+VAT is due on an invoice's date, and for orders without an invoice when money moves. If such an order is
+invoiced later, its earlier sales are reversed in the month of the invoice, so that they do not count twice.
 """
 
 from __future__ import annotations
@@ -55,13 +58,14 @@ class ListedSale(NamedTuple):
 
 
 class OpenAmount(NamedTuple):
-    """What an order owes and is owed in one registration, and its first row there. `disputed_minor` still
-    pays for it, although a bank has taken that money: the dispute is open."""
+    """The amounts due from and refundable to one order in one registration."""
 
     row: JournalRow
+    """The order's first journal row in this registration."""
     order: str
     totals: Totals
     disputed_minor: int = 0
+    """The amount that still counts as paid although a bank has withdrawn it in an open dispute."""
 
 
 class VatTotals(NamedTuple):
@@ -74,16 +78,18 @@ class VatTotals(NamedTuple):
 
 @dataclass(slots=True)
 class _InvoicedOrder:
-    """An order at the end of the month. `since` is the month of its first document, and `unpaid_minor` is
-    what the month itself invoiced (`invoiced_minor`), less its money."""
+    """The state of an invoiced order at the end of the reported month."""
 
     since: str
+    """The month of the order's first document."""
     currency: str
     documents: list[ReportDocument] = field(default_factory=list)
     charged_minor: int = 0
     paid_minor: int = 0
     unpaid_minor: int = 0
+    """`invoiced_minor` less the payments that count towards the reported month."""
     invoiced_minor: int = 0
+    """The total of the reported month's invoices less its credit notes."""
 
     def invoices(self) -> list[ReportDocument]:
         return [document for document in self.documents if not document.invoice.cancels]
@@ -126,7 +132,7 @@ class MonthlyReport:
         self._held = Counter[tuple[str, str, str]]()
         """The money in accounts, by payment, registration and payer."""
         self._not_offset = Counter[str]()
-        """Chargebacks, by payment."""
+        """The charged-back amounts that are not yet deducted from (offset against) an order, by payment."""
         self._closed = closed
         self._position = position
         self._titles = titles
@@ -185,13 +191,15 @@ class MonthlyReport:
             (row.row.order, Totals(due_minor=totals.due_minor)),
             (payer, Totals(refund_minor=totals.refund_minor)),
         ):
-            known = self._open_amounts.get((row.registration, order), OpenAmount(row, order, Totals()))
-            self._open_amounts[row.registration, order] = known._replace(totals=known.totals.plus(change))
+            previous = self._open_amounts.get((row.registration, order), OpenAmount(row, order, Totals()))
+            self._open_amounts[row.registration, order] = previous._replace(
+                totals=previous.totals.plus(change)
+            )
         if isinstance(entry := row.row, Entry):
-            arriving = (entry.from_pot in BEYOND_ACCOUNT) - (entry.to_pot in BEYOND_ACCOUNT)
-            self._held[entry.payment, row.registration, payer] += arriving * entry.amount_minor
-            if taking := (entry.from_pot is Pot.DISPUTED) - (entry.to_pot is Pot.DISPUTED):
-                self._not_offset[entry.payment] += taking * entry.amount_minor
+            inflow_sign = (entry.from_pot in BEYOND_ACCOUNT) - (entry.to_pot in BEYOND_ACCOUNT)
+            self._held[entry.payment, row.registration, payer] += inflow_sign * entry.amount_minor
+            if dispute_sign := (entry.from_pot is Pot.DISPUTED) - (entry.to_pot is Pot.DISPUTED):
+                self._not_offset[entry.payment] += dispute_sign * entry.amount_minor
 
     def open_amounts(self) -> list[OpenAmount]:
         """Return the amounts that are due, owed or disputed at the end of the month."""
@@ -215,7 +223,7 @@ class MonthlyReport:
         is_leaving = entry.to_pot in BEYOND_ACCOUNT
         amount_minor = -entry.amount_minor if is_leaving else entry.amount_minor
         month, order = self._month_of(row, entry.day), self._invoiced(entry.order)
-        if entry.kind in CHARGEBACK_KINDS:  # it reaches an order only when it is offset
+        if entry.kind in CHARGEBACK_KINDS:  # a chargeback affects an order only once it is offset
             if month == self.month:
                 for name in ("chargebacks", "not_offset"):
                     self._sums[row.currency, name] += CASH_SIGNS[entry.kind] * entry.amount_minor
@@ -260,7 +268,7 @@ class MonthlyReport:
         return self._titles[event].best(language)
 
     def invoice_names(self, order_ids: Iterable[str]) -> list[str]:
-        """The invoices that these orders had at the end of the month."""
+        """Return the numbers of the invoices that the orders had at the end of the month."""
         orders = filter(None, map(self._invoiced, order_ids))
         return list(dict.fromkeys(document.invoice.name for order in orders for document in order.invoices()))
 
@@ -321,7 +329,7 @@ class MonthlyReport:
         )
 
     def closing(self, closed_ms: int, statements: dict[str, bool]) -> Closing:
-        """What is needed to make the same report again."""
+        """Return the `Closing` to store, from which the same report can be reproduced later."""
         numbers: dict[str, set[int]] = {}
         for document in self.documents:
             numbers.setdefault(document.event.id, set()).add(document.invoice.number)

@@ -98,24 +98,26 @@ class InvoicePrefixOperations:
                 raise
             raise invalid_body(FieldFault("/prefix", "invoice_prefix_form")) from None
         event = (await load_own_event(self._event_cache, request)).event
-        before = await self.of(event)
-        if prefix == before:
+        old_prefix = await self.of(event)
+        if prefix == old_prefix:
             return Prefix(prefix)
         view = await self._ports.queries.event(event.id)
         if view is not None and view.counters.last_invoice:
             raise invalid_body(FieldFault("/prefix", "invoice_prefix_used"))
-        if prefix.upper() != before.upper() and not await self._claim(event, prefix):
+        if prefix.upper() != old_prefix.upper() and not await self._claim(event, prefix):
             raise invalid_body(FieldFault("/prefix", "invoice_prefix_taken"))
-        await self.records.remove(event.organizer, before.upper())
-        if prefix.upper() == before.upper():
+        await self.records.remove(event.organizer, old_prefix.upper())
+        if prefix.upper() == old_prefix.upper():
             await self._claim(event, prefix)
         return Prefix(prefix)
 
     async def for_new_invoice(self, event: Event) -> str:
-        """The prefix for a command. Raises `Problem`.
+        """Return the prefix for a new invoice, making sure that no number is reused after a restore from
+        backup.
 
-        An event that the last restore did not know gets its range now, because a lost event may have
-        had the same prefix. Rules 10 know no ranges, so there it becomes a part of the prefix.
+        Each restore starts a new range of invoice numbers. An event that was not marked by the last restore
+        is marked now, because an event lost in the restore may have had the same prefix. Version 10 of the
+        business rules has no ranges, so there the range is appended to the prefix. Raises `Problem`.
         """
         prefix, restore = await self.of(event), await self._restores.last()
         view = None if restore is None else await self._ports.queries.event(event.id)
@@ -123,8 +125,8 @@ class InvoicePrefixOperations:
             return prefix
         if not await self._gateway.has_rules(view.partition, Since.RESTORE_PRECAUTIONS):
             return prefix + invoice_range(restore.restored_ms)
-        entry = await self._event_cache.find(event.id)
-        await self._system_commands.submit_one(entry, MarkRestored(restore.restored_ms))
+        cached_event = await self._event_cache.find(event.id)
+        await self._system_commands.submit_one(cached_event, MarkRestored(restore.restored_ms))
         return prefix
 
     async def of(self, event: Event) -> str:

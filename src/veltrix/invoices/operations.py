@@ -1,4 +1,8 @@
-"""API operations on the invoices of a registration: issue one, list them, and download them as PDF or XML."""
+"""API operations on the invoices of a registration: issue one, list them, and download them as PDF or XML.
+
+In the handlers, `subject` is the registration named in the path, with the caller's access to it. After a
+ticket transfer a registration concerns several orders, each with its own `Bill` of charges and documents.
+"""
 
 from __future__ import annotations
 
@@ -162,7 +166,7 @@ class InvoiceOperations:
     async def write(self, request: HttpRequest, body: InvoiceIn, subject: RegistrationAccess) -> InvoiceList:
 
         async def submit(billing: RegistrationAccess, command: IssueInvoice) -> None:
-            # Requests without an order keep the fingerprint that they had before there was one.
+            # Omit an empty `order`, so that the idempotency fingerprint matches releases without that field.
             content = body if body.order else {"buyer": body.buyer}
             response = await self._registrations.submit_action(request, "invoices", billing, command, content)
             if response.status == HTTPStatus.ACCEPTED:  # it is not decided yet
@@ -209,9 +213,11 @@ class InvoiceOperations:
             raise Problem("overloaded").retry_after(5)
         self._active_renders += 1
         try:
-            sheets = [sheet_of(invoice, texts)]
-            looks = await self.looks(event, sheets)
-            (pdf,) = await cancel_on_disconnect(request, render_pdfs(self._isolation, looks, sheets))
+            render_inputs = [sheet_of(invoice, texts)]
+            brandings = await self.looks(event, render_inputs)
+            (pdf,) = await cancel_on_disconnect(
+                request, render_pdfs(self._isolation, brandings, render_inputs)
+            )
         finally:
             self._active_renders -= 1
         return pdf_response(pdf, invoice.name)
@@ -262,7 +268,10 @@ class InvoiceOperations:
         )
 
     async def _find(self, request: HttpRequest) -> tuple[Event, Invoice, InvoiceTexts]:
-        """The document in the path, by id or by number: ids of two events can be equal. Raises `Problem`."""
+        """Return the document that the path names by id or by printed number. Raises `Problem`.
+
+        The number is accepted because documents of different events can have the same id.
+        """
         subject = await self._registrations.resolve(request)
         for bill in await self._invoices.bills_for(subject, request.key):
             for invoice, texts, _, event in await self._invoices.documents(bill):

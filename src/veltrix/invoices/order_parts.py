@@ -34,6 +34,7 @@ class Part:
 
     registration: Registration
     entry: CachedEvent
+    """The registration's event, from the event cache."""
     numbers: dict[int, int]
 
 
@@ -102,12 +103,14 @@ class OrderFinder:
         booking = await self._bookings.get(organizer, booking_id)
         is_released = booking is not None and booking.value.stage is BookingStage.RELEASED
         roots: list[Registration | None] = []
-        for entry in () if booking is None else booking.value.dates:
-            if entry.registration == root.id:
+        for occurrence in () if booking is None else booking.value.dates:
+            if occurrence.registration == root.id:
                 roots.append(root)
-            elif not entry.registration and not entry.refusal and not is_released:
+            elif not occurrence.registration and not occurrence.refusal and not is_released:
                 roots.append(None)
-            elif entry.registration and (other := await self._queries.registration(entry.registration)):
+            elif occurrence.registration and (
+                other := await self._queries.registration(occurrence.registration)
+            ):
                 roots.append(other)
         return roots if any(roots) else [root, *roots]
 
@@ -145,9 +148,10 @@ def _map_ticket_numbers(tickets: Sequence[Ticket], origins: Sequence[Ticket]) ->
 def _split_billing(
     registrations: Sequence[Registration], start: Registration, order: str
 ) -> tuple[Registration, list[Registration]]:
-    """Return the billing registration, and the others that its invoice covers.
+    """Return the billing registration, and the other registrations that its invoice covers.
 
-    Under old rules, an occurrence of a booking could get a separate invoice that covers only that occurrence.
+    Old versions of the business rules could issue a separate invoice for one occurrence of a booking. If
+    `start` has such an invoice, it is returned alone.
     """
     invoiced = [candidate for candidate in registrations if invoices_of(candidate, order)]
     for separate in invoiced[1:]:
@@ -164,7 +168,8 @@ def _invoice_ticket_numbers(
 ) -> dict[str, dict[int, int]]:
     """Return each ticket's number on the invoice, by registration id and ticket number.
 
-    A moved ticket keeps its number, because attendees' names are stored by number.
+    Ticket numbers are unique only within a registration, so each tree gets an offset. A moved ticket keeps
+    its number, because attendees' names are stored by number.
     """
     invoice = open_invoice(billing, order)
     old_lines = () if invoice is None else other_lines(invoice, billing)

@@ -1,7 +1,8 @@
 """Includes invoices in the export and erasure of personal data.
 
 Issued invoices must be retained by law, so they have their own encryption keys and an erasure only lists
-them.
+them. `subject` is the person concerned, and each of their `presences` holds their registrations for one
+event.
 """
 
 from __future__ import annotations

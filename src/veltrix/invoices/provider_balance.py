@@ -24,10 +24,12 @@ _SUM_NAMES: Final = dict.fromkeys(REFUND_KINDS, "refunds") | dict.fromkeys(CHARG
 
 
 class ProviderBalance:
-    """The reconciliation of one month.
+    """The reconciliation of one month, for the accounting export.
 
-    `statements` says for each account whether its statement was read; the balances cover only those accounts.
-    `rows` are the month's provider rows, and `closings` the closing balances by account and currency.
+    - `statements` says whether each provider account's statement was read. Balances cover only read accounts.
+    - `rows` are the month's transactions at the providers.
+    - `closings` are the closing balances by account and currency.
+    - `is_itemized` says whether known causes of a mismatch get their own lines.
     """
 
     def __init__(
@@ -45,6 +47,10 @@ class ProviderBalance:
         self._sums = defaultdict[str, Counter[str]](Counter)
 
     def add_row(self, row: ProviderRow, month: str) -> None:
+        """Add a provider's transaction that is booked in `month`.
+
+        Earlier months count for the opening balance.
+        """
         movement, has_statement = row.movement, self.statements.get(row.account_id)
         if movement.payment in self._sold_in and (movement.amount_minor or movement.detour is Detour.BYPASS):
             self._evidence[movement.payment] = row

@@ -1,9 +1,9 @@
-"""Issues and corrects the invoices of orders that span several registrations.
+"""Issues and corrects, in the background, the invoices of orders that span several registrations.
 
-Bookings, ticket transfers and rebookings create such orders, and no decider sees them as a whole. The journal
-reports each changed charge at least once; published facts cover other changes, such as payments. If the
-invoice needs work, an `InvoiceCheck` is stored for any process to pick up. A "wish" is a buyer's request for
-an invoice.
+Bookings of several occurrences, ticket transfers and rebookings create such orders, and the business rules
+never see them as a whole. The journal calls `charges_changed` at least once for each changed charge. Other
+changes, such as payments, arrive through `apply_fact`. If the invoice needs work, an `InvoiceCheck` is stored
+for any process to pick up. A "wish" is a buyer's request for an invoice at checkout.
 
 Each review begins with a read barrier, because a former database primary could return stale data.
 """
@@ -68,7 +68,7 @@ class InvoiceReconciler:
         self._prefixes = prefixes
         self._checks = RecordStore(ports.documents, signer, ports.entropy, "invoice_check", InvoiceCheck)
         self._changed_orders: dict[tuple[str, str], str] = {}
-        """A registration of each (organizer, order) that recent facts concerned."""
+        """The orders to review: maps (organizer, order id) to the id of one of the order's registrations."""
         self._work = DueWork(WorkKind.INVOICE, self._checks, self._step, retries)
 
     async def charges_changed(self, organizer: str, orders: Collection[str]) -> None:
@@ -108,7 +108,7 @@ class InvoiceReconciler:
         """Issue the invoice of a booking now, so that it exists when the buyer gets the response."""
         registration = await self._ports.queries.registration(registration_id)
         if registration is not None and (order := order_awaiting_invoice(registration)) is not None:
-            with suppress(Problem):  # the journal has reported its charges too
+            with suppress(Problem):  # on failure, `charges_changed` still schedules the invoice
                 await self._reconcile(InvoiceCheck(order, registration_id, self._ports.clock.now_ms()))
 
     async def correct_now(self, organizer: str) -> None:

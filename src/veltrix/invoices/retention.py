@@ -1,6 +1,8 @@
 """Retains invoices for the legal retention period, and then destroys their encryption keys.
 
-A key's expiry is stored before the key is used, so no key outlives its invoice.
+Stored invoices are immutable, so their names and addresses are deleted by destroying the key. Each key has a
+record that becomes due when the key expires. The record is stored before the key is used, so no key is
+overlooked. An `invoice_wish` is an invoice that was requested at checkout but not issued yet.
 """
 
 from __future__ import annotations
@@ -61,10 +63,10 @@ class InvoiceKeyRetention:
         )
         await self._records.add(record)
 
-    async def keep_wish(self, event: Event, command: str, key_id: str, logo: str) -> None:
+    async def keep_wish(self, event: Event, command_id: str, key_id: str, logo: str) -> None:
         """Store the key expiry for a requested invoice, which is issued only once there is a charge."""
         ends_ms = asking_ends_ms(event.spec)
-        value, now_ms = InvoiceKeyRecord(command=command), self._ports.clock.now_ms()
+        value, now_ms = InvoiceKeyRecord(command=command_id), self._ports.clock.now_ms()
         await self._records.add(
             self._records.new(
                 event.organizer, key_id, value, now_ms, event=event.id, about=logo, due_ms=ends_ms
@@ -74,34 +76,36 @@ class InvoiceKeyRetention:
     async def forget_wish(self, registration: Registration) -> None:
         """Destroy the key of a requested but unissued invoice when its buyer is erased."""
         if registration.invoice_wish is not UNSET:
-            entry = await self._event_cache.latest(registration.event)
-            await self.destroy(entry, registration.invoice_wish.box.key_id)
+            cached_event = await self._event_cache.latest(registration.event)
+            await self.destroy(cached_event, registration.invoice_wish.box.key_id)
 
     async def run(self) -> None:
         """Destroy expired keys until cancelled."""
         await self.work.run(poll_s=limits.INVOICE_KEYS_LOOK_S)
 
     async def _destroy_unless_needed(self, record: Record[InvoiceKeyRecord]) -> None:
-        """Destroy an expired key unless a later correction still needs it.
-
-        As in an erasure, this goes through the log, so that the key is destroyed again after a vault restore.
-        """
+        """Destroy an expired key unless a later document still needs it."""
         if not await self._extend_if_needed(record, self._ports.clock.now_ms()):
             await self.destroy(await self._event_cache.latest(record.document.event), record.id)
 
-    async def destroy(self, entry: CachedEvent, key_id: str) -> None:
-        """Destroy a key, which makes the names and addresses on its invoices unreadable."""
-        placeholder_person = entry.hashes.person(f"invoice {key_id}")  # no e-mail address has a space
-        await self._commands.submit_one(entry, AttributeKey(placeholder_person, key_id, whole=True))
-        await self._commands.submit_one(entry, ErasePerson(placeholder_person))
-        await self._records.remove(entry.event.organizer, key_id)
+    async def destroy(self, cached_event: CachedEvent, key_id: str) -> None:
+        """Destroy a key, which makes the names and addresses on its invoices unreadable.
+
+        The key is assigned to a placeholder person, who is then erased. The erasure is recorded in the
+        command log, so the key is destroyed again if the key store is restored from a backup.
+        """
+        placeholder_person = cached_event.hashes.person(f"invoice {key_id}")  # no e-mail address has a space
+        await self._commands.submit_one(cached_event, AttributeKey(placeholder_person, key_id, whole=True))
+        await self._commands.submit_one(cached_event, ErasePerson(placeholder_person))
+        await self._records.remove(cached_event.event.organizer, key_id)
 
     async def _extend_if_needed(self, record: Record[InvoiceKeyRecord], now_ms: int) -> bool:
-        queries, registration = self._ports.queries, record.value.registration
-        if not registration:
+        """Postpone the key's expiry if the key is still needed, and return whether it is."""
+        queries, registration_id = self._ports.queries, record.value.registration
+        if not registration_id:
             decided = await queries.decision(record.value.command)
-            registration = "" if decided is None else decided[0].subject
-        end_ms = await self._needed_until_ms(registration, record.id) if registration else 0
+            registration_id = "" if decided is None else decided[0].subject
+        end_ms = await self._needed_until_ms(registration_id, record.id) if registration_id else 0
         if end_ms <= now_ms:
             return False
         await self._records.change(record, record.value, due_ms=end_ms)

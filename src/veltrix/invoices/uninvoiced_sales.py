@@ -1,8 +1,9 @@
-"""Derives sales by VAT rate from the journal, for the accounting of orders without an invoice.
+"""Derives sales by VAT rate from the journal, for the monthly accounting of orders without an invoice.
 
-Money assigned to a ticket (`seat` in journal rows) is a sale at that ticket's rates until it is refunded,
-whichever journal account (pot) holds it. Money that never paid for anything, such as an overpayment, is not a
-sale. A fact's sales depend only on earlier facts of its registration, so later rows never change them.
+The journal records charges, and entries that move money between accounts called pots. Money assigned to a
+ticket (`seat` in journal rows) is a sale at that ticket's rates until it is refunded, whichever pot holds it.
+Money that never paid for anything, such as an overpayment, is not a sale. Rows are applied one fact (a change
+to one registration) at a time, and later facts never alter earlier results.
 """
 
 from __future__ import annotations
@@ -29,15 +30,16 @@ class Sale(NamedTuple):
 
 @dataclass(slots=True)
 class _Money:
-    """The money that an order has assigned to one ticket.
-
-    `late_minor` is the part of `refundable_minor` that arrived after the ticket was cancelled. It occurs only
-    in rows converted from rules 10 or earlier.
-    """
+    """The money that an order has assigned to one ticket."""
 
     paying_minor: int = 0
+    """The amount that pays for the ticket's price or cancellation fee."""
     refundable_minor: int = 0
     late_minor: int = 0
+    """The part of `refundable_minor` that arrived after the ticket was cancelled.
+
+    Only data written by version 10 or earlier of the business rules has it.
+    """
 
     def add(self, pot: Pot, amount_minor: int) -> None:
         if pot in _PAYING:
@@ -48,11 +50,14 @@ class _Money:
 
 @dataclass(slots=True)
 class _Ticket:
-    """The running totals of a ticket. `charged` and `weights` are keyed by VAT rate, `money` by order."""
+    """The running totals of a ticket."""
 
     charged: dict[int, int] = field(default_factory=dict)
+    """The amount currently charged, by VAT rate in basis points."""
     weights: dict[int, int] = field(default_factory=dict)
+    """The proportions in which the ticket's money is split among VAT rates."""
     money: dict[str, _Money] = field(default_factory=dict)
+    """The money assigned to the ticket, by order id."""
 
     def sales(self) -> Iterator[Sale]:
         for order, money in self.money.items():

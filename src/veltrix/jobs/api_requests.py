@@ -44,11 +44,13 @@ class JobApiClient:
         version: int | None = None,
         series: OfSeries | None = None,
     ) -> Any:
-        """Call an operation and return the decoded JSON response. `key` identifies the item within the job
-        and makes a retried step idempotent; `once` is a complete Idempotency-Key, which several jobs may
-        share. `series` marks a change that this series makes to one of its events.
+        """Call an API operation and return the decoded JSON response.
 
-        Raises `Problem`: overloaded if the command is not decided yet, so that the step is retried.
+        To make a retry idempotent, pass either `key`, which identifies an item within this job, or `once`, a
+        complete Idempotency-Key that several jobs may share. `version` is sent as If-Match. `series` marks
+        the request as a change that a series makes to one of its events.
+
+        Raises `Problem` "overloaded" if the result is still pending (202), so that the job's step is retried.
         """
         headers = {"accept-language": context.job.language, "content-type": "application/json"}
         if key or once:
@@ -86,8 +88,10 @@ class JobApiClient:
         async def receive() -> Any:
             return {"type": "http.request", "body": body, "more_body": False}
 
-        random = self._random_bytes.token(ENTROPY_BYTES).hex()
+        trace_hex = self._random_bytes.token(ENTROPY_BYTES).hex()
         params = self._router.find(path)[1]
-        request = HttpRequest(scope, receive, params, random[:32], f"00-{random[:32]}-{random[32:]}-00")
+        request = HttpRequest(
+            scope, receive, params, trace_hex[:32], f"00-{trace_hex[:32]}-{trace_hex[32:]}-00"
+        )
         request.key = context.key
         return request

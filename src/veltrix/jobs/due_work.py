@@ -1,7 +1,8 @@
-"""The background loop that processes due records, such as payments, bookings and invoices.
+"""The background loop that processes stored records when they are due, such as payments and invoices.
 
-Any registration process can lease a due record and run one idempotent step on it. A failed step is retried
-indefinitely with exponential backoff, and is listed in `Stalls` until it succeeds.
+Any process of the registration service can lease a due record, by moving its due time into the future, and
+run one idempotent step on it. A failed step is retried indefinitely with exponential backoff, and is listed
+in `Stalls` until it succeeds.
 """
 
 from __future__ import annotations
@@ -110,9 +111,10 @@ class Retries:
 class DueWork(Generic[_T]):
     """Runs `step` on the due records of a store, up to `at_once` concurrently.
 
-    A step saves its record with the next due time, or removes it. A step that cannot proceed yet raises, or
-    returns its record due again within `RETRY_MIN_S`. Pass `leased=False` if the step takes its own lock or
-    can safely run in two processes at once.
+    A step saves its record with the next due time, or removes it. A step counts as failed if it raises, or if
+    it returns a record that is due again within `RETRY_MIN_S`. Pass `leased=False` if the step takes its own
+    lock or can safely run in two processes at once. `stalls_as` chooses the kind under which a record's
+    failures are reported; the default is `kind`.
     """
 
     def __init__(
@@ -182,16 +184,20 @@ class DueWork(Generic[_T]):
         return task is not None
 
     async def _start_due_steps(self) -> int:
+        """Start steps for due records in the free slots.
+
+        Always return 0, so that `_repeat` waits for a wake-up.
+        """
         running = self._running
         ended = [running.pop(key) for key, task in list(running.items()) if task.done()]
         self._urgent &= running.keys()
         await asyncio.gather(*ended)  # raises if the store of records failed
-        free = self._at_once - len(running) + len(self._urgent)
-        due = await self._due(free)
+        free_slots = self._at_once - len(running) + len(self._urgent)
+        due = await self._due(free_slots)
         for record in due:
             if _key(record) not in running:
                 self._start(record)
-        if len(due) == free:
+        if len(due) == free_slots:
             await asyncio.sleep(limits.WORK_GATHER_S)
         return 0
 
@@ -254,6 +260,7 @@ class DueWork(Generic[_T]):
         return await self._records.change(record, record.value, due_ms=lease_end_ms)
 
     async def _work_on(self, due: Record[_T], claim: Awaitable[Record[_T] | None] | None = None) -> None:
+        """Lease a record and run its step. `claim` is a lease request that is already under way."""
         record, unclaimed = await (claim or self._claim(due)), due.document
         if record is None:
             return

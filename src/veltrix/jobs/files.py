@@ -36,6 +36,7 @@ class StoredFile(msgspec.Struct):
     name: str
     content_type: str
     parts: int
+    """The number of stored parts."""
     size: int
     expires_ms: int
 
@@ -174,5 +175,5 @@ class JobFileOperations:
 
 
 def event_files_subject(event: str) -> str:
-    """The `about` value of an event's documents with personal data, by which an erasure deletes them."""
+    """Return the index key (`about`) of an event's file parts, by which an erasure finds and deletes them."""
     return f"{event}.files"

@@ -71,34 +71,37 @@ FINAL_JOB_STATUSES: Final = frozenset({JobStatus.DONE, JobStatus.STOPPED, JobSta
 
 
 class Job(msgspec.Struct):
-    """A stored job.
-
-    `order` holds the params, `asked` their hash, and `state` the progress. `done` and `total` count items,
-    and `counts` their results. `ahead` counts the items of the running step, which may be repeated.
-
-    The job acts as the API key `by`, with that key's `name`, `scopes` and `events`. `begun` is set once the
-    preview is confirmed. `claim` identifies the current lease, and `attempts` counts claims since the last
-    saved step or failure. `problem` is the code of the problem that ended or delays the job.
-    """
+    """The stored state of a job."""
 
     kind: str
     order: dict[str, Any]
+    """The job's parameters as JSON. Unrelated to ticket orders."""
     by: str
+    """The id of the API key that started the job. `scopes`, `name` and `events` are copied from that key."""
     scopes: list[Scope]
     name: str = ""
     language: str = "en"
     asked: str = ""
+    """A hash of the parameters, to detect a reused Idempotency-Key."""
     state: dict[str, Any] = {}
+    """The job's progress as JSON."""
     status: JobStatus = JobStatus.WAITING
     done: int = 0
+    """The number of items, out of `total`, that saved steps have processed."""
     ahead: int = 0
+    """The number of items that the running step has processed but not saved."""
     total: int = 0
     counts: dict[str, int] = {}
+    """The number of processed items by result."""
     begun: bool = False
+    """Whether the organizer has confirmed the preview."""
     stopping: bool = False
     claim: str = ""
+    """The random id of the current lease."""
     attempts: int = 0
+    """The number of leases since the last saved step or failure. It reveals repeated crashes."""
     problem: str = ""
+    """The code of the error that ended or delays the job."""
     ended_ms: int = 0
     events: list[str] = []
 
@@ -157,22 +160,26 @@ AnyJobContext: TypeAlias = JobContext[object, object]
 
 @dataclass(frozen=True)
 class JobKind(Generic[_Params, _Progress]):
-    """A kind of job. `params_type` is a struct or a union of tagged structs. A job begins with the defaults
-    of `progress_type`.
+    """The definition of a kind of job.
 
-    `step` returns the time in ms of the next step, 0 for immediately, None if finished, or `PREVIEWED`.
-    A refusal (a `Problem` that is not retryable) ends the job unless it is half done. After any other error
-    the step is repeated later.
-
-    A job is half done once it has counted an item. An `indivisible` one, such as a rebooking, leaves a wrong
-    state if only a part is done: it cannot be stopped, and is half done once it has saved any progress.
+    A refusal (a `Problem` that is not retryable) ends a job that has not counted any item yet. Otherwise a
+    failed step is normally retried; see `is_ended_by`.
     """
 
     name: str
     params_type: type[_Params] | UnionType
+    """A struct, or a union of tagged structs."""
     progress_type: type[_Progress]
+    """A struct whose defaults are the initial progress."""
     step: Callable[[JobContext[_Params, _Progress]], Awaitable[int | None]]
+    """Runs one step. Returns the time of the next step in ms, 0 for immediately, None if the job is
+    finished, or `PREVIEWED`.
+    """
     indivisible: bool = False
+    """Whether a partial run leaves an inconsistent state, as in a rebooking.
+
+    Such a job cannot be stopped, and an ordinary refusal ends it only before any progress was saved.
+    """
 
     def params_of(self, job: Job) -> _Params:
         """Decode the job's params. Raises `msgspec.ValidationError`."""
@@ -254,9 +261,10 @@ class JobRunner:
         due_ms: int = 0,
         language: str = "en",
     ) -> Record[Job]:
-        """Start a job, from `due_ms` on if given. Repeating `once`, an Idempotency-Key, gives the same job.
+        """Store a new job, which runs at `due_ms` or by default immediately.
 
-        Raises `Problem` key_reused for other params under the same key.
+        `once` is an Idempotency-Key: repeating it returns the existing job, or raises `Problem` "key_reused"
+        if the parameters differ. `about` is an index key by which the job can be looked up.
         """
         now_ms = self._clock.now_ms()
         job_id = self.id_of(key, kind, event, once or self._entropy.token(16).hex())
@@ -296,10 +304,10 @@ class JobRunner:
         return JOB + command_id((key.organizer, KIND, kind.name, event, key.id, once)).partition("_")[2]
 
     async def begin(self, organizer: str, job_id: str, *, quiet: bool) -> Record[Job]:
-        """Begin a job after its preview. Raises `Problem` unknown_job.
+        """Confirm a job's preview and let it run. Does nothing if the job is not waiting in preview.
 
-        `quiet` is added to its params, so those of every kind with a preview need that field. Nothing happens
-        if it has begun or ended.
+        `quiet` is stored in the job's parameters, so every job kind with a preview needs a parameter of that
+        name. Raises `Problem` "unknown_job".
         """
         while True:
             record = await self.records.get(organizer, job_id)
@@ -436,8 +444,11 @@ class JobRunner:
                 self._tasks[job.claim] = task
 
     def _require_runnable(self, record: Record[Job]) -> None:
-        """Raise `Problem` if the step may be what crashes processes, or if a retry would only fill the log
-        with copies of the commands that wait there."""
+        """Raise `Problem` if the job's next step should not run now.
+
+        That is the case if processes repeatedly died during the step, or if the event's partition is stuck,
+        so that a retry would only add duplicate commands to the log.
+        """
         job, event = record.value, record.document.event
         if job.attempts > limits.JOB_CRASHES_MAX:
             raise Problem(INTERNAL)

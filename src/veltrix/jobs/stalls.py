@@ -1,8 +1,8 @@
-"""Stalled work: records that are overdue because nobody works on them, or whose work keeps failing.
+"""Tracks stalled background work: stored records that are overdue, or whose processing keeps failing.
 
-A retry moves a record's `due_ms` into the future and so hides how long it has been failing. A small record
-of its own kind keeps the time at which it was first due, from the first failure to the next success. Work
-that waits on purpose, such as a scheduled message or an open checkout, is neither overdue nor failing.
+A retry moves a record's `due_ms` into the future, which hides how long it has been failing. From the first
+failure to the next success, a separate `Failures` record therefore keeps the original due time. Work that
+waits on purpose, such as a scheduled message or an open checkout, is neither overdue nor failing.
 """
 
 from __future__ import annotations
@@ -86,8 +86,11 @@ class Stall:
 
 
 class Failures(msgspec.Struct):
-    """The failures of one record since its last success, and the problem code of the latest. The document's
-    `due_ms` is when the work was due before the first, so that the store finds the oldest."""
+    """The number of consecutive failures of one work item, and the error code of the latest failure.
+
+    It is stored with the work's original due time as `due_ms`, so a query for due records returns the longest
+    failing work first.
+    """
 
     count: int
     problem: str

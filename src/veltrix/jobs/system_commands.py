@@ -1,5 +1,8 @@
-"""Submits commands to the log as the system actor, on behalf of no user, and waits for their decisions.
-Command ids are deterministic, so a repeated command takes effect only once."""
+"""Submits commands on behalf of the system instead of a user, and waits for their results.
+
+A command is appended to its event's partition of the command log, and is then decided (accepted or refused)
+by the business rules. Command ids are deterministic, so a repeated command takes effect only once.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +23,7 @@ from veltrix.registrations.attendee_lookup import small_batches
 from veltrix.web.problems import Problem
 
 _ROUTE: Final = "erase-attendee"
+"""Hashed into the ids of `system_command_id` for every kind of command. Changing it would change the ids."""
 FENCED: Final = Refusal.UNKNOWN_REGISTRATION
 """The refusal of a request to register that `SystemCommands.fence` has prevented."""
 
@@ -30,61 +34,71 @@ class SystemCommands:
         self._gateway = gateway
 
     async def submit_all(
-        self, entry: CachedEvent, commands: Sequence[Command], trace: str = "", versions: Iterable[int] = ()
+        self,
+        cached_event: CachedEvent,
+        commands: Sequence[Command],
+        trace: str = "",
+        versions: Iterable[int] = (),
     ) -> bool:
         """Submit commands, each with its expected version if given. Returns whether all were accepted."""
         expected_versions: list[int | None] = [*versions] or [None] * len(commands)
         accepted = True
         for batch in small_batches(list(zip(commands, expected_versions, strict=True))):
             outcomes = await asyncio.gather(
-                *(self.submit_one(entry, command, version, trace) for command, version in batch)
+                *(self.submit_one(cached_event, command, version, trace) for command, version in batch)
             )
             accepted = accepted and all(outcomes)
         return accepted
 
     async def submit_one(
-        self, entry: CachedEvent, command: Command, version: int | None = None, trace: str = ""
+        self, cached_event: CachedEvent, command: Command, version: int | None = None, trace: str = ""
     ) -> bool:
         """Submit a command. Returns whether it was accepted. Raises `Problem` unavailable if it is not
         decided in time."""
-        box = getattr(command, "box", None)
-        identity = box.command if box is not None else system_command_id(entry, repr(command), "")
+        payload = getattr(command, "box", None)
+        envelope_id = (
+            payload.command if payload is not None else system_command_id(cached_event, repr(command), "")
+        )
         envelope = Envelope(
-            identity,
-            entry.event.organizer,
-            entry.event.id,
+            envelope_id,
+            cached_event.event.organizer,
+            cached_event.event.id,
             command,
             Actor.SYSTEM,
             self._clock.now_ms(),
             "",
             version=version,
         )
-        outcome = await self._gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, trace)
+        outcome = await self._gateway.append_and_wait(
+            envelope, cached_event.partition, limits.WAIT_MAX_S, trace
+        )
         if not isinstance(outcome, DecidedCommand):
             raise Problem("unavailable").retry_after(5)
         return outcome.decision.outcome is Outcome.ACCEPTED
 
-    async def can_decide(self, entry: CachedEvent, command: Command) -> bool:
+    async def can_decide(self, cached_event: CachedEvent, command: Command) -> bool:
         """Return whether the partition's current rules version supports the command."""
-        return await self._gateway.has_rules(entry.partition, required_rules(command))
+        return await self._gateway.has_rules(cached_event.partition, required_rules(command))
 
     async def submit_named(
-        self, entry: CachedEvent, command: Command, about: str, name: str, version: int | None = None
+        self, cached_event: CachedEvent, command: Command, purpose: str, name: str, version: int | None = None
     ) -> DecidedCommand | None:
-        """Submit a command whose id is derived from `about` and `name`. Returns None if it is not decided
+        """Submit a command whose id is derived from `purpose` and `name`. Returns None if it is not decided
         yet; the caller should retry."""
-        event = entry.event
+        event = cached_event.event
         envelope = Envelope(
-            named_command_id(event, about, name),
+            named_command_id(event, purpose, name),
             event.organizer,
             event.id,
             command,
             Actor.SYSTEM,
             self._clock.now_ms(),
-            entry.hashes.request(name.encode()),
+            cached_event.hashes.request(name.encode()),
             version=version,
         )
-        outcome = await self._gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
+        outcome = await self._gateway.append_and_wait(
+            envelope, cached_event.partition, limits.WAIT_DEFAULT_S, ""
+        )
         return outcome if isinstance(outcome, DecidedCommand) else None
 
     async def fence(self, organizer: str, event: str, command: str) -> None:
@@ -114,10 +128,10 @@ class SystemCommands:
             raise Problem("unavailable").retry_after(5)
 
 
-def named_command_id(event: Event, about: str, name: str) -> str:
-    return command_id((event.organizer, about, event.id, "system", name))
+def named_command_id(event: Event, purpose: str, name: str) -> str:
+    return command_id((event.organizer, purpose, event.id, "system", name))
 
 
-def system_command_id(entry: CachedEvent, subject: str, key_id: str) -> str:
-    """The id of a command about this subject in an event."""
-    return command_id((entry.event.organizer, _ROUTE, entry.event.id, subject, key_id))
+def system_command_id(cached_event: CachedEvent, subject: str, key_id: str) -> str:
+    """Derive a deterministic command id from the event, a text that identifies the command, and a key id."""
+    return command_id((cached_event.event.organizer, _ROUTE, cached_event.event.id, subject, key_id))

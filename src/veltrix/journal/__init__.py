@@ -1,1 +1,1 @@
-"""The stored journal: fills it from the facts, and lists it for organizers and orders."""
+"""The journal, an append-only record of all charges and movements of money: its writer and its API."""

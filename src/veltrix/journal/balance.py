@@ -1,7 +1,9 @@
-"""Checks continuously that the stored rows of a registration add up to its account.
+"""Checks continuously that a registration's journal rows add up to the account stored in the registration.
 
-The process that stores new rows checks their registrations, so the cost follows new rows. `veltrix audit` is
-the complete check, and the only one that looks for money in transit.
+The journal records every change of a charge and every movement of money, while the account holds the current
+totals. Each process checks the registrations for which it has just stored rows, and reports mismatches in a
+metric and the log. `veltrix audit` is the complete check, which also covers money in transit between
+registrations. The stored field `seat` is a ticket number.
 """
 
 from __future__ import annotations
@@ -46,6 +48,7 @@ class BalanceCheck:
         self._unchecked = deque[_Unchecked](maxlen=limits.JOURNAL_UNCHECKED_MAX)
 
     def rows_stored(self, facts: Sequence[NumberedFact], rows: Sequence[JournalRow]) -> None:
+        """Queue a check for each registration that has new rows."""
         registrations = {numbered.seq: numbered.fact.registration for numbered in facts}
         newest: dict[str, _Unchecked] = {}
         for row in rows:

@@ -23,23 +23,23 @@ _MONTH_CHARS: Final = len("2027-05")
 
 
 class Closing(msgspec.Struct, frozen=True):
-    """The inputs of a closed month's accounting export.
-
-    `position` is the last included fact of each partition. `documents` (invoice and credit note numbers) and
-    `titles` are keyed by event. Provider rows are included if recorded by `closed_ms`, and `statements` says
-    for each account whether its statement was complete.
-
-    Closings of release 0.8.0 lack these two fields, and keep that release's sheets. Closings of 0.9.0 are not
-    `is_itemized`: their balance shows one difference for all causes.
-    """
+    """The inputs of a closed month's accounting export."""
 
     month: str
     position: dict[int, int]
+    """For each partition, the sequence number of the last fact (state change) that is included."""
     documents: dict[str, frozenset[int]]
+    """The numbers of the included invoices and credit notes, by event id."""
     titles: dict[str, Text]
+    """The event titles at the time of closing, by event id."""
     closed_ms: int = 0
+    """Payment providers' transactions are included if recorded by this time. 0 in closings of release
+    0.8.0, which keep that release's sheets.
+    """
     statements: dict[str, bool] = {}
+    """For each payment provider account, whether its statement was complete. Empty in release 0.8.0."""
     is_itemized: bool = False
+    """Whether the provider balance lists each cause of a difference. Release 0.9.0 showed only their sum."""
 
 
 class ClosedMonths:
@@ -49,7 +49,7 @@ class ClosedMonths:
         self.closings = {closing.month: closing for closing in closings}
 
     def month_of_fact(self, day: str, partition: int, seq: int) -> str:
-        """The month in which a fact's row with this day counts."""
+        """Return the accounting month of a journal row that is dated `day` and was caused by fact `seq`."""
         month = day[:_MONTH_CHARS]
         while (closing := self.closings.get(month)) and seq > closing.position.get(partition, 0):
             month = next_month(month)

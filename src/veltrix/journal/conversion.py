@@ -1,9 +1,15 @@
-"""Converts facts into journal rows.
+"""Converts facts (stored state changes) into journal rows: charges, and entries that move money.
 
-Facts of the current rules carry their rows. For rules 1 to 10, the rows are the difference between the
-accounts that `derive_account` computes before and after the fact. The store therefore keeps the last derived
-account of each such registration, and the current terms of each event. It also keeps the registrations of
-orders that begin with a booking or transfer, because a free order has no rows to find them by.
+Facts written by the current business rules already contain their rows. For versions 1 to 10 of the rules, the
+rows are the difference between the accounts that `derive_account` computes before and after the fact.
+
+The conversion keeps its own state in the journal store, under three kinds of keys:
+
+- A registration id: the last derived account.
+- An event id: the event's `_EventTerms`.
+- An order id: the registrations of a booking or transfer, since a free order has no rows to find them by.
+
+In stored fields, `seat` means a ticket and `category` a ticket type.
 """
 
 from __future__ import annotations
@@ -31,7 +37,7 @@ from veltrix.ports.journal import JournalBatch, JournalRow, JournalStore
 _EMPTY_ACCOUNT: Final = Account("")
 _TRANSFERS: Final = (FactKind.REGISTRATION_TRANSFERRED, FactKind.REGISTRATION_RECEIVED)
 _MAY_END_CHARGES: Final = (FactKind.REGISTRATION_MOVED, FactKind.REGISTRATION_PAYMENT_RECORDED)
-"""After these, a registration that had a price or money may look like a free one."""
+"""Kinds of facts after which a registration may look free although it had a price or money before."""
 _MAY_BE_MOVES: Final = (EntryKind.PAYMENT, EntryKind.REVERSAL)
 
 
@@ -67,7 +73,7 @@ def concerns_journal(fact: Fact) -> bool:
 
 
 def _joins_order(fact: Fact, registration: Registration) -> bool:
-    """Whether the registration becomes part of an order whose id does not follow from its own."""
+    """Return whether the fact adds the registration to an order through a booking or a ticket transfer."""
     return fact.kind in _TRANSFERS or (registration.version == 1 and registration.booking is not UNSET)
 
 
@@ -79,12 +85,12 @@ class _Page:
         self._stored = stored
         self._terms: dict[str, _EventTerms] = {}
 
-    def get(self, subject: str) -> bytes | None:
-        return self.batch.states.get(subject, self._stored.get(subject))
+    def get(self, state_key: str) -> bytes | None:
+        return self.batch.states.get(state_key, self._stored.get(state_key))
 
-    def put(self, subject: str, state: bytes | None) -> None:
-        if state != self.get(subject):
-            self.batch.states[subject] = state
+    def put(self, state_key: str, state: bytes | None) -> None:
+        if state != self.get(state_key):
+            self.batch.states[state_key] = state
 
     def terms(self, event: str) -> _EventTerms:
         if event not in self._terms:
@@ -120,10 +126,16 @@ class FactConverter:
                 order = order_of(registration)
                 page.put(order, (page.get(order) or b"") + f" {registration.id}".encode())
             if registration is not None and (rows := await self._rows(page, numbered, registration)):
-                where = fact.organizer, fact.event, registration.id, _currency(registration, page)
+                row_context = fact.organizer, fact.event, registration.id, _currency(registration, page)
                 page.batch.rows += [
                     JournalRow(
-                        *where, partition, numbered.seq, index, numbered.log_time_ms, row, fact.device or ""
+                        *row_context,
+                        partition,
+                        numbered.seq,
+                        index,
+                        numbered.log_time_ms,
+                        row,
+                        fact.device or "",
                     )
                     for index, row in enumerate(rows)
                 ]
@@ -134,12 +146,13 @@ class FactConverter:
     ) -> list[Charge | Entry]:
         fact, terms = numbered.fact, page.terms(numbered.fact.event)
         charges, entries = fact.charges, fact.entries
-        remembered = page.get(registration.id)
-        if remembered is not None or registration.account is UNSET:
+        stored_account = page.get(registration.id)
+        if stored_account is not None or registration.account is UNSET:
             today = _day_of(numbered, terms)
-            before = _EMPTY_ACCOUNT if remembered is None else _decode_account(remembered)
+            before = _EMPTY_ACCOUNT if stored_account is None else _decode_account(stored_account)
             after = _account_after(registration, before, terms)
-            # Also for the first rows of the current rules, which open the account at today's VAT rates.
+            # Charges are also derived for the registration's first fact under the current rules, because
+            # those rules open the account at today's VAT rates.
             charges = charges_between(before, after, today)
             if registration.account is UNSET:
                 entries = _derived_entries(fact, before, after, today)
@@ -153,14 +166,15 @@ class FactConverter:
 
 
 def _subjects(facts: Iterable[Fact]) -> list[str]:
-    subjects: dict[str, None] = {}
+    """Return the keys of the stored state that is needed to convert the facts."""
+    state_keys: dict[str, None] = {}
     for fact in facts:
-        subjects[fact.event] = None
+        state_keys[fact.event] = None
         if fact.registration is not None and fact.registration.version > 1:
-            subjects[fact.registration.id] = None
+            state_keys[fact.registration.id] = None
         if fact.registration is not None and _joins_order(fact, fact.registration):
-            subjects[order_of(fact.registration)] = None
-    return list(subjects)
+            state_keys[order_of(fact.registration)] = None
+    return list(state_keys)
 
 
 def _currency(registration: Registration, page: _Page) -> str:
@@ -202,7 +216,7 @@ def _state_of(account: Account) -> bytes | None:
 
 def _derived_entries(fact: Fact, before: Account, after: Account, today: str) -> tuple[Entry, ...]:
     """Return the entries between two derived accounts, using the fact to tell why the money moved."""
-    known = {payment.id for payment in before.payments}
+    earlier_payments = {payment.id for payment in before.payments}
     entries = []
     for entry in entries_between(before, after, today):
         if entry.from_pot is entry.to_pot is Pot.OUTSIDE:  # old rules merged or renamed a refund
@@ -211,7 +225,7 @@ def _derived_entries(fact: Fact, before: Account, after: Account, today: str) ->
             entries.append(_as_move(entry, today))
         elif entry.kind is EntryKind.PAYMENT and fact.reason == REFUND_FAILED:
             entries.append(replace(entry, kind=EntryKind.REFUND_FAILED, day=today))
-        elif entry.kind is EntryKind.PAYMENT and entry.payment in known:  # a further instalment
+        elif entry.kind is EntryKind.PAYMENT and entry.payment in earlier_payments:  # a further instalment
             entries.append(replace(entry, day=today))
         elif entry.kind is EntryKind.REVERSAL and fact.reason in (None, REFUND):  # before rules 7
             entries.append(replace(entry, kind=EntryKind.REFUND))
@@ -221,6 +235,7 @@ def _derived_entries(fact: Fact, before: Account, after: Account, today: str) ->
 
 
 def _as_move(entry: Entry, today: str) -> Entry:
+    """Turn an incoming or outgoing payment into a move of money between two registrations."""
     if entry.from_pot is Pot.OUTSIDE:
         return replace(entry, kind=EntryKind.MOVE, from_pot=Pot.TRANSIT, day=today)
     if entry.to_pot is Pot.OUTSIDE:

@@ -1,4 +1,9 @@
-"""The API of an organizer's finances: the totals of the journal, and its payments and refunds."""
+"""API operations on an organizer's finances: totals, payments and refunds, and provider transactions.
+
+The figures come from the journal, which records all charges and movements of money. A `JournalRow` wraps
+either a charge or a movement (`Entry`) in its field `row`. A month is "closed" once its accounting export
+exists; rows that are recorded later count in a later month.
+"""
 
 from __future__ import annotations
 
@@ -173,14 +178,16 @@ class FinanceOperations:
                 totals[row.currency].from_closed_months_minor += amount_minor
 
     async def _late_cash(
-        self, selection: MonthFilter, first: str, end: str
+        self, selection: MonthFilter, first_month: str, end_month: str
     ) -> AsyncIterator[tuple[JournalRow, int]]:
-        """Yield the cash rows dated from month `first` until before `end` that may have been recorded
-        later.
+        """Yield the payment and refund rows, with signed amounts, that may have missed their month's closing.
+
+        These rows are dated from `first_month` to before `end_month`, but were recorded no earlier than one
+        day before `end_month` began.
         """
-        since_ms = round(datetime.fromisoformat(f"{end}-01T00:00Z").timestamp() * 1000) - limits.DAY_MS
-        days = RowFilter(selection.organizer, "", selection.events, first, end)
-        async for row in self._journal.scan(days, RowPosition(since_ms, 0, 0, 0)):
+        since_ms = round(datetime.fromisoformat(f"{end_month}-01T00:00Z").timestamp() * 1000) - limits.DAY_MS
+        row_filter = RowFilter(selection.organizer, "", selection.events, first_month, end_month)
+        async for row in self._journal.scan(row_filter, RowPosition(since_ms, 0, 0, 0)):
             if isinstance(row.row, Entry) and row.row.kind in CASH_SIGNS:
                 yield row, CASH_SIGNS[row.row.kind] * row.row.amount_minor
 

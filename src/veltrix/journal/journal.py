@@ -1,8 +1,11 @@
-"""Keeps the stored journal up to date with the facts, and reads it.
+"""Writes and reads the journal, the append-only record of all charges and movements of money.
 
-Each partition has one writer: the process that moved its cursor last. The others stand by, and take over only
-if facts wait while the cursor stands still. The cursor moves in the same transaction as the rows, and only
-from where it was read. That fences a replaced writer, and processes of 0.8.0, which write whenever they can.
+The journal is derived from facts: the state changes that the ledger (the main database) stores with
+consecutive numbers (`seq`) in each partition. A stored cursor per partition marks the last fact converted.
+
+Each partition has one writer, the process that last moved its cursor. Other processes take over only if facts
+are waiting and the cursor does not move. The cursor is updated by compare-and-swap in the same transaction as
+the rows. This fences off a replaced writer, and processes of release 0.8.0, which always try to write.
 """
 
 from __future__ import annotations
@@ -53,7 +56,10 @@ class ChargeObserver(Protocol):
 
 
 class _FactBuffer:
-    """A buffer of the published facts from after `after_seq` to `last` that concern the journal."""
+    """Buffers a partition's published facts that concern the journal.
+
+    The buffer covers the range from `after_seq` (exclusive) to the fact `last` (inclusive).
+    """
 
     __slots__ = ("after_seq", "facts", "last")
 
@@ -76,7 +82,7 @@ class _FactBuffer:
 
 
 class _Role:
-    """Tracks whether this process writes a partition, which it assumes until another moves the cursor."""
+    """Tracks whether this process is a partition's writer, which it assumes until another process writes."""
 
     def __init__(self) -> None:
         self.is_writer = True
@@ -134,23 +140,25 @@ class Journal:
         return now_s - min([following_s, *self._due.values()])
 
     async def catch_up(self) -> dict[int, int]:
-        """Wait until all facts up to now are stored. Returns the number of each partition's last one."""
+        """Wait until the journal includes all current facts, and return each partition's last sequence
+        number.
+        """
         cursors = await self._store.cursors()
-        reached = dict(enumerate(await asyncio.gather(*map(self._last_seq, range(len(self._buffers))))))
+        last_seqs = dict(enumerate(await asyncio.gather(*map(self._last_seq, range(len(self._buffers))))))
         behind = [
             partition
-            for partition, last_seq in reached.items()
+            for partition, last_seq in last_seqs.items()
             if not self._is_complete(partition, cursors.get(partition, Cursor()).seq, last_seq)
         ]
         while behind:
             behind = [
                 partition
                 for partition in behind
-                if not await self._advance(partition, reached[partition], _let_others_run)
+                if not await self._advance(partition, last_seqs[partition], _let_others_run)
             ]
             if behind:
                 await asyncio.sleep(limits.JOURNAL_POLL_S)
-        return reached
+        return last_seqs
 
     async def rows(
         self,
@@ -184,7 +192,10 @@ class Journal:
         return await self._store.registrations_of(organizer, order, limits.ORDER_REGISTRATIONS_MAX)
 
     async def registrations_without_rows(self, order: str) -> list[str]:
-        """The possible ids of the registrations of an order that has no rows, whoever its organizer is."""
+        """Return candidate registration ids for an order without journal rows, such as a free order.
+
+        The caller must check that the registrations exist and belong to the right organizer.
+        """
         ids = [REGISTRATION + order.removeprefix(ORDER)]
         for partition in range(len(self._buffers)):
             ids += (await self._store.states(partition, [order])).get(order, b"").decode().split()
@@ -213,17 +224,17 @@ class Journal:
         self._schedule(partition)
 
     async def run(self, create_throttle: Callable[[], Throttle]) -> None:
-        """Follow the facts until cancelled."""
-        trouble = _log.trouble("journal_not_stored", limits.JOURNAL_DELAY_S, limits.JOURNAL_RETRY_MAX_S)
+        """Convert and store new facts until cancelled."""
+        failure_log = _log.trouble("journal_not_stored", limits.JOURNAL_DELAY_S, limits.JOURNAL_RETRY_MAX_S)
         while True:
             await asyncio.sleep(limits.JOURNAL_DELAY_S)
             self._wake.clear()
             try:
                 await self._follow(create_throttle())
             except Exception as error:
-                await asyncio.sleep(trouble.record_failure(error, kind=type(error).__name__))
+                await asyncio.sleep(failure_log.record_failure(error, kind=type(error).__name__))
                 continue
-            trouble.record_success()
+            failure_log.record_success()
             await self._wake.wait()
 
     def _schedule(self, partition: int) -> None:
@@ -295,8 +306,8 @@ class Journal:
                 self._verified.add(partition)
                 return cursor
             await self._queries.barrier()  # a former primary may lack the newest facts
-            is_foreign = not await is_in_ledger(self._queries, partition, cursor)
-            if is_foreign and await self._store.reset(partition, cursor):
+            is_cursor_invalid = not await is_in_ledger(self._queries, partition, cursor)
+            if is_cursor_invalid and await self._store.reset(partition, cursor):
                 _log.warning("journal_rebuilt", partition=partition, after_seq=cursor.seq)
                 self._buffers[partition] = _FactBuffer()
 

@@ -1,4 +1,7 @@
-"""The API of the journal: an organizer's rows, and an order with its sums and rows."""
+"""API operations that list the journal (the record of all charges and movements of money) and read orders.
+
+The journal is written in the background, so each operation first waits until it is up to date.
+"""
 
 from __future__ import annotations
 

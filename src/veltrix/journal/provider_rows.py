@@ -1,7 +1,8 @@
-"""The journal's rows about the account at a payment provider: each transaction with its fee, and payouts.
+"""Stores the transactions of an organizer's payment provider accounts, including fees and payouts.
 
-No rule depends on them and most belong to no order, so they are records instead of facts. A row is stored
-once, under the provider's id, and never changes.
+The finance API and the accounting export read these rows. No business rule depends on them and most belong to
+no order, so they are kept in the document store, apart from the other journal rows. Each row is stored once,
+under the provider's transaction id, and never changes.
 """
 
 from __future__ import annotations

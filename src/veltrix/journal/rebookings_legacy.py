@@ -1,8 +1,9 @@
-"""Recognizes facts caused by the rebooking jobs of releases up to 0.7.0.
+"""Recognizes facts (stored state changes) that were caused by the rebooking jobs of releases up to 0.7.0.
 
-Such a job debited each payment at the old occurrence and credited it at the new one, with commands that look
-like an ordinary reversal and payment. Only the command ids, which derive from the job id, identify them. This
-module reproduces how those releases computed both ids, so its logic must not change.
+A rebooking moves a registration to another occurrence of a series. The old job debited each payment at the
+old occurrence and credited it at the new one, with commands that look like an ordinary reversal and payment.
+The journal must show these as moves of money, and only the command ids, which derive from the job id,
+identify them. This module reproduces how those releases computed both ids, so its logic must not change.
 """
 
 from __future__ import annotations
@@ -33,13 +34,16 @@ class LegacyRebookings:
         self._records = rebooking_records(documents, signer, entropy)
 
     async def job_of(self, numbered: NumberedFact, series: str, *, arrives: bool) -> str:
-        """The id of the job whose credit (`arrives`) or debit caused this fact; empty if there is none."""
+        """Return the id of the rebooking job that caused the fact, or "" if there is none.
+
+        `arrives` is true for a credit at the new occurrence, and false for a debit at the old one.
+        """
         fact, registration = numbered.fact, numbered.fact.registration
         if registration is None or (arrives and registration.source is not Source.ORGANIZER):
             return ""
         if fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED and fact.reason != DATE_CHANGED:
             return ""
-        if arrives and registration.booking is not UNSET:  # a job names the booking after itself
+        if arrives and registration.booking is not UNSET:  # the booking id derives from the job id
             return _find_sending_job(numbered, [_job_id(registration.booking)])
         try:
             if arrives:

@@ -1,4 +1,8 @@
-"""The response bodies of the journal and of orders."""
+"""The API response bodies for orders and for the journal, which records charges and movements of money.
+
+In these public names, `seat` is a ticket's number and `category` its ticket type. Amounts ending in `_minor`
+are in minor units such as cents, and `tax_bp` is a VAT rate in basis points.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Icons and filters for the kit's macros."""
+"""Icons and helper functions for the Jinja macros of the UI kit that all pages share."""
 
 from __future__ import annotations
 
@@ -51,15 +51,18 @@ ICONS: Final = {
 
 
 def attributes(*groups: Mapping[str, object], **named: object) -> Markup:
-    """HTML attributes, each after a space; later values win. `data_id` becomes `data-id`. True gives an
-    attribute without a value, and False or None leaves it out."""
+    """Render HTML attributes, each preceded by a space.
+
+    Later `groups` override earlier ones and the keyword arguments. `data_id` becomes `data-id`. True renders
+    an attribute without a value, and False or None omits the attribute.
+    """
     merged = {_attribute_name(name): value for group in (named, *groups) for name, value in group.items()}
-    written = [
+    rendered = [
         f" {name}" if value is True else f' {name}="{escape(value)}"'
         for name, value in merged.items()
         if value is not None and value is not False
     ]
-    return Markup("".join(written))  # noqa: S704 - names and values are escaped
+    return Markup("".join(rendered))  # noqa: S704 - names and values are escaped
 
 
 @lru_cache(maxsize=1_024)

@@ -1,4 +1,7 @@
-"""Renders the templates and serves the assets of a package that has HTML pages, with those of the kit."""
+"""Renders the Jinja templates and serves the static assets of a package that has HTML pages.
+
+Every such package also gets the templates, stylesheet and scripts of the shared UI kit (`veltrix.kit`).
+"""
 
 from __future__ import annotations
 
@@ -170,7 +173,10 @@ class PageFiles:
         )
 
     def render(self, template: str, language: str, values: Mapping[str, Any]) -> bytes:
-        """Render a template. Besides `values`, it gets `lang` and the macros `kit`, which see them too."""
+        """Render a template with `values`, `lang` and the macro module `kit`.
+
+        The macros get the same context.
+        """
         context = {"lang": language, "kit_texts": texts(language, "kit"), **values}
         kit = self.environment.get_template("kit.html").make_module(context)
         return self.environment.get_template(template).render(context, kit=kit).encode()

@@ -1,4 +1,4 @@
-"""Values that handlers pass to the kit's macros."""
+"""View models that page handlers pass to the Jinja macros of the shared UI kit."""
 
 from __future__ import annotations
 
@@ -10,14 +10,16 @@ Tone = Literal["good", "warn", "bad", "plain"]
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """A tab, button or menu item. With `action`, it posts a form with this value in the field `action`."""
+    """A tab, button or menu item."""
 
     label: str
     href: str
     icon: str = ""
     current: bool = False
     dialog: bool = False
+    """Whether the target opens in a dialog."""
     action: str = ""
+    """If set, a click posts a form with this value in its field `action`."""
     danger: bool = False
 
 

@@ -1,6 +1,8 @@
-"""Lays out a seating plan and provides the data for `seat_map.html`: a drawing and lists of seats.
+"""Lays out a seating plan and provides the data for `seat_map.html`: an SVG drawing and lists of seats.
 
-The layout is cached, so rendering a buyer's map only filters out taken seats. `spot` fields hold seat keys.
+A hall is shown one part at a time: a section, or some rows of a large section. Each seat belongs to a pool,
+which buyers see as a price area. The layout is cached, so rendering a buyer's map only filters out taken
+seats. In field and CSS names, `spot` means a seat.
 """
 
 from __future__ import annotations
@@ -28,7 +30,10 @@ def area_class(hall: Hall, pool: str) -> str:
 
 
 class Drawing:
-    """Some rows of a hall, centred below the stage. `rows` has each row with its y."""
+    """The layout of some rows of a hall, centred below the stage.
+
+    `rows` pairs each row with its y coordinate.
+    """
 
     pitch: Final = 20
 
@@ -56,6 +61,7 @@ class Drawing:
         return dots
 
     def option(self, key: str, language: str, *, selected: bool = False) -> str:
+        """Return the HTML `<option>` for the seat with this key."""
         seat = self.hall.spots[key]
         companion = self.hall.companion_of(seat)
         details = attributes(
@@ -69,6 +75,10 @@ class Drawing:
 
 
 class MapTicket(NamedTuple):
+    """A ticket whose seat the buyer can choose: its form field's name, its title and its current seat's
+    key.
+    """
+
     field: str
     title: str
     spot: str

@@ -1,6 +1,7 @@
-"""`veltrix demo`: starts the platform, lets thousands of browsers order at once, and checks everything.
+"""`veltrix demo`: starts a server, lets thousands of simulated browsers order at once, and checks the result.
 
-What people saw is compared with the ledger, the ledger with the log, and the mail with both.
+What the visitors saw and the mails that they got are compared with the ledger (the stored orders). An audit
+then replays the command log and compares it with the ledger. A "notice" is a queued notification.
 """
 
 from __future__ import annotations
@@ -60,15 +61,18 @@ _EXIT_INTERRUPTED: Final = 130
 
 @dataclass(slots=True)
 class DemoResult:
-    """The results of the demo. `load` is the load test's full JSON report."""
+    """The results of the demo."""
 
     report: LoadReport
     notices: dict[str, int]
+    """The number of notices in each status; "accepted" means sent."""
     mails: int
     last_mail_s: float
+    """The time from the first request to the last mail."""
     mail_problems: list[str]
     audit: dict[str, Any]
     load: dict[str, Any] = field(default_factory=dict)
+    """The load test's full JSON report."""
 
     @property
     def verdict(self) -> Verdict:
@@ -97,25 +101,25 @@ def run_demo(
 ) -> int:
     """Run the demo and return the exit code. `keep` leaves the platform running until Ctrl-C."""
     run_directory = _fresh_directory(directory)
-    quiet = Console(quiet=True) if as_json else console
+    progress_console = Console(quiet=True) if as_json else console
     platform: LocalPlatform | None = None
     try:
         with _interruptible():
             _print_step(
-                quiet,
+                progress_console,
                 "Starting",
                 f"veltrix serve, on a free port, with default settings; files in {run_directory}",
             )
             raise_file_limit()  # the platform inherits it, also where its own attempt is refused
             platform = LocalPlatform.start(run_directory)
-            _print_step(quiet, "Serving", f"{platform.url}, after {platform.started_s:.1f} s")
-            result = _run_sale(platform, people, quiet)
+            _print_step(progress_console, "Serving", f"{platform.url}, after {platform.started_s:.1f} s")
+            result = _run_sale(platform, people, progress_console)
             _print_summary(result, platform, run_directory, console, as_json=as_json, keep=keep)
             if keep:
                 _wait_until_interrupted(platform)
             return result.verdict.exit_code
     except KeyboardInterrupt:
-        _print_step(quiet, "Stopped", "before completion" if not keep else "on request")
+        _print_step(progress_console, "Stopped", "before completion" if not keep else "on request")
         return _EXIT_INTERRUPTED if not keep else 0
     except (ClientError, PlatformError, OSError) as error:
         failure = Verdict("FAIL", str(error))
@@ -151,13 +155,13 @@ def _run_sale(platform: LocalPlatform, people: int, console: Console) -> DemoRes
         f"{people:,} people open its page at once, each in a simulated browser",
     )
     with nullcontext(NoProgress()) if console.quiet else ProgressBars(console) as progress:
-        rush = BrowserOptions(load=options, order_together=True)
-        browsers = run_on_fast_loop(execute(rush, progress, platform))
-        report = browsers.orders
+        browser_options = BrowserOptions(load=options, order_together=True)
+        browser_report = run_on_fast_loop(execute(browser_options, progress, platform))
+        report = browser_report.orders
         notices = run_on_fast_loop(_wait_for_notices(platform, key, report, progress))
     spooled = SpooledMail.read(platform.spool)
     last_mail_s = max(0.0, spooled.last_unix_s - report.began_unix_s)
-    print_tables(browsers, console)
+    print_tables(browser_report, console)
     _print_step(
         console,
         "Sent",
@@ -173,7 +177,7 @@ def _run_sale(platform: LocalPlatform, people: int, console: Console) -> DemoRes
         f"comparison with the ledger: {audit.get('verdict', 'no verdict')}",
     )
     console.print()
-    print_sample_visit(browsers, platform.spool, console)
+    print_sample_visit(browser_report, platform.spool, console)
     return DemoResult(
         report=report,
         notices=notices,
@@ -181,7 +185,7 @@ def _run_sale(platform: LocalPlatform, people: int, console: Console) -> DemoRes
         last_mail_s=last_mail_s,
         mail_problems=list(wrong_mail_counts(report.history, spooled)),
         audit=audit,
-        load=as_json(browsers),
+        load=as_json(browser_report),
     )
 
 

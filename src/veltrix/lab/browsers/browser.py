@@ -56,23 +56,23 @@ class ErrorPage(Exception):
 
 @dataclass(slots=True)
 class Site:
-    """The site under test, shared by all browsers.
-
-    `origins` are its hosts; `before_request` may delay a request.
-    """
+    """The site under test, shared by all browsers."""
 
     network: Network
     host: str
     origins: frozenset[str]
+    """The hosts that belong to the site. Browsers do not follow redirects to other hosts."""
     before_request: Callable[[Step], Awaitable[None]] | None = None
+    """A hook that is awaited before each request, and may delay it."""
     traffic: defaultdict[Step, Tally] = field(default_factory=lambda: defaultdict(Tally))
 
 
 class Browser:
-    """One tab, on its first visit. Methods raise `ConnectionLost` and `ErrorPage`.
+    """One browser tab that starts with an empty cache. Methods raise `ConnectionLost` and `ErrorPage`.
 
-    `address` is that of the current page, and `shown_ns` when it appeared: browsers wait for its styles, but
-    not for module scripts or pictures. A `log` gets the step, method, address and status of each request.
+    `address` is the URL of the current page. `shown_ns` is when the page became visible, which requires its
+    stylesheets but not its scripts or images. `person` is the visitor's number. If `log` is given, the step,
+    method, URL and status of each request are appended to it.
     """
 
     def __init__(
@@ -95,23 +95,23 @@ class Browser:
         self._files: set[str] = set()
         self._cached_page: tuple[bytes, Page] | None = None
 
-    async def open(self, step: Step, address: str, form: str | None = None, headers: str = "") -> Page | None:
+    async def open(self, step: Step, url: str, form: str | None = None, headers: str = "") -> Page | None:
         """Go to an address, or post a form to it. Returns None if that leads to another site."""
         for _ in range(_REDIRECTS_MAX):
-            if not address.startswith("/"):
-                parts = urlsplit(urljoin(self.address, address))
+            if not url.startswith("/"):
+                parts = urlsplit(urljoin(self.address, url))
                 if parts.netloc and parts.netloc not in self._site.origins:
-                    self.address = address
+                    self.address = url
                     return None
-                address = parts._replace(scheme="", netloc="", fragment="").geturl()
-            response = await self.request(step, address, _NAVIGATION + headers, form)
+                url = parts._replace(scheme="", netloc="", fragment="").geturl()
+            response = await self.request(step, url, _NAVIGATION + headers, form)
             if _pause_s(response) is not None:
-                response = await self._wait_while_busy(address, form, response)
+                response = await self._wait_while_busy(url, form, response)
             if response.status not in _REDIRECTS:
-                self.address = address
+                self.address = url
                 return await self._show(step, response)
-            address, form, headers = response.headers[b"location"].decode(), None, ""
-            step = _step_of(address, step)
+            url, form, headers = response.headers[b"location"].decode(), None, ""
+            step = _step_of(url, step)
         raise ErrorPage(f"{step}: too many redirects")
 
     async def reload(self) -> Page | None:
@@ -120,44 +120,42 @@ class Browser:
         return await self.open(Step.RELOAD, self.address, headers="Cache-Control: max-age=0\r\n" + condition)
 
     async def fetch(
-        self, step: Step, address: str, headers: str = "", form: str | None = None, language: str = ""
+        self, step: Step, url: str, headers: str = "", form: str | None = None, language: str = ""
     ) -> Response:
         """Make a script's request, which may name another `language` than the browser's."""
-        return await self.request(step, address, _ACCEPT_ANY + headers, form, language)
+        return await self.request(step, url, _ACCEPT_ANY + headers, form, language)
 
-    async def listen(self, step: Step, address: str) -> Response:
+    async def listen(self, step: Step, url: str) -> Response:
         """Open an `EventSource`. It ends with the next request."""
-        return await self.request(step, address, _STREAM)
+        return await self.request(step, url, _STREAM)
 
     async def event(self) -> tuple[bytes, bytes]:
         """Return name and data of the next event of the latest response."""
         assert self._connection is not None
         return await self._connection.event()
 
-    async def load_files(self, step: Step, addresses: Sequence[str]) -> None:
+    async def load_files(self, step: Step, urls: Sequence[str]) -> None:
         """Load the assets that are not cached yet."""
-        missing = [address for address in addresses if address not in self._files]
+        missing = [url for url in urls if url not in self._files]
         if missing:
-            for address, response in zip(
-                missing, await self._exchange(step, missing, _ACCEPT_ANY), strict=True
-            ):
+            for url, response in zip(missing, await self._exchange(step, missing, _ACCEPT_ANY), strict=True):
                 if response.status != 200:
-                    raise ErrorPage(f"{address.partition('?')[0]}: {response.status}")
+                    raise ErrorPage(f"{url.partition('?')[0]}: {response.status}")
                 if b"max-age" in response.headers.get(b"cache-control", b""):
-                    self._files.add(address)
+                    self._files.add(url)
 
     async def request(
-        self, step: Step, address: str, headers: str, form: str | None = None, language: str = ""
+        self, step: Step, url: str, headers: str, form: str | None = None, language: str = ""
     ) -> Response:
         """Send one request: a POST if `form` is given, otherwise a GET."""
-        return (await self._exchange(step, (address,), headers, form, language))[0]
+        return (await self._exchange(step, (url,), headers, form, language))[0]
 
     def close(self) -> None:
         if self._connection is not None:
             self._site.network.close(self._connection)
             self._connection = None
 
-    async def _wait_while_busy(self, address: str, form: str | None, response: Response) -> Response:
+    async def _wait_while_busy(self, url: str, form: str | None, response: Response) -> Response:
         """Retry while the server returns a waiting page, as its Refresh header or resubmit.js would."""
         until_s = time.monotonic() + PATIENCE_S
         while (pause_s := _pause_s(response)) is not None:
@@ -166,7 +164,7 @@ class Browser:
             await self.load_files(Step.FILES, _page_of(response).files)
             await asyncio.sleep(pause_s)
             form = None if b"refresh" in response.headers else form
-            response = await self.request(Step.BUSY, address, _NAVIGATION, form)
+            response = await self.request(Step.BUSY, url, _NAVIGATION, form)
         return response
 
     async def _show(self, step: Step, response: Response) -> Page:
@@ -181,7 +179,7 @@ class Browser:
         return page
 
     async def _exchange(
-        self, step: Step, addresses: Sequence[str], headers: str, form: str | None = None, language: str = ""
+        self, step: Step, urls: Sequence[str], headers: str, form: str | None = None, language: str = ""
     ) -> list[Response]:
         """Send pipelined requests and return the responses, retrying if a reused connection was closed."""
         site, method, end = self._site, "GET", "\r\n"
@@ -192,7 +190,7 @@ class Browser:
             end = f"{_FORM}Content-Length: {len(form)}\r\n\r\n{form}"
         common = f"{self._headers}Accept-Language: {language or self._languages}\r\n{headers}"
         responses: list[Response] = []
-        while len(responses) < len(addresses):
+        while len(responses) < len(urls):
             connection, answered = self._connection, len(responses)
             is_new = connection is None or not connection.is_free
             if connection is None or is_new:
@@ -202,31 +200,31 @@ class Browser:
                     self._person, self._connection_count
                 )
             requests = [
-                f"{method} {address} HTTP/1.1\r\n{common}{self._cookie_header(address)}{end}"
-                for address in addresses[answered:]
+                f"{method} {url} HTTP/1.1\r\n{common}{self._cookie_header(url)}{end}"
+                for url in urls[answered:]
             ]
             site.traffic[step].requests += len(requests)
             connection.send("".join(requests).encode(), site.traffic[step])
             try:
-                for address in addresses[answered:]:
+                for url in urls[answered:]:
                     responses.append(response := await connection.response())
-                    self._record_response(step, method, address, response)
+                    self._record_response(step, method, url, response)
             except ConnectionLost:
                 if connection.has_timed_out or (is_new and len(responses) == answered):
                     raise
         return responses
 
-    def _cookie_header(self, address: str) -> str:
+    def _cookie_header(self, url: str) -> str:
         if not self._cookies:
             return ""
-        pairs = [pair for path, pair in self._cookies.values() if address.startswith(path)]
+        pairs = [pair for path, pair in self._cookies.values() if url.startswith(path)]
         return f"Cookie: {'; '.join(pairs)}\r\n" if pairs else ""
 
-    def _record_response(self, step: Step, method: str, address: str, response: Response) -> None:
+    def _record_response(self, step: Step, method: str, url: str, response: Response) -> None:
         if response.headers.get(b"content-type", b"").startswith(b"text/css"):
             self.shown_ns = time.monotonic_ns()
         if self._log is not None:
-            self._log.append((step, method, address, response.status))
+            self._log.append((step, method, url, response.status))
         for cookie in response.cookies:
             pair, *attributes = cookie.decode().split("; ")
             path = next((item[len("Path=") :] for item in attributes if item.startswith("Path=")), "/")
@@ -252,11 +250,11 @@ def _page_of(response: Response) -> Page:
     return read(response.body, response.headers.get(b"content-encoding", b""))
 
 
-def _step_of(address: str, before: Step) -> Step:
-    """Return the step that a redirect leads to."""
-    folder = urlsplit(address).path.rpartition("/")[0]
+def _step_of(url: str, previous_step: Step) -> Step:
+    """Return the step that a redirect leads to: `/r/…` is an order's page, and `/d/…` the waiting page."""
+    folder = urlsplit(url).path.rpartition("/")[0]
     if folder.endswith("/r"):
         return Step.OWN_PAGE
     if folder.endswith("/d"):
         return Step.LINE
-    return Step.PAYMENT if "/r/" in folder else before
+    return Step.PAYMENT if "/r/" in folder else previous_step

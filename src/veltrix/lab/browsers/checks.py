@@ -1,4 +1,8 @@
-"""Compares what visitors saw with the ledger, and converts their orders for the invariant checks."""
+"""Compares what the simulated visitors of a load test saw with the ledger (the server's stored orders).
+
+Also converts their orders into `Attempt`s for the checks in `lab.invariants`. `categories` are ticket types,
+and `rules.exclusive` means that only this load test ordered tickets for the event.
+"""
 
 from __future__ import annotations
 
@@ -16,9 +20,10 @@ _SOLD_OUT: Final = frozenset({Result.SOLD_OUT, Result.TOO_LATE})
 
 
 def attempts_of(visits: Sequence[Visit], ledger: Sequence[Row] | None) -> tuple[Attempt, ...]:
-    """Return the orders whose decision is known or missing, in the order in which they were sent.
+    """Return an `Attempt` for each order that was sent, in sending order.
 
-    HTML responses contain no log position, so for these the position is taken from the ledger.
+    HTML responses contain no log position, so it is taken from the ledger. An order that got an HTML result
+    but cannot be matched to the ledger is skipped. An order without a result counts as a connection reset.
     """
     rows = _by_person(ledger)
     attempts: list[Attempt] = []

@@ -1,4 +1,7 @@
-"""`veltrix load --browsers`: publishes events, runs the visits, checks the ledger and prints a report."""
+"""`veltrix load --browsers`: publishes events, runs simulated visits, checks the results and prints a report.
+
+A "platform" is a running Veltrix server, and the "ledger" its stored orders, which are read through the API.
+"""
 
 from __future__ import annotations
 
@@ -138,14 +141,18 @@ async def _events(options: BrowserOptions, http: HttpClient, tag: str) -> list[L
 async def _check(
     load: LoadOptions, http: HttpClient, event: LoadEvent, visits: Sequence[Visit], progress: ProgressListener
 ) -> tuple[History, list[Finding]]:
-    ledger, pools, unread = None, None, list[str]()
+    """Check one event's visits against its stored orders and mails.
+
+    The finding "untold" lists missing mails.
+    """
+    ledger, pools, read_errors = None, None, list[str]()
     try:
         ledger = await read_ledger(http, event.rules.event) if load.api_key else None
         attempts = checks.attempts_of(visits, ledger)
         pools = await read_settled_pools(http, event.rules.event, attempts) if load.api_key else None
     except ClientError as error:  # still report what the visitors saw
         attempts = checks.attempts_of(visits, ledger)
-        unread.append(f"the ledger could not be compared: {error}")
+        read_errors.append(f"the ledger could not be compared: {error}")
     history = History(event.rules, attempts, ledger, pools)
     findings = [finding for finding in check(history) if finding.check != "unanswered"]
     findings += [
@@ -155,8 +162,8 @@ async def _check(
             "untrue", checks.untrue_results(visits, history), checks.sold_out_too_early(visits, history)
         ),
     ]
-    if unread:
-        findings.append(Finding.of("unread", unread))
+    if read_errors:
+        findings.append(Finding.of("unread", read_errors))
     if load.spools:
         findings.append(
             Finding.of("untold", await wait_for_mails(history, load.spools, progress, load.telling_s))

@@ -142,7 +142,7 @@ class Connection(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         del exc
         self.is_open = False
-        self._parser = self._transport = None  # they refer to this object, and the collector is off
+        self._parser = self._transport = None  # break reference cycles: garbage collection is disabled
         self._wake()
 
     # Called by the parser
@@ -178,10 +178,11 @@ class Connection(asyncio.Protocol):
 
 
 class Network:
-    """Opens the connections of all browsers, and ends those on which the server is silent for `timeout_s`.
+    """Opens the connections of all browsers, and closes a connection if the server is silent for `timeout_s`.
 
-    People come from different /24 networks. For a server on this machine these are real source addresses in
-    127.0.0.0/8, if the system has them. Otherwise `is_forwarded`: they are only named in `X-Forwarded-For`.
+    Visitors (`person` is a visitor's number) come from different /24 networks. For a local server, these are
+    real source addresses in 127.0.0.0/8 if the system supports that. Otherwise `is_forwarded` is true, and
+    the addresses are only sent in `X-Forwarded-For`.
     """
 
     def __init__(self, targets: list[Target], timeout_s: float) -> None:

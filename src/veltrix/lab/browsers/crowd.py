@@ -102,19 +102,20 @@ class Crowd:
         progress.phase("browsing", len(self.visits))
         work = [self.network.watch(), self._report(progress)]
         work += [self._serve_background(number) for number in range(_BACKGROUND_CONNECTIONS)]
-        helpers = [asyncio.create_task(coroutine) for coroutine in work]
+        background_tasks = [asyncio.create_task(coroutine) for coroutine in work]
         try:
-            async with asyncio.TaskGroup() as people:
+            async with asyncio.TaskGroup() as visit_tasks:
                 if self._lockstep is not None:
-                    people.create_task(self._lockstep.conduct(self.visits))
-                await self._admit(people)
+                    visit_tasks.create_task(self._lockstep.conduct(self.visits))
+                await self._admit(visit_tasks)
         finally:
-            for helper in helpers:
-                helper.cancel()
-            await asyncio.gather(*helpers, return_exceptions=True)
+            for task in background_tasks:
+                task.cancel()
+            await asyncio.gather(*background_tasks, return_exceptions=True)
         progress.reached(self._done)
 
-    async def _admit(self, people: asyncio.TaskGroup) -> None:
+    async def _admit(self, visit_tasks: asyncio.TaskGroup) -> None:
+        """Start each visit at its arrival time, or later if no connection is free."""
         slots, start_ns = asyncio.Semaphore(self._max_concurrent), time.monotonic_ns()
         for visit, offset_ns in zip(self.visits, self._arrivals_ns, strict=True):
             early_s = (start_ns + offset_ns - time.monotonic_ns()) / 1e9
@@ -123,7 +124,7 @@ class Crowd:
             self._has_waited |= slots.locked()
             await slots.acquire()
             visit.arrived_ns = time.monotonic_ns() if self._is_closed_loop else start_ns + offset_ns
-            people.create_task(self._visit(visit, slots))
+            visit_tasks.create_task(self._visit(visit, slots))
 
     async def _visit(self, visit: Visit, slots: asyncio.Semaphore) -> None:
         await Visitor(
@@ -140,6 +141,7 @@ class Crowd:
         await self._all_have_form.wait()
 
     def _count_down(self) -> None:
+        """Record that one more visitor has loaded the order form or has finished."""
         self._without_form -= 1
         if self._without_form <= 0:
             self._all_have_form.set()

@@ -16,27 +16,27 @@ _EVENTS_MAX: Final = 1_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BrowserOptions:
-    """The options of `veltrix load --browsers`.
-
-    Visitors arrive all at once, at random times within `over_s`, or on the schedule of `load`. They are
-    spread evenly over `events` new events, and take `typing_s` to fill in the form. `reloads` is the share
-    who reload pages. With `order_together`, nobody orders until everybody has the form, as at the start of an
-    announced sale. Of `load.mix`, only the party sizes apply.
-
-    Browsers connect through `proxy` if set; API calls always go to `load.url`. `wishes` are seats that every
-    visitor selects on the map. `pay` pays on a provider's page and returns the redirect URL.
-    """
+    """The options of `veltrix load --browsers`."""
 
     load: LoadOptions
+    """The general load test options. Of `load.mix`, only the party sizes apply."""
     payment: Payment = Payment.FREE
     events: int = 1
+    """The number of new events, over which visitors are spread evenly."""
     over_s: float = 0.0
+    """Visitors arrive at random within this time. If 0, they arrive at once or at the rate set in `load`."""
     typing_s: float = 0.0
+    """The time that a visitor takes to fill in the order form."""
     order_together: bool = False
+    """Whether nobody orders until everybody has the form, as at the start of an announced sale."""
     reloads: float = RELOADS
+    """The share of visitors who reload pages."""
     proxy: str | None = None
+    """The URL through which browsers connect. API calls always go to `load.url`."""
     wishes: tuple[str, ...] = ()
+    """The keys of the seats that every visitor selects on the seat map."""
     pay: Callable[[str], Awaitable[str]] | None = None
+    """Pays on the payment provider's page at the given URL, and returns the redirect URL."""
 
     def __post_init__(self) -> None:
         """Raise `ValueError` for an invalid option."""

@@ -58,22 +58,24 @@ ORDERS: Final = frozenset({Result.TICKET, Result.UNPAID, Result.WAITLIST})
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """The form of a checkout step.
-
-    `values` are its default values. `empty` maps required empty fields to their input type, and `quantities`
-    maps ticket count fields to their maximum. `orders` is true if submitting places the order. `submitter` is
-    the name and value of the submit button, and `data` holds the form's attributes.
-    """
+    """The form of a checkout step."""
 
     method: str
     action: str
     values: Mapping[str, str]
+    """The default value of each field."""
     empty: Mapping[str, str]
+    """The input type of each required field that has no default."""
     quantities: Mapping[str, int]
+    """The maximum of each ticket quantity field."""
     orders: bool
+    """Whether submitting the form places the order."""
     submitter: Mapping[str, str]
+    """The name and value of the submit button."""
     data: Mapping[str, str]
+    """The attributes of the `<form>` tag."""
     settings: Mapping[str, Any]
+    """The decoded attribute `data-settings`."""
 
 
 @dataclass(frozen=True, slots=True)

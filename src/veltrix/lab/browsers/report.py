@@ -1,4 +1,6 @@
-"""The report of a run with browsers: what people saw and when, their requests, and what they cost."""
+"""The report of `veltrix load --browsers`: visitors' results and latencies, requests, and CPU and memory
+use.
+"""
 
 from __future__ import annotations
 
@@ -21,11 +23,12 @@ from veltrix.lab.load.report import Latency, LoadReport, Verdict
 
 @dataclass(frozen=True, slots=True)
 class ServerUse:
-    """A server's resource use up to the last mail. `steps_cpu_s` is measured only in lockstep mode."""
+    """The server's resource use from the start of the run until its last mail was written."""
 
     cpu_s: float
     peak_memory_bytes: int
     steps_cpu_s: Mapping[Step, float]
+    """The CPU time per step of a visit. Empty unless all visitors took each step together (lockstep)."""
 
 
 @dataclass(frozen=True, slots=True)

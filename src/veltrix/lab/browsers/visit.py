@@ -39,47 +39,50 @@ _ANSWERS: Final = {"number": "1", "date": "2000-01-01", "tel": "+44 20 7946 0000
 
 @dataclass(slots=True)
 class Visit:
-    """The plan and the outcome of a visit. Times are nanoseconds of the monotonic clock.
-
-    The visitor wants `seats` tickets of the ticket type `category`. `person`, `key` and `categories` are set
-    on ordering. `decision` is the JSON that the script received, and `detail` describes a failure. Only a few
-    visits keep a request `log`. `provider_ns` has the times of reaching and leaving the payment provider.
-    """
+    """The plan and the outcome of a visit. Times are nanoseconds of the monotonic clock."""
 
     number: int
     event: LoadEvent
     languages: str
+    """The browser's Accept-Language header."""
     seats: int
+    """The number of tickets that the visitor wants."""
     category: str
+    """The preferred ticket type."""
     is_impatient: bool
+    """Whether the visitor reloads pages."""
     arrived_ns: int = 0
     person: Person | None = None
     key: str = ""
+    """The order's Idempotency-Key."""
     categories: tuple[str, ...] = ()
+    """The ticket type of each ticket that was actually ordered."""
     ordered_ns: int = 0
     decision: bytes = b""
+    """The JSON response that accepted or refused the order."""
     decided_ns: int = 0
     provider_ns: tuple[int, ...] = ()
+    """The times of reaching and leaving the payment provider."""
     result: Result | None = None
     seen_ns: int = 0
     detail: str = ""
+    """The description of a failure."""
     log: list[tuple[Step, str, str, int]] | None = None
+    """The step, method, URL and status of each request. Only a few visits keep a log."""
 
 
 @dataclass(frozen=True, slots=True)
 class VisitorSettings:
-    """The settings shared by all visitors of a run.
-
-    `in_background` queues a request on a separate connection; if it is None, pages do not poll for free
-    seats.
-    """
+    """The settings shared by all visitors of a run. Most are copied from `BrowserOptions`."""
 
     tag: str
     random: Random
     typing_s: float
     access_code: str | None
     in_background: Callable[[Step, str], None] | None
+    """Queues a request on a separate connection. If None, pages do not poll for free seats."""
     wishes: tuple[str, ...] = ()
+    """The keys of the seats to select on the seat map."""
     pay: Callable[[str], Awaitable[str]] | None = None
     before_order: Callable[[], Awaitable[None]] | None = None
 
@@ -246,7 +249,7 @@ class Visitor:
             await self._settings.before_order()
         visit.ordered_ns = visit.ordered_ns or time.monotonic_ns()
         reply = await self._send_with_retries(page, form, values)
-        if "pools" in reply and reply["waiting"] < form.settings["waitlist"]:  # the page asks first
+        if "pools" in reply and reply["waiting"] < form.settings["waitlist"]:  # accept the waitlist
             reply = await self._send_with_retries(page, form, values | {"gets": "waitlist"})
         self._watch_seats(0.0)
         return await self._follow(page, form, values, reply)
@@ -254,6 +257,7 @@ class Visitor:
     async def _follow(
         self, page: Page, form: Form, values: dict[str, str], reply: Mapping[str, Any]
     ) -> Page | None:
+        """Navigate as the page's script does after the server's reply to an order."""
         root, language = form.data["data-root"], page.language
         if "registration" in reply:
             order, order_url = reply["registration"], f"{root}r/{reply['link']}"
@@ -306,38 +310,40 @@ class Visitor:
             return await self._open_line_stream(reply), 0.0
         return reply, float(response.headers.get(b"retry-after", 0))
 
-    async def _wait_in_line(self, place: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Read a stream of places in line, until the decision."""
+    async def _wait_in_line(self, queue_status: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Read queue position updates from the event stream until the order is accepted or refused."""
         while True:
             try:
                 name, data = await self._browser.event()
             except ConnectionLost:
-                if "location" not in place:
+                if "location" not in queue_status:
                     raise
-                return await self._poll_decision(place)
+                return await self._poll_decision(queue_status)
             if name == b"decision":
                 return self._note_decision(data)
-            place = {**place, **json.loads(data)}
+            queue_status = {**queue_status, **json.loads(data)}
             self._watch_seats(_FAST_POLL_S)
-            if self._may_reload and "location" in place:
+            if self._may_reload and "location" in queue_status:
                 self._may_reload = False
                 page = await self._browser.reload()
                 has_form = page is not None and page.form is not None and page.form.orders
-                return await self._open_line_stream(place) if has_form else place
+                return await self._open_line_stream(queue_status) if has_form else queue_status
             if name == b"undecided":
-                return await self._open_line_stream(place)
+                return await self._open_line_stream(queue_status)
 
-    async def _open_line_stream(self, place: Mapping[str, Any]) -> Mapping[str, Any]:
+    async def _open_line_stream(self, queue_status: Mapping[str, Any]) -> Mapping[str, Any]:
         self._watch_seats(_FAST_POLL_S)
-        response = await self._browser.listen(Step.LINE, f"{place['location']}/stream")
-        return await (self._wait_in_line if response.is_stream else self._poll_decision)(place)
+        response = await self._browser.listen(Step.LINE, f"{queue_status['location']}/stream")
+        return await (self._wait_in_line if response.is_stream else self._poll_decision)(queue_status)
 
-    async def _poll_decision(self, place: Mapping[str, Any]) -> Mapping[str, Any]:
+    async def _poll_decision(self, queue_status: Mapping[str, Any]) -> Mapping[str, Any]:
         errors, until_s = 0, time.monotonic() + PATIENCE_S
         while errors <= _RETRIES and time.monotonic() < until_s:
             errors, retry_after_s = errors + 1, 0.0
             try:
-                response = await self._browser.fetch(Step.LINE, place["location"], "Prefer: wait=10\r\n")
+                response = await self._browser.fetch(
+                    Step.LINE, queue_status["location"], "Prefer: wait=10\r\n"
+                )
                 reply, retry_after_s = self._read(response), float(response.headers.get(b"retry-after", 0))
                 if response.status == 202 or reply.get("type", "").endswith(_OUTAGES):
                     errors = 0

@@ -1,1 +1,1 @@
-"""Measures what an on-sale costs on this machine, for `veltrix plan`."""
+"""Measures the CPU and memory that a ticket sale needs on this machine, for `veltrix plan`."""

@@ -1,4 +1,8 @@
-"""Keeps calibration from disturbing real visitors: it runs at low priority and aborts under high load."""
+"""Keeps the benchmark of `veltrix plan` (calibration) from disturbing real visitors.
+
+The benchmark runs at low priority on a temporary Veltrix server (a "platform"), and is aborted if the live
+server comes under high load (a "rush").
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,9 @@
-"""Measures the CPU cost of each step of a visit (journey) per kind of process, on a temporary platform.
+"""Measures the CPU cost of each step of a buyer's visit (journey), for the estimates of `veltrix plan`.
 
-Small crowds take each step in lockstep, which gives the relative costs. Steps cost more when interleaved, so
-a few unsynchronized runs (rushes) give the scale. Only CPU time counts, so other programs matter little.
+Simulated visitors use a temporary server with one HTTP process and the decider, the process that accepts or
+refuses orders. First all visitors take each step together (lockstep), which gives the steps' relative costs.
+Steps cost more when interleaved, so a few unsynchronized runs (rushes) then give the scale. Only CPU time is
+counted, so other programs on the machine matter little.
 """
 
 from __future__ import annotations
@@ -113,7 +115,7 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
     for payment in (Payment.FREE, Payment.DOOR, Payment.ONLINE):  # the first requests load code and templates
         await journey(min(small_crowd, _PAYERS), payment)
     idle_bytes = usage.processes.peak_memory_bytes()
-    late = await journey(people, Payment.DOOR, seats=4)
+    mostly_refused = await journey(people, Payment.DOOR, seats=4)
     crowd_bytes = max(0, usage.processes.peak_memory_bytes() - idle_bytes)
     sold_out = await journey(2 * small_crowd, Payment.DOOR, seats=0)
     free, long_form = (
@@ -129,13 +131,13 @@ async def measure_costs(platform: LocalPlatform, key: str, people: int = PEOPLE)
     )
     handshakes = handshake_costs(platform.data.parent)
     costs = Costs(
-        page=late.of(*_PAGE),
+        page=mostly_refused.of(*_PAGE),
         sold_out_page=sold_out.of(*_PAGE),
-        reload=late.reload,
-        form=late.of(Step.DETAILS),
+        reload=mostly_refused.reload,
+        form=mostly_refused.of(Step.DETAILS),
         renderings=Cost(),
-        seats_poll=replace(late.reload, http_s=poll_s, decider_s=0.0),
-        refusal=late.of(*_ORDER),
+        seats_poll=replace(mostly_refused.reload, http_s=poll_s, decider_s=0.0),
+        refusal=mostly_refused.of(*_ORDER),
         free_order=free.of(*_ORDER),
         paid_order=paid.of(*_ORDER),
         question=_excess(long_form.of(*_ORDER), free.of(*_ORDER)) * (1 / _QUESTIONS),
@@ -169,13 +171,15 @@ async def _scale_costs(costs: Costs, platform: LocalPlatform, usage: Usage, load
         await meter.cpu_s(mails_due(crowd.visits))
         return measured, _sum_of_steps(costs, crowd, payment)
 
-    free = [await rush(Payment.FREE, 1, seats) for seats in _SEATS_PER_PERSON]
-    used, expected = (sum(totals, Cost()) for totals in zip(*free, strict=True))
-    http, generator = used.http_s / expected.http_s, used.generator_s / expected.generator_s
+    free_rushes = [await rush(Payment.FREE, 1, seats) for seats in _SEATS_PER_PERSON]
+    used, expected = (sum(totals, Cost()) for totals in zip(*free_rushes, strict=True))
+    http_factor, generator_factor = used.http_s / expected.http_s, used.generator_s / expected.generator_s
     used, expected = await rush(Payment.DOOR, _EVENTS, _SEATS_PER_PERSON[1])
-    renderings = Cost(max(0.0, used.http_s - expected.http_s * http) / _EVENTS)
+    renderings = Cost(max(0.0, used.http_s - expected.http_s * http_factor) / _EVENTS)
     scaled: dict[str, Any] = {
-        field.name: replace(cost, http_s=cost.http_s * http, generator_s=cost.generator_s * generator)
+        field.name: replace(
+            cost, http_s=cost.http_s * http_factor, generator_s=cost.generator_s * generator_factor
+        )
         for field in fields(costs)
         if isinstance(cost := getattr(costs, field.name), Cost)
     }

@@ -1,4 +1,7 @@
-"""Prepares the directory, configuration files and command of each process in a local cluster."""
+"""Prepares the directory, configuration files and command of each process (node) in a local cluster.
+
+A node runs one of Veltrix's services or an engine: Kafka, etcd or PostgreSQL.
+"""
 
 from __future__ import annotations
 
@@ -46,6 +49,7 @@ class Launcher:
     directory: Path
     tools: Tools
     variables: Mapping[str, str] = field(default_factory=dict)
+    """Additional environment variables for Veltrix's services."""
 
     def check(self) -> None:
         """Raise `EngineMissing` unless all engines of the plan are installed."""

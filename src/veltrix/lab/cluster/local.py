@@ -58,7 +58,9 @@ class Status:
     state: str
     role: str
     leads: bool
+    """Whether the node is its engine's leader."""
     network: str
+    """The network fault injected on the node's test host, or ""."""
 
 
 def _relay_name(host: str) -> str:
@@ -78,12 +80,13 @@ def _ignore_progress(_: str, __: int, ___: int) -> None:
 
 @dataclass(frozen=True, slots=True)
 class LocalCluster:
-    """The processes of a plan, below a directory. Veltrix's processes are started with `variables`."""
+    """A cluster that runs the nodes of `plan` and keeps its files in `directory`."""
 
     plan: Plan
     directory: Path
     tools: Tools
     variables: Mapping[str, str] = field(default_factory=dict)
+    """Additional environment variables for Veltrix's services."""
 
     @classmethod
     def create(
@@ -95,7 +98,11 @@ class LocalCluster:
         processing: int = 0,
         services: int = 0,
     ) -> tuple[LocalCluster, str]:
-        """Create a cluster without starting it. Also return why requested test hosts are unavailable."""
+        """Create a cluster without starting it. `make_plan` describes the counts.
+
+        Return the cluster, and the reason why the requested test hosts are unavailable ("" if they are
+        available).
+        """
         reason = unavailable_reason() if hosts else ""
         if hosts and not reason:
             plan = make_plan(profile, hosts, free_subnet(), processing=processing, services=services)
@@ -202,9 +209,9 @@ class LocalCluster:
             forget_postmaster(self.launcher.generator.postgres_node(node))
         try:
             run_setup_commands(launch, self.registry.log(node.name))
-            inside = self.network.command_on_host(node.host, launch.command)
+            command = self.network.command_on_host(node.host, launch.command)
             self.registry.start(
-                node.name, inside, launch.directory, launch.environment, niceness=self.plan.niceness(node)
+                node.name, command, launch.directory, launch.environment, niceness=self.plan.niceness(node)
             )
         except (OSError, subprocess.CalledProcessError) as error:
             message = f"{node.name} cannot be started: {error}\n{self.registry.log_tail(node.name)}"
@@ -242,8 +249,10 @@ class LocalCluster:
             time.sleep(_POLL_S)
 
     def _ready(self, nodes: Sequence[Node]) -> tuple[set[str], dict[str, str]]:
-        """Return the names of ready nodes, and why others are not, if they say so. PostgreSQL is ready only
-        with a synchronous standby."""
+        """Return the names of the ready nodes, and the reasons that other nodes report for not being ready.
+
+        Replicated PostgreSQL is ready only once it has a primary and a synchronous standby.
+        """
         results = probes.probe(self.launcher, nodes)
         ready = {name for name, result in results.items() if result.ready}
         databases = self.plan.of(Kind.POSTGRES)

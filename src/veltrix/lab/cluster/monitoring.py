@@ -59,7 +59,7 @@ class MonitorStatus:
 
 
 def targets(plan: Plan) -> list[Target]:
-    """Return every Veltrix process in a plan."""
+    """Return a Prometheus scrape target for each Veltrix process of the cluster."""
     return [
         Target(
             node.kind.value,

@@ -1,4 +1,6 @@
-"""Test hosts: network namespaces with a switch each, so that a cut between two of them is real.
+"""Simulates separate machines (test hosts) for a local cluster, and injects network faults between them.
+
+Each test host is a Linux network namespace with its own switch (a bridge), connected to a central switch:
 
     namespace host-1          this machine
     eth0 ───────────── v1 │ bridge s1 │ u1 ───── d1 │ bridge m │ d2 ───── u2 │ bridge s2 │ …
@@ -55,7 +57,7 @@ def unavailable_reason() -> str:
 
 
 def free_subnet() -> str:
-    """Return the prefix of addresses that nothing here uses."""
+    """Return the first three octets of a /24 subnet for which this machine has no route."""
     routes = _run("ip", "-4", "route", "show").stdout
     for number in range(1, 255):
         subnet = f"10.77.{number}"

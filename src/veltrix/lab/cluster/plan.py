@@ -108,16 +108,19 @@ def make_plan(
     processing: int = 0,
     services: int = 0,
 ) -> Plan:
-    """Plan a new cluster. On the loopback the ports are still to be chosen (`with_ports`).
+    """Plan a new cluster on `hosts` test hosts.
 
-    `services` overrides the profile's number of processes of each service, and `processing` that of
-    processing. `subnet` is the prefix of the test hosts' addresses, such as "10.77.3".
+    If `hosts` is 0, assign ports with `with_ports` afterwards.
+
+    `services` is the number of processes per Veltrix service, and `processing` overrides it for the
+    processing service; 0 selects the default. `subnet` is the prefix of the hosts' addresses, such as
+    "10.77.3".
     """
     test_hosts = [Host(f"host-{number}", f"{subnet}.{number}") for number in range(1, hosts + 1)]
-    engines, default_services = (3, max(2, hosts)) if profile is Profile.HA else (1, 1)
+    nodes_per_engine, default_services = (3, max(2, hosts)) if profile is Profile.HA else (1, 1)
     nodes: list[Node] = []
     for kind in (*ENGINES, *SERVICES):
-        count = engines if kind.is_engine else services or default_services
+        count = nodes_per_engine if kind.is_engine else services or default_services
         for number in range(1, (processing or count if kind is Kind.PROCESSING else count) + 1):
             host = test_hosts[(number - 1) % len(test_hosts)] if test_hosts else Host("", LOOPBACK)
             shift = (number - 1) // len(test_hosts) if test_hosts else 0
@@ -130,9 +133,9 @@ def make_plan(
     )
 
 
-def with_ports(plan: Plan, free: Callable[[int], Sequence[int]]) -> Plan:
-    """Return the plan with unique ports for the loopback; `free` returns free ones."""
-    ports = iter(free(sum(len(node.ports) for node in plan.nodes)))
+def with_ports(plan: Plan, find_free_ports: Callable[[int], Sequence[int]]) -> Plan:
+    """Return a copy of the plan in which all ports are unique, as needed on a shared loopback address."""
+    ports = iter(find_free_ports(sum(len(node.ports) for node in plan.nodes)))
     nodes = [replace(node, ports={name: next(ports) for name in node.ports}) for node in plan.nodes]
     return replace(plan, nodes=nodes)
 

@@ -1,7 +1,7 @@
-"""Background processes, identified by process id and start time.
+"""Starts, finds and stops the background processes of a local cluster.
 
-The system reuses process ids. So the pid file also stores when the process started, and no other process ever
-gets a signal.
+The operating system reuses process ids. A pid file therefore also stores the process's start time, so that an
+unrelated process is never signalled. Its key "said" is the log offset at which the process's output begins.
 """
 
 from __future__ import annotations
@@ -121,14 +121,14 @@ def find(pid: int) -> Process | None:
 
 def process_tree(root: Process) -> list[Process]:
     """Return a process and all its descendants, parents first."""
-    parents: dict[int, list[Process]] = {}
+    children_by_parent: dict[int, list[Process]] = {}
     for pid in _all_pids():
         info = _inspect(pid)
         if info is not None:
-            parents.setdefault(info.parent, []).append(Process(pid, info.started))
+            children_by_parent.setdefault(info.parent, []).append(Process(pid, info.started))
     tree = [root]
     for process in tree:
-        tree += parents.get(process.pid, [])
+        tree += children_by_parent.get(process.pid, [])
     return tree
 
 

@@ -34,10 +34,12 @@ class EngineMissing(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Tools:
-    """Finds the programs of the engines. Those from `make engines` come before the system's."""
+    """Locates the engines' executables, preferring those that `make engines` installed."""
 
     own: Path
+    """The directory into which `make engines` installs."""
     system: bool = True
+    """Whether to search PATH and Debian's PostgreSQL directories too."""
     debian: Path = field(default=DEBIAN_POSTGRES)
 
     @classmethod

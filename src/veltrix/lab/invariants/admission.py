@@ -1,4 +1,9 @@
-"""Invariants of admission: approvals, invitations, the organizer's guests and limits on unpaid tickets."""
+"""Checks the rules of admission: approvals, invitations, the organizer's guests and limits on unpaid tickets.
+
+The checks replay the facts (stored state changes) of a test run and yield a message per violation. `before`
+and `after` are a registration's states around one fact, and a notice is a queued notification. In stored
+fields, `seats` are tickets and `category` is a ticket type.
+"""
 
 from __future__ import annotations
 
@@ -35,16 +40,14 @@ class Invitee:
 
 @dataclass(slots=True)
 class _EventState:
-    """The state of an event, rebuilt from its facts.
-
-    `accepted` maps each invitation to the registrations that use it. `unpaid` counts unpaid tickets per
-    network and mailbox.
-    """
+    """The state of an event, rebuilt from its facts."""
 
     spec: EventSpec
     registrations: dict[str, Registration] = field(default_factory=dict)
     accepted: dict[int, set[str]] = field(default_factory=lambda: defaultdict(set))
+    """The ids of the registrations that use each invitation, by invitation number."""
     unpaid: Counter[str] = field(default_factory=Counter)
+    """The number of unpaid tickets for each buyer's IP network and for each e-mail mailbox."""
 
 
 def check_admission(

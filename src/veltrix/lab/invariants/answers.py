@@ -1,7 +1,9 @@
-"""Invariants of the responses that clients received. Each check takes a `History` and yields violations.
+"""Checks the responses that clients got in a test run. Each check takes a `History` and yields violations.
 
-An answer is the decision in a response. A request without one may or may not have taken effect, so nothing is
-concluded from it. `seats` fields hold tickets, and `category` is a ticket type.
+An `Answer` is the server's decision to accept or refuse a command. A request without an answer may or may not
+have taken effect, so nothing is concluded from it. Commands must be decided in the order of their log offsets
+(arrival numbers). The ledger is the export of all registrations after the run, and a pool is a capacity that
+ticket types share. `seats` fields hold tickets, and `category` is a ticket type.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ class Arrival(NamedTuple):
 
 
 def out_of_order(arrivals: Iterable[Arrival]) -> Iterator[str]:
-    """Report commands that come later in the log than a command sent after they were answered."""
+    """Report each command that was answered before another command was sent, yet comes later in the log."""
     first: Arrival | None = None
     for arrival in sorted(arrivals, reverse=True):
         if first is not None and first.known_ns < arrival.sent_ns:
@@ -276,9 +278,14 @@ def real_time_order_violations(history: History) -> Iterator[str]:
 
 
 def overtaken(history: History) -> Iterator[str]:
-    """Check that no party gets what an earlier, equal party was refused, unless seats were freed since."""
+    """Check that no order fares better than an earlier order for the same tickets, unless seats were freed.
+
+    Results are ranked: 0 got seats, 1 was waitlisted, 2 was refused.
+    """
     cancels = [cancel for cancel in history.attempts if cancel.kind is Kind.CANCEL]
-    freed_unseen = not history.rules.exclusive or any(cancel.answer is None for cancel in cancels)
+    may_have_unobserved_cancellations = not history.rules.exclusive or any(
+        cancel.answer is None for cancel in cancels
+    )
     decided = [command.decided for command in history.commands.values()]
     by_offset = [(first.answer.offset, first) for first in decided if first is not None and first.answer]
     by_offset.sort(key=lambda pair: pair[0])
@@ -295,7 +302,7 @@ def overtaken(history: History) -> Iterator[str]:
             continue
         rank = 2 if answer.refusal else 0 if answer.status in _SEATED else 1
         worst = denied.get(need)
-        if worst is not None and rank < worst[0] and not freed_unseen:
+        if worst is not None and rank < worst[0] and not may_have_unobserved_cancellations:
             yield (
                 f"{_describe_answer(attempt)}, although {_describe_sender(worst[1])} with the "
                 f"same need was {_describe_answer(worst[1])}"

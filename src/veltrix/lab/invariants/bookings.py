@@ -1,4 +1,8 @@
-"""Checks that a booking of several dates of a series is confirmed completely or not at all."""
+"""Checks that a booking is confirmed completely or not at all.
+
+A booking orders several dates of a series together, with one registration per date. The check replays the
+facts (stored state changes) of a test run.
+"""
 
 from __future__ import annotations
 
@@ -21,26 +25,30 @@ def check_bookings(facts: Iterable[NumberedFact]) -> Iterator[str]:
     Dates that were cancelled or transferred are ignored, as are those that a partial bank transfer left
     unpaid.
     """
-    dates: dict[str, dict[str, str]] = defaultdict(dict)
-    confirmed, given_up, cancelled = set[str](), set[str](), set[str]()
+    events_by_booking: dict[str, dict[str, str]] = defaultdict(dict)
+    confirmed, given_up, cancelled_events = set[str](), set[str](), set[str]()
     underpaid: dict[str, bool] = {}
     for fact in (numbered.fact for numbered in facts):
         if fact.event_after is not None and fact.event_after.status is EventStatus.CANCELLED:
-            cancelled.add(fact.event)
-        after = fact.registration
-        if after is None or after.booking is UNSET:
+            cancelled_events.add(fact.event)
+        current = fact.registration
+        if current is None or current.booking is UNSET:
             continue
-        dates[after.booking][after.id] = fact.event
-        if after.status is RegistrationStatus.CONFIRMED:
-            confirmed.add(after.id)
-        if after.status is RegistrationStatus.HELD and after.payment is not UNSET:
-            is_transfer = after.payment.method is PaymentMethod.TRANSFER
-            underpaid[after.id] = is_transfer and after.payment.paid_minor < after.total_minor()
+        events_by_booking[current.booking][current.id] = fact.event
+        if current.status is RegistrationStatus.CONFIRMED:
+            confirmed.add(current.id)
+        if current.status is RegistrationStatus.HELD and current.payment is not UNSET:
+            is_transfer = current.payment.method is PaymentMethod.TRANSFER
+            underpaid[current.id] = is_transfer and current.payment.paid_minor < current.total_minor()
         if fact.kind in _GIVEN_UP:
-            given_up.add(after.id)
-    for booking, events in dates.items():
-        booked = {registration for registration, event in events.items() if event not in cancelled} - given_up
-        missing = {date for date in booked - confirmed if not underpaid.get(date)}
+            given_up.add(current.id)
+    for booking, events in events_by_booking.items():
+        booked = {
+            registration for registration, event in events.items() if event not in cancelled_events
+        } - given_up
+        missing = {
+            registration_id for registration_id in booked - confirmed if not underpaid.get(registration_id)
+        }
         if missing and booked & confirmed:
             yield (
                 f"{booking}: {len(missing)} of {len(booked)} dates are missing, and the others are confirmed"

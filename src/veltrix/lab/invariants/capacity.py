@@ -1,7 +1,12 @@
-"""Recomputes pool usage and waitlists from the facts, and reports violations of the event's rules.
+"""Checks that a test run never oversold an event, and that it served the waitlist in order.
 
-The model is independent of the decider's code, so that it can reveal the decider's bugs. A seat is a unit of
-a pool's capacity, but the stored field `registration.seats` holds tickets.
+A model replays the facts (stored state changes) and recomputes the usage of each pool, a capacity that ticket
+types share. It is independent of the decider, the production code that accepts orders, so that it can reveal
+the decider's bugs.
+
+A seat is one unit of a pool's capacity, a party is the people of one registration, and its "need" is the
+seats that it takes from each pool. `before` and `after` are a registration's states around one fact. The
+stored field `registration.seats` holds tickets.
 """
 
 from __future__ import annotations
@@ -88,23 +93,25 @@ class _Waiter:
 
 @dataclass(slots=True)
 class _EventModel:
-    """The state of an event, rebuilt from its facts.
-
-    `taken` includes removed pools. `pools` lists the pools of each ticket type. `waiting` is keyed by
-    registration id, or by ticket number for add-ons. `rules` is the rules version of the last fact.
-    """
+    """The state of an event, rebuilt from its facts."""
 
     event: Event
     capacity: dict[str, int] = field(default_factory=dict)
     taken: dict[str, int] = field(default_factory=dict)
+    """The seats taken in each pool, including pools that were removed."""
     ceiling: dict[str, int] = field(default_factory=dict)
+    """The most seats that may be taken in each pool. It can exceed a capacity that was lowered."""
     pools: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    """The pools of each ticket type."""
     registrations: dict[str, Registration] = field(default_factory=dict)
     ticket_owners: dict[int, str] = field(default_factory=dict)
     waiting: dict[str | int, _Waiter] = field(default_factory=dict)
+    """The waitlist, keyed by registration id, or by ticket number for add-ons."""
     codes: CodeUses = field(default_factory=CodeUses)
     transferred: _Need = field(default_factory=dict)
+    """The seats that the latest ticket transfer released for its recipient."""
     rules: int = 1
+    """The version of the business rules at the last fact."""
 
     def change_event(self, event: Event) -> None:
         """Apply a new version of the event."""
@@ -137,7 +144,7 @@ class _EventModel:
         }
 
     def is_reserved(self, need: _Need) -> bool:
-        """Whether a draw has yet to give out these seats. `draws.py` checks who gets them."""
+        """Return whether an unfinished draw (ticket lottery) reserves these seats."""
         draw = self.event.draw
         return bool(draw and not draw.finished_ms and any(pool.key in need for pool in draw.pools or ()))
 
@@ -241,13 +248,14 @@ class CapacityModel:
 
 @dataclass(frozen=True, slots=True)
 class Count:
-    """Seat counts that a client read: pools as (capacity, taken) and the number waiting, after all commands
-    before `offset`."""
+    """The seat counts that a client read, which reflect all commands before the log offset `offset`."""
 
     event: str
     offset: int
     pools: Mapping[str, tuple[int, int]]
+    """The capacity and the number of taken seats of each pool."""
     waiting: int
+    """The number of waitlisted parties."""
 
 
 def check_seats(
@@ -255,10 +263,11 @@ def check_seats(
     continued: Mapping[str, int] | None = None,
     counts: Iterable[Count] = (),
 ) -> Iterator[str]:
-    """Check everything that the facts of one partition say about seats, and the counts that clients read.
+    """Check the capacity rules for the facts of one partition, and the seat counts that clients read.
 
-    `continued` has the last offset at which each event's promotions were continued. If a decision promoted
-    somebody and left others waiting for free seats, such a command must follow.
+    One command promotes only a limited number of parties from the waitlist. If it leaves others waiting for
+    free seats, a `ContinuePromotions` command must follow. `continued` maps each event to the offset of its
+    last such command.
     """
     model, pending_counts = CapacityModel(), deque(sorted(counts, key=lambda count: count.offset))
     for offset, decision in groupby(facts, key=lambda fact: fact.offset):
@@ -394,7 +403,7 @@ def _check_lists(model: _EventModel, fact: Fact, after: Registration) -> Iterato
 def _check_turn(
     model: _EventModel, fact: Fact, before: Registration | None, after: Registration
 ) -> Iterator[str]:
-    """Check that no earlier party had a claim to these places."""
+    """Check that a registration gets only seats that are free and that no earlier party has a claim to."""
     need = model.additional_need(before, after)
     if fact.kind is FactKind.REGISTRATION_TRANSFERRED and before is not None:
         model.transferred = {

@@ -1,4 +1,8 @@
-"""Checks events with several days: their period, reminders, refunds and notices."""
+"""Checks events with several days (courses): their period, reminders, refunds and notifications (notices).
+
+The checks replay the facts (stored state changes) of a test run and yield a message per violation. When a day
+is cancelled with a refund, each ticket's price must be reduced once by that day's share.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ from veltrix.ports.notification.notices import Notice
 
 
 class _Change(NamedTuple):
-    """The cancellation of a day, or its move by the fact with this `seq`."""
+    """A day's cancellation (`seq` is 0) or rescheduling (`seq` is the number of that fact)."""
 
     day: str
     seq: int = 0
@@ -28,33 +32,32 @@ class _Change(NamedTuple):
 
 @dataclass(slots=True)
 class _Refund:
-    """The refund for a cancelled day, as sets of registration ids.
-
-    `buyers` had bought the day. `due` are the buyers that have had a price since then, and `reduced` those
-    whose price has been lowered.
-    """
+    """The refund for a cancelled day, as sets of registration ids."""
 
     buyers: set[str]
+    """The registrations that had bought the day."""
     due: set[str]
+    """The buyers whose price must be reduced, which excludes free tickets."""
     reduced: set[str] = field(default_factory=set)
+    """The buyers whose price has been reduced."""
 
 
 @dataclass(slots=True)
 class _Course:
-    """The state of a multi-day event, rebuilt from its facts.
-
-    `refunds` is keyed by day, and `reminded` holds (day, start) pairs. `holders` maps each move or
-    cancellation to the registrations and people that must be notified. `bought` maps each registration to the
-    days that were still ahead at its purchase. `giver` is the source of the latest ticket transfer.
-    """
+    """The state of a multi-day event, rebuilt from its facts."""
 
     event: Event
     registrations: dict[str, Registration] = field(default_factory=dict)
     refunds: dict[str, _Refund] = field(default_factory=dict)
+    """The refunds by day key."""
     reminded: set[tuple[str, str]] = field(default_factory=set)
+    """The (day key, start time) pairs for which a reminder was sent."""
     holders: dict[_Change, dict[str, str]] = field(default_factory=dict)
+    """For each change, the people to notify, by registration id."""
     bought: dict[str, set[str]] = field(default_factory=dict)
+    """For each registration, the days that were still ahead at its purchase."""
     giver: str = ""
+    """The id of the registration from which a ticket was last transferred."""
 
 
 def check_days(facts: Sequence[NumberedFact], notices: Iterable[Notice]) -> Iterator[str]:
@@ -99,7 +102,7 @@ def _read_event(course: _Course, numbered: NumberedFact, event: Event) -> Iterat
     if fact.kind is FactKind.EVENT_DAY_MOVED:  # it may come back to an earlier start
         course.reminded = {entry for entry in course.reminded if entry[0] != day.key}
     elif day.refund is not None:
-        buyers = {registration for registration, keys in course.bought.items() if day.key in keys}
+        buyers = {registration for registration, day_keys in course.bought.items() if day.key in day_keys}
         due = {registration for registration in buyers if _has_price(course.registrations[registration])}
         course.refunds[day.key] = _Refund(buyers, due)
 
@@ -127,23 +130,21 @@ def _read_registration(course: _Course, numbered: NumberedFact, after: Registrat
                     registrations.add(after.id)
         if after.tickets() and not _has_price(after):
             refund.due.discard(after.id)
-    if before is not None and (keys := _refunded_days(after)[len(_refunded_days(before)) :]):
-        yield from _wrong_reductions(course, keys, before, after)
+    if before is not None and (day_keys := _refunded_days(after)[len(_refunded_days(before)) :]):
+        yield from _wrong_reductions(course, day_keys, before, after)
 
 
 def _wrong_reductions(
-    course: _Course, keys: Sequence[str], before: Registration, after: Registration
+    course: _Course, day_keys: Sequence[str], before: Registration, after: Registration
 ) -> Iterator[str]:
-    """Check the price reductions for the days `keys`, skipping tickets whose type changed at the same
-    time.
-    """
+    """Check the price reductions for the days, skipping tickets whose type changed in the same fact."""
     ticket_types = {ticket.number: ticket.category for ticket in before.tickets()}
     moved = {
         ticket.number for ticket in after.tickets() if ticket.category != ticket_types.get(ticket.number)
     }
     prices = [ticket.price_minor for ticket in before.tickets() if ticket.number not in moved]
-    count = len(course.bought[after.id]) - len(_refunded_days(before))
-    for key in keys:
+    paid_days = len(course.bought[after.id]) - len(_refunded_days(before))
+    for key in day_keys:
         refund = course.refunds.get(key)
         if refund is None or after.id not in refund.buyers:
             yield f"{after.id} is reduced for {key}, and was not bought before its refund"
@@ -151,10 +152,10 @@ def _wrong_reductions(
         if after.id in refund.reduced:
             yield f"{after.id} is reduced twice for {key}"
         refund.reduced.add(after.id)
-        prices = [price_minor * (count - 1) // count for price_minor in prices]
-        count -= 1
+        prices = [price_minor * (paid_days - 1) // paid_days for price_minor in prices]
+        paid_days -= 1
     if prices != [ticket.price_minor for ticket in after.tickets() if ticket.number not in moved]:
-        yield f"the tickets of {after.id} do not cost {prices} without {', '.join(keys)}"
+        yield f"the tickets of {after.id} do not cost {prices} without {', '.join(day_keys)}"
 
 
 def _missed_reductions(course: _Course) -> Iterator[str]:
@@ -170,7 +171,7 @@ def _refunded_days(registration: Registration) -> tuple[str, ...]:
 
 
 def _change_of(numbered: NumberedFact) -> _Change:
-    """The move or cancellation that a fact makes, or lowers a price for."""
+    """Return the change that a fact records, or for a price reduction the cancellation that caused it."""
     fact = numbered.fact
     if fact.registration is not None:
         return _Change(_refunded_days(fact.registration)[-1])

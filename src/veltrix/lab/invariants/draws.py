@@ -1,7 +1,9 @@
 """Checks that each entry of a draw (ticket lottery) is decided once, as the draw protocol prescribes.
 
-The audit shares its implementation of the protocol with the decider. This module reimplements it from
-`docs/api/draw-protocol.md`, so that it also finds bugs in the shared code.
+When a draw closes, its list of entries is fixed and published. The ranking then follows from that list, a
+secret, and the signature of a public randomness beacon. The checks replay the facts (stored state changes) of
+a test run. `DrawAudit` shares its implementation with the production code, so this module also reimplements
+the protocol from `docs/api/draw-protocol.md` to find bugs in the shared code.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ def check_draws(facts: Iterable[NumberedFact], is_valid_signature: SignatureChec
 
 @dataclass(frozen=True, slots=True)
 class FixedList:
-    """The list `file` of a draw, and its `entries` as they were at closing."""
+    """A draw's entry list at closing: the text of the published `file`, and the registrations by id."""
 
     file: str
     entries: Mapping[str, Registration]
@@ -53,7 +55,7 @@ def _hash(*parts: bytes) -> bytes:
 
 
 def fixed_lists(facts: Iterable[NumberedFact]) -> dict[str, FixedList]:
-    """For each closed draw, the registrations that entered in time and stayed until the list was fixed."""
+    """Return the `FixedList` of each closed draw, by event id."""
     latest: dict[str, dict[str, Registration]] = defaultdict(dict)
     entered_ms: dict[str, int] = {}
     lists: dict[str, FixedList] = {}
@@ -78,6 +80,7 @@ def fixed_lists(facts: Iterable[NumberedFact]) -> dict[str, FixedList]:
 
 
 def _list_file(spec: EventSpec, orders: Iterable[Registration], entries: Mapping[str, Registration]) -> str:
+    """Build the list file: free seats, seats taken outside the draw, and each entry's request, per pool."""
     pools_of = {ticket_type.key: ticket_type.pools for ticket_type in spec.categories}
     ticket_pools = {pool for ticket in spec.categories if ticket.addon_to is None for pool in ticket.pools}
     capacities = Counter({pool.key: pool.capacity for pool in spec.pools if pool.key in ticket_pools})
@@ -99,7 +102,7 @@ def _list_file(spec: EventSpec, orders: Iterable[Registration], entries: Mapping
 def check_places(
     facts: Iterable[NumberedFact], lists: Mapping[str, FixedList], signature_of: Callable[[int], str]
 ) -> Iterator[str]:
-    """Compare each place with the one that follows from the list, the secret and the beacon itself."""
+    """Check each entry's rank (`place`). `signature_of` returns the signature of a beacon round."""
     places: dict[str, int] = {}
     for numbered in facts:
         fact, registration = numbered.fact, numbered.fact.registration
@@ -107,8 +110,8 @@ def check_places(
             uses_beacon = draw.round is not None and draw.given_up_ms is None
             signature = signature_of(_deciding_round(draw)) if uses_beacon else None
             fixed = lists[fact.event]
-            order = expected_order(fixed.entries, fixed.file, draw.secret or "", signature)
-            places |= {registration_id: place for place, registration_id in enumerate(order, start=1)}
+            ranking = expected_order(fixed.entries, fixed.file, draw.secret or "", signature)
+            places |= {registration_id: place for place, registration_id in enumerate(ranking, start=1)}
         elif fact.reason == DRAWN and registration is not None and registration.entry:
             place, expected = registration.entry.place, places.get(registration.id)
             if place != expected:
@@ -116,10 +119,10 @@ def check_places(
 
 
 def _deciding_round(draw: DrawProgress) -> int:
-    """Return the beacon round that decides the draw.
+    """Return the number of the beacon round that decides the draw.
 
-    It is the first round due at least 30 s after the round was fixed, and at least 11 after the latest known
-    one.
+    It is the first round that is due at least 30 s after `round_fixed_ms`, and that is at least 11 rounds
+    after the latest known round.
     """
     by_clock = ((draw.round_fixed_ms or 0) + 29_999 - QUICKNET.genesis_ms) // QUICKNET.period_ms + 2
     return max(by_clock, (draw.latest_round or 0) + 11)

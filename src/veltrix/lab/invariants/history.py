@@ -1,6 +1,8 @@
-"""The recorded history of a test run: every request with its response, and the exported ledger.
+"""The recorded history of a test run, which the checks in `answers` and `model` examine.
 
-As in the API, `seats` fields hold tickets, and `category` is a ticket type.
+It consists of every request with its response, and the ledger: the export of all registrations after the run.
+A "decision" is the server's acceptance or refusal of a request; a 202 means that it is still pending. As in
+the API, `seats` fields hold tickets, and `category` is a ticket type.
 """
 
 from __future__ import annotations
@@ -15,7 +17,11 @@ import msgspec
 
 
 class Kind(StrEnum):
-    """The purpose of a request."""
+    """The purpose of a request.
+
+    `DUPLICATE` repeats a registration request concurrently, and `RETRY` after its response. `OTHER_BODY`
+    reuses its idempotency key with a different body. `AGAIN` registers the same person with a new key.
+    """
 
     REGISTER = "register"
     DUPLICATE = "duplicate"
@@ -79,34 +85,36 @@ class Answer:
 
 @dataclass(slots=True)
 class Attempt:
-    """One request; times are nanoseconds of the load generator's monotonic clock.
-
-    `intended_ns` is the scheduled time in an open loop. `received_ns` is when the first response arrived,
-    also a 202. `answer` is the decision, even if it was fetched after a 202, and `settled_ns` is when that
-    arrived. `impatient` requests asked not to wait for the decision. `tried` counts earlier sendings of the
-    same request; `retried` says that another one followed. `target` is the registration that a cancellation
-    is about.
-    """
+    """One request and its result. Times are nanoseconds of the load generator's monotonic clock."""
 
     number: int
     person: int
     kind: Kind
     key: str
+    """The Idempotency-Key."""
     email: str
     name: str
     categories: tuple[str, ...]
     sent_ns: int
     outcome: Outcome
     received_ns: int | None = None
+    """When the first response arrived, even if it was a 202."""
     intended_ns: int | None = None
+    """When the request was scheduled to be sent, in a run with a fixed arrival rate (open loop)."""
     status_code: int = 0
     answer: Answer | None = None
+    """The decision, even if it was fetched after a 202."""
     target: str = ""
+    """For a cancellation, the id of the registration to cancel."""
     detail: str = ""
     settled_ns: int | None = None
+    """When the decision arrived, if it was fetched after a 202."""
     tried: int = 0
+    """The number of earlier attempts of the same request."""
     retried: bool = False
+    """Whether another attempt followed."""
     impatient: bool = False
+    """Whether the request asked the server not to wait for the decision."""
 
     @property
     def latency_ns(self) -> int | None:
@@ -120,21 +128,23 @@ class Attempt:
 
 @dataclass(frozen=True, slots=True)
 class EventRules:
-    """The event's rules as clients see them. `categories` maps each ticket type to its pools.
-
-    `exclusive` means that only this run changed the event, so a replay can explain everything. `where_short`
-    means that on a strict waitlist, a party blocks only the pools that have too few seats for it.
-    """
+    """The event's rules as clients see them."""
 
     event: str
     capacities: Mapping[str, int]
     categories: Mapping[str, tuple[str, ...]]
+    """The pools (shared capacities) from which each ticket type takes a seat."""
     one_per_email: bool = False
     waitlist: int | None = None
+    """The size of the waitlist, or None if there is no waitlist."""
     strict: bool = True
+    """Whether a waiting party blocks newcomers even while too few seats are free for that party."""
     holds: bool = False
+    """Whether orders are first held, and can expire."""
     exclusive: bool = False
+    """Whether only this run changed the event, so that the history explains every change."""
     where_short: bool = True
+    """Whether, on a strict waitlist, a party blocks only the pools that have too few seats for it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,19 +183,18 @@ class CommandAttempts:
 
 @dataclass(frozen=True)
 class History:
-    """The whole history. `ledger` and `pools` are None if there was no API key to read them.
-
-    `changed` are registrations that gave up seats without a recorded cancellation. `rebooked` are those
-    that a client asked to move to another event, and `replacements` those that a rebooking created here.
-    """
+    """The history of one event. `ledger` and `pools` are None if they could not be read."""
 
     rules: EventRules
     attempts: tuple[Attempt, ...]
     ledger: tuple[Row, ...] | None = None
     pools: tuple[PoolRow, ...] | None = None
     changed: frozenset[str] = frozenset()
+    """The ids of registrations that gave up seats without a recorded cancellation."""
     rebooked: frozenset[str] = frozenset()
+    """The ids of registrations that a client asked to move to another event."""
     replacements: frozenset[str] = frozenset()
+    """The ids of registrations that such a move created in this event."""
 
     @cached_property
     def commands(self) -> dict[str, CommandAttempts]:

@@ -1,6 +1,8 @@
 """Checks that invoices are numbered without gaps, never change, match the charges and list only sold tickets.
 
-`seats` holds a registration's tickets, or an invoice line's ticket numbers.
+The checks replay the facts (stored state changes) of a test run and yield a message per violation. An
+invoiced registration without an `account` was written by the "old rules", versions 10 and earlier of the
+business rules. `seats` holds a registration's tickets, or an invoice line's ticket numbers.
 """
 
 from __future__ import annotations
@@ -25,31 +27,37 @@ def check_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
     issued: dict[str, tuple[Invoice, ...]] = {}
     last_number: dict[str, int] = {}
     for numbered in facts:
-        fact, after = numbered.fact, numbered.fact.registration
+        fact, registration = numbered.fact, numbered.fact.registration
         if fact.event_after is not None:
             events[fact.event] = fact.event_after
-        if after is None or not after.invoices:
+        if registration is None or not registration.invoices:
             continue
-        where = f"fact {numbered.partition}-{numbered.seq} ({fact.kind}) of {after.id}"
-        before = issued.get(after.id, tuple(invoice for invoice in after.invoices[:1] if invoice.received))
-        if after.invoices[: len(before)] != before:
+        where = f"fact {numbered.partition}-{numbered.seq} ({fact.kind}) of {registration.id}"
+        earlier_invoices = issued.get(
+            registration.id, tuple(invoice for invoice in registration.invoices[:1] if invoice.received)
+        )
+        if registration.invoices[: len(earlier_invoices)] != earlier_invoices:
             yield f"{where}: an invoice changed"
-        for invoice in after.invoices[len(before) :]:
+        for invoice in registration.invoices[len(earlier_invoices) :]:
             if invoice.number != last_number.get(fact.event, 0) + 1:
                 yield f"{where}: invoice {invoice.number} follows {last_number.get(fact.event, 0)}"
             last_number[fact.event] = invoice.number
-        issued[after.id] = after.invoices
-        if len(after.invoices) > len(before):
-            yield from (f"{where}: {violation}" for violation in _unsold_tickets(after, before))
-        if after.account is not UNSET:
-            yield from (f"{where}: {violation}" for violation in _wrong_order_sums(after, after.account))
+        issued[registration.id] = registration.invoices
+        if len(registration.invoices) > len(earlier_invoices):
+            yield from (
+                f"{where}: {violation}" for violation in _unsold_tickets(registration, earlier_invoices)
+            )
+        if registration.account is not UNSET:
+            yield from (
+                f"{where}: {violation}" for violation in _wrong_order_sums(registration, registration.account)
+            )
             continue
-        # `check_shared_invoices` checks these.
-        awaits_correction = spans_other_registrations(after.invoices[-1], after) and len(
-            after.invoices
-        ) == len(before)
+        # An invoice for several registrations is corrected later; `check_shared_invoices` checks it.
+        awaits_correction = spans_other_registrations(registration.invoices[-1], registration) and len(
+            registration.invoices
+        ) == len(earlier_invoices)
         if events[fact.event].status is not EventStatus.CANCELLED and not awaits_correction:
-            yield from (f"{where}: {violation}" for violation in _wrong_sum(after))
+            yield from (f"{where}: {violation}" for violation in _wrong_sum(registration))
 
 
 def check_order_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
@@ -60,15 +68,15 @@ def check_order_invoices(facts: Iterable[NumberedFact]) -> Iterator[str]:
             events[fact.event] = fact.event_after
         if fact.registration is not None:
             registrations[fact.registration.id] = fact.registration
-    charged, invoiced, exact = Counter[str](), Counter[str](), set[str]()
+    charged, invoiced, checkable_orders = Counter[str](), Counter[str](), set[str]()
     for registration in registrations.values():
         for charge in account_of(events[registration.event].spec, registration).charges:
             charged[charge.order] += charge.amount_minor
         for order in invoiced_orders(registration):
             invoiced[order] += _balance_minor(invoices_of(registration, order))
             if registration.account is not UNSET and not _was_split(registration):
-                exact.add(order)
-    for order in sorted(exact):
+                checkable_orders.add(order)
+    for order in sorted(checkable_orders):
         if invoiced[order] != charged[order]:
             yield f"{order}: its invoices add up to {invoiced[order]}, and it is charged {charged[order]}"
 
@@ -135,44 +143,47 @@ def _paid_minor(registration: Registration) -> int:
     return 0 if registration.payment is UNSET else registration.payment.paid_minor
 
 
-def _unsold_tickets(after: Registration, before: tuple[Invoice, ...]) -> Iterator[str]:
+def _unsold_tickets(registration: Registration, earlier_invoices: tuple[Invoice, ...]) -> Iterator[str]:
     """Report tickets newly added to an invoice although nobody holds them and no money is retained for
     them.
     """
     already_invoiced = {
         number
-        for invoice in before[-1:]
+        for invoice in earlier_invoices[-1:]
         if not invoice.cancels
         for line in invoice.lines
         for number in line.seats
     }
     sold = {
         ticket.number
-        for ticket in after.seats
-        if ticket.fee_minor or ticket.passed_on or (after.status in SEATED and ticket.has_place)
+        for ticket in registration.seats
+        if ticket.fee_minor or ticket.passed_on or (registration.status in SEATED and ticket.has_place)
     }
-    if after.account is not UNSET and after.status is not RegistrationStatus.EXPIRED:
-        sold |= {funds.seat for funds in after.account.funds if funds.pot is Pot.UNDECIDED}
+    if registration.account is not UNSET and registration.status is not RegistrationStatus.EXPIRED:
+        sold |= {funds.seat for funds in registration.account.funds if funds.pot is Pot.UNDECIDED}
     new_lines = [
-        line for invoice in (after.invoices or ())[-1:] if not invoice.cancels for line in invoice.lines
+        line
+        for invoice in (registration.invoices or ())[-1:]
+        if not invoice.cancels
+        for line in invoice.lines
     ]
-    ticket_numbers = {ticket.number for ticket in after.seats}
+    ticket_numbers = {ticket.number for ticket in registration.seats}
     for line in new_lines:
         if not line.event and (unsold := ticket_numbers.intersection(line.seats) - sold - already_invoiced):
             yield f"{sorted(unsold)} are on a new invoice, and nobody has them"
 
 
-def _wrong_sum(after: Registration) -> Iterator[str]:
+def _wrong_sum(registration: Registration) -> Iterator[str]:
     """Report an invoiced total that is below the price, or above both the price and the amount paid."""
-    if any(ticket.passed_on for ticket in after.seats):
+    if any(ticket.passed_on for ticket in registration.seats):
         return  # transferred tickets stay on the invoice, but count in another registration
-    ticket_numbers = {ticket.number for ticket in after.seats}
+    ticket_numbers = {ticket.number for ticket in registration.seats}
     sum_minor = sum(
         (-1 if invoice.cancels else 1) * line.price_minor * len(line.seats)
-        for invoice in after.invoices or ()
+        for invoice in registration.invoices or ()
         for line in invoice.lines
         if line.seats[0] in ticket_numbers
     )
-    total_minor, paid_minor = after.total_minor(), _paid_minor(after)
+    total_minor, paid_minor = registration.total_minor(), _paid_minor(registration)
     if not total_minor <= sum_minor <= max(total_minor, paid_minor):
         yield f"its invoices add up to {sum_minor}; it costs {total_minor}, and {paid_minor} is paid"

@@ -16,9 +16,11 @@ from veltrix.ports.notification.notices import Notice
 def leaked_join_links(
     facts: Iterable[NumberedFact], notices: Iterable[Notice], mails: Mapping[str, Mail]
 ) -> Iterator[str]:
-    """Report mails that reveal the join link to somebody without a ticket. `mails` is keyed by notice id.
+    """Report mails that reveal the join link to somebody without a ticket.
 
-    A mail may reflect any version of its registration from its fact on, so one of these must be confirmed.
+    A fact (a stored state change) causes a notice (a queued notification), which is later rendered as the
+    mail `mails[notice.id]`. The mail may therefore reflect any state of the registration from that fact on,
+    and the recipient must have a confirmed ticket in at least one of these states.
     """
     urls, versions = dict[str, str](), defaultdict[str, list[tuple[int, Registration]]](list)
     for numbered in facts:

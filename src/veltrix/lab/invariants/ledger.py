@@ -1,6 +1,9 @@
-"""Checks of the ledger itself: of a partition's decisions and facts, and of every single write.
+"""Checks the consistency of the ledger, the database that stores the results of all commands.
 
-They do not use the decider's code, so they find its mistakes instead of repeating them.
+Commands are read from a partitioned log. For each log offset the ledger stores one decision, with the
+resulting facts (state changes), which are numbered by `seq` and then published by a relay. A partition's
+`Head` holds its positions, its owner, and the owner's term (a fencing token). The checks do not use the code
+that makes the decisions, so they do not repeat its mistakes.
 """
 
 from __future__ import annotations
@@ -23,7 +26,7 @@ _REPEATED: Final = (Outcome.DUPLICATE, Outcome.KEY_REUSED)
 
 @dataclass(frozen=True, slots=True)
 class PartitionRecords:
-    """The decisions and facts of a partition, from its first one on."""
+    """All decisions and facts of a partition. `first` is the log offset of the first decision."""
 
     partition: int
     decisions: Sequence[Decision]
@@ -134,13 +137,14 @@ def check_none_quarantined(records: PartitionRecords) -> Iterator[str]:
 
 @dataclass(frozen=True, slots=True)
 class Pool:
-    """A pool's numbers in the ledger."""
+    """The stored counters of a pool, a capacity that ticket types share."""
 
     event: str
     key: str
     capacity: int
     taken: int
     ceiling: int
+    """The most seats that may be taken. It exceeds `capacity` only after the capacity was lowered."""
 
 
 @dataclass(slots=True)
@@ -148,6 +152,7 @@ class LedgerMonitor:
     """Follows a ledger write by write. Each method yields the violations that the write caused."""
 
     first: int = 0
+    """The log offset at which partitions begin."""
     heads: dict[int, Head] = field(default_factory=dict)
     ceilings: dict[tuple[str, str], int] = field(default_factory=dict)
     announced: dict[int, tuple[int, int]] = field(default_factory=dict)

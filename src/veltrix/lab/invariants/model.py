@@ -1,6 +1,8 @@
-"""A simple model of an event: decides every registration in order of arrival.
+"""A reference model that predicts the result of each registration in a test run from the order of arrival.
 
-It is written from the documented rules and not from the decider's code, so that the two can disagree.
+It is written from the documented rules and not from the production code, so that it can reveal bugs there. A
+party is the people of one registration, and its "need" is the number of seats that it takes from each pool (a
+capacity that ticket types share).
 """
 
 from __future__ import annotations
@@ -29,14 +31,17 @@ class _Party:
 
 @dataclass(slots=True)
 class _Model:
-    """The model's state. `waiting` is in order of arrival; `lines` counts the waiting parties by need."""
+    """The state of the modelled event."""
 
     rules: EventRules
     free: Counter[str]
     parties: dict[str, _Party] = field(default_factory=dict)
     waiting: dict[str, _Party] = field(default_factory=dict)
+    """The waitlisted parties by registration id, in order of arrival."""
     lines: Counter[frozenset[tuple[str, int]]] = field(default_factory=Counter)
+    """The number of waitlisted parties with each distinct need."""
     people: Counter[str] = field(default_factory=Counter)
+    """The number of active registrations per e-mail address."""
 
     def fits(self, need: Counter[str]) -> bool:
         return all(self.free[pool] >= seats for pool, seats in need.items())
@@ -58,15 +63,15 @@ class _Model:
         On a strict waitlist, a party has priority if it waits for one of these pools (with `where_short`, one
         that has too few seats for it). Otherwise, any waiting party that fits has priority.
         """
-        for line, waiting in self.lines.items():
+        for waiting_need, waiting in self.lines.items():
             if not waiting:
                 continue
             if not self.rules.strict:
-                if all(self.free[pool] >= seats for pool, seats in line):
+                if all(self.free[pool] >= seats for pool, seats in waiting_need):
                     return True
             elif any(
                 pool in need and (self.free[pool] < seats or not self.rules.where_short)
-                for pool, seats in line
+                for pool, seats in waiting_need
             ):
                 return True
         return False
@@ -120,10 +125,10 @@ def is_complete(history: History) -> bool:
 
 
 def differences_from_model(history: History) -> Iterator[str]:
-    """Find decisions, and then exported registrations, that differ from the model.
+    """Report responses and exported registrations that differ from the model's prediction.
 
-    One decision promotes a limited number of people. The rest follows with an internal command whose position
-    no client knows, so the model stops there.
+    One cancellation promotes only a limited number of parties from the waitlist. An internal command, whose
+    log position no client knows, promotes the rest, so the comparison stops if that limit is exceeded.
     """
     model = _Model(history.rules, Counter(history.rules.capacities))
     differed = False

@@ -1,5 +1,9 @@
-"""Invariants of money: none is lost or counted twice, paid tickets do not expire, refund terms are
-honoured, and a transferred ticket has one owner.
+"""Checks that no money is lost or counted twice, paid tickets do not expire, refund terms are honoured, and a
+transferred ticket has one owner.
+
+The checks replay the facts (stored state changes) of a test run. `before` and `after` are a registration's
+states around one fact. A registration's account divides its money into pots by purpose. In stored fields,
+`seats` are tickets and `kept_minor` is a cancellation fee.
 """
 
 from __future__ import annotations
@@ -22,8 +26,8 @@ from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.rules_versions import Since
 
 KEEPS_SEATS: Final = 6
-"""The first rules version in which an unclear payment keeps its seat and unpaid tickets can be
-transferred.
+"""The first version of the business rules in which a nearly paid registration does not expire, and unpaid
+tickets can be transferred.
 """
 _NEARLY_PAID_SHARE: Final = 0.9
 
@@ -38,35 +42,37 @@ class _Books:
 
 
 def check_money(facts: Iterable[NumberedFact], recorded: Mapping[int, int]) -> Iterator[str]:
-    """Check the facts of one partition. `recorded` has the amount by which each accepted command changes
-    the money, by its offset in the log."""
-    books = _Books()
+    """Check the facts of one partition.
+
+    `recorded` maps the log offset of each accepted command to the expected change of the total paid amount.
+    """
+    state = _Books()
     for offset, decision in groupby(facts, key=lambda fact: fact.offset):
         decision_facts = list(decision)
         change_minor = 0
         for numbered in decision_facts:
             fact, after = numbered.fact, numbered.fact.registration
-            books.rules = fact.rules_version or books.rules
+            state.rules = fact.rules_version or state.rules
             if fact.event_after is not None:
-                books.events[fact.event] = fact.event_after.spec
+                state.events[fact.event] = fact.event_after.spec
             if after is None or fact.kind is FactKind.REGISTRATION_REFUSED:
                 continue
-            before = books.registrations.get(after.id)
+            before = state.registrations.get(after.id)
             change_minor += _paid_minor(after) - _paid_minor(before)
             for violation in (
-                _check_balance(books, fact, before),
-                _check_expiry(books, numbered, before),
-                _check_refund_terms(books, numbered, before),
+                _check_balance(state, fact, before),
+                _check_expiry(state, numbered, before),
+                _check_refund_terms(state, numbered, before),
             ):
                 if violation:
                     yield f"fact {numbered.partition}-{numbered.seq} ({fact.kind}) of {after.id}: {violation}"
-            books.registrations[after.id] = after
+            state.registrations[after.id] = after
         if change_minor != recorded.get(offset, 0):
             yield (
                 f"the decision at {decision_facts[0].partition}/{offset} recorded {recorded.get(offset, 0)}, "
                 f"and people have {change_minor} more"
             )
-        if books.rules >= KEEPS_SEATS:
+        if state.rules >= KEEPS_SEATS:
             yield from _check_transfer_owners([numbered.fact for numbered in decision_facts])
 
 
@@ -92,11 +98,14 @@ def _paid_minor(registration: Registration | None) -> int:
     return 0 if registration is None or registration.payment is UNSET else registration.payment.paid_minor
 
 
-def _check_balance(books: _Books, fact: Fact, before: Registration | None) -> str:
-    """Return a violation if the account differs from the amount paid, or the entries from its change."""
+def _check_balance(state: _Books, fact: Fact, before: Registration | None) -> str:
+    """Check that the account holds the paid amount, and that the fact's journal entries explain its change.
+
+    Return a description of the violation, or "" if there is none.
+    """
     after = fact.registration
     assert after is not None, "the fact must concern a registration"
-    held_minor = account_of(books.events[fact.event], after).funds_minor(*Pot)
+    held_minor = account_of(state.events[fact.event], after).funds_minor(*Pot)
     if held_minor != _paid_minor(after):
         return f"{_paid_minor(after)} is paid, and its account holds {held_minor}"
     if after.account is not UNSET:
@@ -124,11 +133,11 @@ def _check_balance(books: _Books, fact: Fact, before: Registration | None) -> st
     )
 
 
-def _check_expiry(books: _Books, numbered: NumberedFact, before: Registration | None) -> str:
+def _check_expiry(state: _Books, numbered: NumberedFact, before: Registration | None) -> str:
     """Return a violation if an almost fully paid registration expired before the event began."""
-    if books.rules < KEEPS_SEATS or numbered.fact.kind is not FactKind.REGISTRATION_EXPIRED:
+    if state.rules < KEEPS_SEATS or numbered.fact.kind is not FactKind.REGISTRATION_EXPIRED:
         return ""
-    if before is None or numbered.log_time_ms >= books.events[numbered.fact.event].starts_ms():
+    if before is None or numbered.log_time_ms >= state.events[numbered.fact.event].starts_ms():
         return ""
     price_minor = sum(
         ticket.price_minor for ticket in before.seats if ticket.has_place and ticket.held_until_ms is None
@@ -140,27 +149,29 @@ def _check_expiry(books: _Books, numbered: NumberedFact, before: Registration | 
     return f"the seat is lost, although {paid_minor} of {price_minor} is paid"
 
 
-def _check_refund_terms(books: _Books, numbered: NumberedFact, before: Registration | None) -> str:
+def _check_refund_terms(state: _Books, numbered: NumberedFact, before: Registration | None) -> str:
     """Return a violation if the promised refund terms differ from the event's, or a fee exceeds them."""
     after = numbered.fact.registration
     if after is None or after.payment is UNSET:
         return ""
     promised = after.payment.promised or ()
     if before is None:
-        spec = books.events[numbered.fact.event]
-        wanted = (
+        spec = state.events[numbered.fact.event]
+        event_percents = (
             [step.percent for step in spec.refund_steps]
             if spec.returning and spec.returning_until is None
             else []
         )
         is_purchase = numbered.fact.kind is not FactKind.REGISTRATION_RECEIVED
         return (
-            f"{wanted} was promised, not {promised}" if is_purchase and len(promised) != len(wanted) else ""
+            f"{event_percents} was promised, not {promised}"
+            if is_purchase and len(promised) != len(event_percents)
+            else ""
         )
-    if after.booking and after.source is Source.PUBLIC and books.events[numbered.fact.event].series:
+    if after.booking and after.source is Source.PUBLIC and state.events[numbered.fact.event].series:
         return ""  # in a partly paid course, the first occurrences bear the whole fee
     percent = max((step.percent for step in promised if numbered.log_time_ms < step.until_ms), default=0)
-    full_refund = books.events[numbered.fact.event].full_refund
+    full_refund = state.events[numbered.fact.event].full_refund
     if (
         full_refund is not None
         and bought_ms(before) <= full_refund.before_ms

@@ -1,4 +1,9 @@
-"""Checks of notifications: one notice for each fact, recipient and channel, and no unnecessary message."""
+"""Checks that a test run sent each notification exactly as often as it should.
+
+A fact (a stored state change) causes one notice (a queued message) for each recipient and channel. Delayed
+notices and reminders are stored under the negative partition number `FOLLOW_UPS - partition`. A process
+claims a notice with a lease and a fencing token (`fence`), sends it, and records the result.
+"""
 
 from __future__ import annotations
 
@@ -25,14 +30,14 @@ CLOCK_TOLERANCE_S: Final = 3 * limits.NOTICE_CLOCK_ANSWER_S
 
 @dataclass(frozen=True, slots=True)
 class NoticeState:
-    """A notice, its status and its number of attempts; `unknown` counts those with unknown outcome, if
-    known."""
+    """A notice with its delivery status and number of attempts."""
 
     notice: Notice
     status: NoticeStatus
     attempts: int
     detail: str = ""
     unknown: int | None = None
+    """The number of attempts whose outcome is unknown, or None if that was not tracked."""
 
 
 def wrong_notice_counts(
@@ -133,8 +138,10 @@ def early_claims(
 
 
 def wrong_deliveries(states: Iterable[NoticeState], arrived: Mapping[str, int]) -> Iterator[str]:
-    """Find accepted notices that never arrived, and messages that arrived more often than attempts or unknown
-    outcomes explain."""
+    """Report sent notices that never arrived, and unexplained duplicates.
+
+    `arrived` counts the received messages by notice id.
+    """
     known: set[str] = set()
     for state in states:
         notice, deliveries = state.notice.id, arrived.get(state.notice.id, 0)

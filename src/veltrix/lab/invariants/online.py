@@ -1,5 +1,9 @@
-"""Checks of online payment: nobody pays without a ticket or their money back, and nobody gets a paid ticket
-without paying."""
+"""Checks online payments after a test run, by comparing the provider's records with the registrations.
+
+Everybody who paid must have a ticket or a refund, and nobody may have a priced ticket without paying. Facts
+are the stored state changes, and a rebooking moves a registration to another event of a series. In stored
+fields, `seats` are tickets, `kept_minor` is a cancellation fee, and `passed_on` marks a transferred ticket.
+"""
 
 from __future__ import annotations
 
@@ -48,21 +52,25 @@ def late_payments(facts: Iterable[NumberedFact]) -> set[tuple[str, str]]:
     Money that a rebooking moves to a cancelled event does not count as late.
     """
     previous_money: dict[str, dict[str, int]] = {}
-    cancelled: set[str] = set()
+    cancelled_events: set[str] = set()
     late = set()
     for fact in (numbered.fact for numbered in facts):
         if fact.event_after is not None and fact.event_after.status is EventStatus.CANCELLED:
-            cancelled.add(fact.event)
-        after = fact.registration
-        if after is None or fact.kind is FactKind.REGISTRATION_REFUSED:
+            cancelled_events.add(fact.event)
+        registration = fact.registration
+        if registration is None or fact.kind is FactKind.REGISTRATION_REFUSED:
             continue
-        money = provider_money(after)
+        money = provider_money(registration)
         increased = [
-            payment for payment in money if money[payment] > previous_money.get(after.id, {}).get(payment, 0)
+            payment
+            for payment in money
+            if money[payment] > previous_money.get(registration.id, {}).get(payment, 0)
         ]
-        if after.status not in SEATED or (fact.event in cancelled and not _was_rebooked(after)):
-            late |= {(after.id, payment) for payment in increased}
-        previous_money[after.id] = money
+        if registration.status not in SEATED or (
+            fact.event in cancelled_events and not _was_rebooked(registration)
+        ):
+            late |= {(registration.id, payment) for payment in increased}
+        previous_money[registration.id] = money
     return late
 
 

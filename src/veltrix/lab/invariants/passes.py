@@ -1,5 +1,8 @@
-"""Invariants of multi-visit passes (`card` in stored fields): nobody uses more visits than they bought,
-and each used visit pays for exactly one registration.
+"""Checks multi-visit passes: nobody uses more visits than they bought, and each visit pays for one order.
+
+A pass is a registration whose stored field `card` lists the used visits. A registration that is paid with a
+pass has the field `visit`, in which `visit.card` is the pass's id. The check replays the facts (stored state
+changes) of a test run.
 """
 
 from __future__ import annotations
@@ -26,27 +29,27 @@ def check_passes(facts: Iterable[NumberedFact]) -> Iterator[str]:
             specs[fact.event] = fact.event_after.spec
             if fact.event_after.status is EventStatus.CANCELLED:
                 cancelled.add(fact.event)
-        after = fact.registration
-        if after is None:
+        current = fact.registration
+        if current is None:
             continue
-        latest[after.id] = after
-        if after.card and len(after.card.uses) > (bought := visits_of(specs[after.event], after)):
-            yield f"{after.id}: {len(after.card.uses)} visits are used, and {bought} were bought"
-    visits: dict[str, list[Registration]] = defaultdict(list)
+        latest[current.id] = current
+        if current.card and len(current.card.uses) > (bought := visits_of(specs[current.event], current)):
+            yield f"{current.id}: {len(current.card.uses)} visits are used, and {bought} were bought"
+    orders_by_visit: dict[str, list[Registration]] = defaultdict(list)
     for registration in latest.values():
         if (
             registration.visit
             and has_visit(registration)
             and registration.status is not RegistrationStatus.REFUSED
         ):
-            visits[registration.visit.id].append(registration)
-    passes: dict[str, list[Registration]] = defaultdict(list)
+            orders_by_visit[registration.visit.id].append(registration)
+    passes_by_visit: dict[str, list[Registration]] = defaultdict(list)
     for visit_pass in latest.values():
         for use in state_of(visit_pass).uses:
-            passes[use.id].append(visit_pass)
-            if not visits[use.id] and use.event not in cancelled:
+            passes_by_visit[use.id].append(visit_pass)
+            if not orders_by_visit[use.id] and use.event not in cancelled:
                 yield f"{visit_pass.id}: the visit {use.id} is gone, and nobody has a seat for it"
-    for visit, registrations in visits.items():
+    for visit_id, registrations in orders_by_visit.items():
         seated = [
             registration
             for registration in registrations
@@ -54,9 +57,11 @@ def check_passes(facts: Iterable[NumberedFact]) -> Iterator[str]:
         ]
         for registration in seated:
             assert registration.visit, "only registrations with a visit were collected"
-            if not any(registration.visit.card in pass_ids(visit_pass) for visit_pass in passes[visit]):
+            if not any(
+                registration.visit.card in pass_ids(visit_pass) for visit_pass in passes_by_visit[visit_id]
+            ):
                 yield f"{registration.id}: the seat has no visit of {registration.visit.card}"
-        if len(passes[visit]) > 1:
-            yield f"{visit}: {len(passes[visit])} passes pay for one visit"
+        if len(passes_by_visit[visit_id]) > 1:
+            yield f"{visit_id}: {len(passes_by_visit[visit_id])} passes pay for one visit"
         if len(seated) > 1:
-            yield f"{visit}: {len(seated)} seats for one visit"
+            yield f"{visit_id}: {len(seated)} seats for one visit"

@@ -1,9 +1,12 @@
-"""Invariants of reserved seats (`ticket.spot`). Only the seating plan parser is shared with the decider.
+"""Checks the assignment of reserved seats by replaying an event's facts (stored state changes).
 
 1. No seat ever has two tickets.
-2. Exactly the held and confirmed tickets of a numbered pool occupy its seats, and the ledger agrees.
-3. A ticket's seat changes only as its command requests.
-4. Requested seats (wishes) are granted if all are free. Otherwise a party sits together if possible.
+2. Exactly the held and confirmed tickets of a price area (pool) occupy its seats, and the database agrees.
+3. A ticket's seat changes only as a command requests.
+4. Requested seats (wishes) are granted if all are free. Otherwise an order's seats are adjacent if possible.
+
+In stored fields, `spot` is a seat, `seats` are tickets and `category` is a ticket type. Only the seating plan
+parser is shared with the production code.
 """
 
 from __future__ import annotations
@@ -47,6 +50,7 @@ class ReservedSeatLaws:
                 yield f"ticket {ticket.number} has no spot of its pool, but {seat}"
 
     def compare(self, stored: Mapping[str, int]) -> Iterator[str]:
+        """Report differences from `stored`, the database's mapping of seats to ticket numbers."""
         if differences := stored.items() ^ {(seat, ticket.number) for seat, ticket in self._seated.items()}:
             yield f"the ledger's spots differ from the tickets: {sorted(differences)[:5]}"
 
@@ -82,6 +86,7 @@ class ReservedSeatLaws:
                 yield f"spot {ticket.spot} has two tickets"
 
     def _check_choice(self, order: Registration, wishes: list[object]) -> Iterator[str]:
+        """Check rule 4 for an order that has just got its seats."""
         wish_of = {ticket.number: wish for ticket, wish in zip(order.seats, wishes, strict=False) if wish}
         for pool in self._hall.capacities:
             party = [
@@ -98,6 +103,7 @@ class ReservedSeatLaws:
                 yield f"{order.id} sits apart without need"
 
     def _longest_run(self, seats: Collection[object]) -> int:
+        """Return the length of the longest run of adjacent seats among `seats`."""
         rows = (
             "".join("o" if cell and cell.key in seats else " " for cell in row.cells)
             for row in self._hall.rows

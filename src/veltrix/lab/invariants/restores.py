@@ -1,5 +1,9 @@
-"""Checks after a restore of an older backup, against what the outside world remembers: invoices that were
-issued, refunds that the bank has sent, and the money at the provider."""
+"""Checks invoices and money after an older backup was restored in a test run.
+
+A restore loses recent facts (stored state changes), but not their external effects: issued invoices, refunds
+that the bank has sent, and payments at the provider. The checks compare the restored state with these
+effects.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ _SIGNS: Final = {"unknown_payment": 1, "excess_refund": -1}
 
 @dataclass(frozen=True, slots=True)
 class BankRefund:
-    """A bank transfer of a refund file that the bank has carried out."""
+    """A refund that the bank has paid out. `file` identifies the batch file that ordered it."""
 
     file: str
     registration: str

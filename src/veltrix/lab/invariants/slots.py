@@ -1,4 +1,9 @@
-"""Invariants of time slots. `capacity.py` checks their capacities and waitlists like those of any pool."""
+"""Checks time slots, the bookable times within an event, against the facts (state changes) of a test run.
+
+A slot row defines a sequence of slots, whose keys are `<row key>/<number>`. A swap moves a ticket to another
+slot. `before` and `after` are a registration's states around one fact, and `category` is a ticket type.
+`capacity.py` checks the slots' capacities and waitlists.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +50,7 @@ def wrong_slots(
 
 
 def _minutes(spec: EventSpec, ticket: Ticket) -> set[tuple[object, int]]:
+    """Return the (day, minute of the day) pairs that the ticket's slot covers."""
     key, _, number = (ticket.slot or "").partition("/")
     for item in spec.programme:
         if (row := item.slots) and row.key == key and int(number) not in row.closed:

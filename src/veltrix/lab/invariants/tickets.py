@@ -1,4 +1,8 @@
-"""Checks of add-ons, access codes and payments in the facts about registrations."""
+"""Checks the add-ons, access codes and payment of a registration's tickets.
+
+`capacity.py` calls these checks for each fact (stored state change) of a test run, with the registration
+`before` and `after` the fact. In stored fields, `seats` are tickets and `category` is a ticket type.
+"""
 
 from __future__ import annotations
 
@@ -75,7 +79,7 @@ def _wrong_addons(spec: EventSpec, after: Registration) -> Iterator[str]:
 
 
 def _missing_codes(spec: EventSpec, after: Registration) -> Iterator[str]:
-    if not spec.codes_by_category or after.visit:  # a visit's code was needed to buy the pass
+    if not spec.codes_by_category or after.visit:  # pass holders gave the code at purchase
         return
     locked = {key for code in spec.access_codes if code.locks for key in code.categories}
     locked.update(ticket_type.key for ticket_type in spec.categories if ticket_type.needs_code)

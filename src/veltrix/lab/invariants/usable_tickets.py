@@ -1,6 +1,7 @@
 """Checks that no ticket is given a seat for a time slot or day that is cancelled or over.
 
-The check reads the facts, so it also covers rules that are added later.
+`capacity.py` calls the check with a registration's states `before` and `after` a change, so it also covers
+ways of getting a seat that are added later. The stored field `seats` holds tickets.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from veltrix.domain.slots.timetable import find_slot
 def unusable_tickets(
     spec: EventSpec, before: Registration | None, after: Registration, now_ms: int
 ) -> Iterator[str]:
-    """Report tickets that gain a seat in a cancelled period, and existing tickets that do in a past one.
+    """Report tickets that get a seat for a cancelled or past period.
 
     New tickets are allowed in past periods, because organizers record past visits.
     """

@@ -1,4 +1,4 @@
-"""Checks that work which has begun is finished once, however long an outage is, and that retries back off."""
+"""Checks after an outage that background work was completed exactly once, and that retries backed off."""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""`veltrix load`: prepares and sends the requests, checks the responses against the ledger, and reports."""
+"""`veltrix load`: prepares and sends registration requests, checks the responses, and prints a report.
+
+Each simulated person has a `Script` of requests. After the run, the responses are compared with the ledger
+(the server's export of all registrations) and with the seat counters of the event's pools. In the report, the
+finding "unread" means that the export failed, and "untold" lists missing or surplus mails.
+"""
 
 from __future__ import annotations
 
@@ -84,19 +89,19 @@ async def execute(
     try:
         load_event = await load_event_of(options, target, http, tag)
         run = await _run(options, targets, load_event, tag, progress, together or asyncio.Barrier(1))
-        ledger, pools, unread = None, None, list[str]()
+        ledger, pools, read_errors = None, None, list[str]()
         try:
             ledger, pools = await _read_back(options, http, load_event, run.scripts, progress)
         except ClientError as error:  # still report the measurements so far
-            unread.append(f"the ledger could not be compared: {error}")
+            read_errors.append(f"the ledger could not be compared: {error}")
     finally:
         await http.close()
     attempts = attempts_of(run.scripts)
     history = History(load_event.rules, attempts, ledger, pools)
     progress.reached(2)
     findings = check(history)
-    if unread:
-        findings = (*findings, Finding.of("unread", unread))
+    if read_errors:
+        findings = (*findings, Finding.of("unread", read_errors))
     progress.reached(3)
     if options.spools:
         mail_problems = await wait_for_mails(history, options.spools, progress, options.telling_s)
@@ -138,7 +143,7 @@ async def load_event_of(
 
 
 class _Run:
-    """The results of the requests."""
+    """The scripts of a run with their responses, and the statistics that are copied into `LoadReport`."""
 
     def __init__(self, scripts: list[Script]) -> None:
         self.scripts = scripts

@@ -1,4 +1,9 @@
-"""Publishes or looks up the event of a load test, and reads its ledger and pools afterwards."""
+"""Publishes or looks up the event of a load test through the API, and reads its final state.
+
+That state is the ledger (the export of all registrations) and the counters of the pools (capacities that
+ticket types share). In the API, `categories` are ticket types, a registration's `seats` are its tickets, and
+the payment provider "practice" is test mode.
+"""
 
 from __future__ import annotations
 
@@ -38,6 +43,7 @@ class LoadEvent:
     form_version: int = 1
     answers: tuple[tuple[str, object], ...] = ()
     seat_answers: tuple[tuple[str, object], ...] = ()
+    """The answers to the required questions that are asked for each ticket."""
     url: str = ""
 
     @property
@@ -64,7 +70,7 @@ async def publish_event(
 ) -> LoadEvent:
     """Create and open an unlisted event for this run. Needs a key with the scope "write".
 
-    Without `payment`, tickets have a price that nobody is asked for.
+    If `payment` is None, tickets have a price but the event does not collect payments.
     """
     if payment is Payment.ONLINE:
         account = await http.request("GET", "/v1/payment-account")

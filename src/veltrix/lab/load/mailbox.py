@@ -1,4 +1,8 @@
-"""Checks that everybody in a load test was notified, using the notice metrics and the mail spool."""
+"""Checks that everybody in a load test got the expected mails.
+
+The server's metrics count notices (queued notifications) by status, where "accepted" means sent. The mails
+themselves are read from the spool, a directory in which the server writes each mail as a file.
+"""
 
 from __future__ import annotations
 
@@ -64,15 +68,15 @@ async def wait_for_notices(
     """Wait until `least` notices are sent and none is open. Return the number in each status."""
     progress.phase("telling", least)
     deadline_s = time.monotonic() + timeout_s
-    settled, before = 0, -1
+    stable_polls, previously_accepted = 0, -1
     while True:
         counts = await notice_counts(http)
         accepted = counts.get("accepted", 0)
         progress.reached(min(accepted, least))
-        quiet = accepted >= least and not any(counts.get(status) for status in _OPEN)
-        settled = settled + 1 if quiet and accepted == before else 0
-        before = accepted
-        if settled == _SETTLED_POLLS or time.monotonic() > deadline_s:
+        is_idle = accepted >= least and not any(counts.get(status) for status in _OPEN)
+        stable_polls = stable_polls + 1 if is_idle and accepted == previously_accepted else 0
+        previously_accepted = accepted
+        if stable_polls == _SETTLED_POLLS or time.monotonic() > deadline_s:
             return counts
         await asyncio.sleep(_POLL_S)
 

@@ -25,20 +25,21 @@ class Payment(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mix:
-    """The mix of client behaviours. Each value except `party_weights` is a share of all people.
-
-    `party_weights` are the odds of ordering 1, 2, 3 … tickets. `again` is the share who register a second
-    time, at events that allow only one registration per address. `impatient` is the share who send `Prefer:
-    wait=0`; their 202 responses show whether requests are still being accepted.
-    """
+    """The mix of client behaviours. Each value except `party_weights` is a share of all people."""
 
     party_weights: tuple[float, ...] = (0.60, 0.25, 0.10, 0.05)
+    """The relative odds of ordering 1, 2, 3 … tickets."""
     cancels: float = 0.05
     duplicates: float = 0.03
+    """The share who send their request twice concurrently."""
     retries: float = 0.03
+    """The share who repeat their request after its response."""
     other_bodies: float = 0.01
+    """The share who reuse their idempotency key with a different body."""
     again: float = 0.02
+    """The share who register a second time, at events that allow one registration per address."""
     impatient: float = 0.0
+    """The share who send `Prefer: wait=0`. Their 202 responses show whether requests are still accepted."""
 
     def __post_init__(self) -> None:
         """Reject shares outside of 0 to 1, and weights without any party."""
@@ -57,35 +58,32 @@ SINGLES_ONLY = Mix(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LoadOptions:
-    """The options of a run.
+    """The options of a load test.
 
-    `url` is the platform's base URL (then an event is published with `api_key`) or an event's URL
-    (`…/v1/events/evt_…`). Without a key the answers are only checked against each other.
-
-    Closed loop: `registrants` people, at most `concurrency` of them at a time (default: all at once).
-
-    Open loop, with `rate_per_s`: people come by a schedule for `duration_s`, over `registrants` open
-    connections. With fewer `connections` (default: one for each person) these are shared. A request sent more
-    than `late_ms` after its scheduled time is late; above `late_share_max` the run is invalid.
-
-    `wait_s` is sent as `Prefer: wait`; None leaves it to the server. With two `pools` the published event has
-    a second ticket type with its own pool inside the total. `questions` is the number of required questions.
-
-    Against a cluster: `also` are further URLs of the same platform, over which connections are spread. With
-    `patience_s`, people follow a 202 to its decision, and repeat unanswered requests (connection lost, 503,
-    429, time-out) under the same key at another URL for that long. `spools` are the mail directories, one for
-    each notification process: then the mails are checked too, for which the run waits `telling_s`.
+    By default the test is a closed loop: `registrants` people register, at most `concurrency` at a time
+    (default: all at once). With `rate_per_s` it is an open loop: people arrive at that rate for `duration_s`,
+    regardless of the responses, over `registrants` open connections.
     """
 
     url: str
+    """The server's base URL, where a new event is published, or an event's URL (`…/v1/events/evt_…`)."""
     also: tuple[str, ...] = ()
+    """Additional URLs of the same cluster, over which connections are spread."""
     patience_s: float = 0.0
+    """How long clients poll after a 202, and retry after a lost connection, a timeout, a 429 or a 503.
+
+    Retries keep their idempotency key and prefer another URL. 0 disables polling and retries.
+    """
     spools: tuple[Path, ...] = ()
+    """The directories to which the notification processes write mails. If given, mails are checked too."""
     telling_s: float = 60.0
+    """How long to wait for the expected mails."""
     api_key: str | None = None
+    """The key for publishing and exporting. Without it, responses are only checked against each other."""
     registrants: int = 10_000
     concurrency: int | None = None
     connections: int | None = None
+    """The number of connections that people share. The default is one per person."""
     rate_per_s: float | None = None
     duration_s: float = 10.0
     gaps: Gaps = Gaps.EXPONENTIAL
@@ -96,13 +94,18 @@ class LoadOptions:
     one_per_email: bool = True
     title: str = "A load test"
     pools: int = 2
+    """1 or 2. With 2, a new event has a second ticket type, limited to a part of the total capacity."""
     questions: int = 0
+    """The number of required questions in a new event's form."""
     access_code: str | None = None
     mix: Mix = field(default_factory=Mix)
     timeout_s: float = 30.0
     wait_s: int | None = 20
+    """The value of the header `Prefer: wait`. None uses the server's default."""
     late_ms: float = 10.0
+    """A request counts as late if it is sent more than this long after its scheduled time."""
     late_share_max: float = 0.01
+    """The share of late requests above which the run is invalid."""
     tolerate_unanswered: bool = False
     json: bool = False
 

@@ -96,7 +96,7 @@ _PARSED: Final = [(locale, _pairs(given), _pairs(family)) for locale, (given, fa
 
 
 def draw_person(random: Random, number: int, tag: str, seats: int) -> Person:
-    """Return the person with that number in the run `tag`, with a party for `seats` seats."""
+    """Generate a random person with `seats - 1` companions. `tag` and `number` make the address unique."""
     locale, given_names, family_names = random.choice(_PARSED)
     given, given_latin = random.choice(given_names)
     family, family_latin = random.choice(family_names)
@@ -115,12 +115,7 @@ _STUDENT_SHARE = 0.25
 
 @dataclass(slots=True)
 class Request:
-    """A request and, after the run, its result. A cancellation's `payload` is built during the run.
-
-    `retry` is the next attempt of the same request. In a request that polls after a 202, `follows` is the
-    original request, whose `decided_…` fields receive the result. `first_ns` is when the first attempt was
-    sent, and 0 in the first attempt itself.
-    """
+    """A request and, after the run, its result. `Attempt` describes the fields that both classes have."""
 
     person: int
     kind: Kind
@@ -128,7 +123,9 @@ class Request:
     email: str
     name: str
     categories: tuple[str, ...]
+    """The ticket type of each requested ticket."""
     payload: bytes
+    """The encoded HTTP request. For a cancellation, it is built during the run."""
     intended_ns: int | None = None
     sent_ns: int = 0
     received_ns: int | None = None
@@ -142,9 +139,12 @@ class Request:
     target: str = ""
     impatient: bool = False
     first_ns: int = 0
+    """When the first attempt was sent; 0 in the first attempt itself."""
     tried: int = 0
     retry: Request | None = None
+    """The next attempt of the same request."""
     follows: Request | None = None
+    """For a poll after a 202: the original request, whose `decided_…` fields receive the result."""
 
     @property
     def last(self) -> Request:
@@ -156,7 +156,7 @@ class Request:
 
     @property
     def final(self) -> tuple[int, bytes]:
-        """Return status and body of the decision, or of the last response, also where a 202 was followed."""
+        """The status and body of the last attempt's response, or of the result fetched after its 202."""
         last = self.last
         return (last.decided_status, last.decided_body) if last.decided_status else (last.status, last.body)
 
@@ -168,7 +168,9 @@ class Script:
     steps: list[Request]
     twin: Request | None = None
     next: int = 0
+    """The index of the next step to send."""
     open: int = field(default=0)
+    """The number of requests that await a response."""
 
     def requests(self) -> Iterator[Request]:
         """Return all requests in the order in which they may be sent, each followed by its retries."""
@@ -210,23 +212,25 @@ class Planner:
         key = self._key()
         first = self._register(number, Kind.REGISTER, key, person, ticket_types)
         # Always draw all six numbers, so that changing one share does not affect the other behaviours.
-        twin, retry, other, again, cancel, late = (random.random() for _ in range(6))
+        duplicate_roll, retry_roll, other_body_roll, again_roll, cancel_roll, position_roll = (
+            random.random() for _ in range(6)
+        )
         script = Script([first])
-        if twin < mix.duplicates:
+        if duplicate_roll < mix.duplicates:
             script.twin = self._repeat_as(Kind.DUPLICATE, first)
-        if retry < mix.retries:
+        if retry_roll < mix.retries:
             script.steps.append(self._repeat_as(Kind.RETRY, first))
-        if other < mix.other_bodies:
+        if other_body_roll < mix.other_bodies:
             other_person = Person(person.name + " jr.", person.email, person.locale, person.party)
             script.steps.append(self._register(number, Kind.OTHER_BODY, key, other_person, ticket_types))
         later_steps: list[Request] = []
-        if cancel < mix.cancels:
+        if cancel_roll < mix.cancels:
             later_steps.append(
                 Request(number, Kind.CANCEL, self._key(), person.email, person.name, ticket_types, b"")
             )
-        if again < mix.again and self._load_event.rules.one_per_email:
+        if again_roll < mix.again and self._load_event.rules.one_per_email:
             second_registration = self._register(number, Kind.AGAIN, self._key(), person, ticket_types)
-            later_steps.insert(0 if late < 0.5 else len(later_steps), second_registration)
+            later_steps.insert(0 if position_roll < 0.5 else len(later_steps), second_registration)
         script.steps += later_steps
         return script
 

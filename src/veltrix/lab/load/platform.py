@@ -31,6 +31,7 @@ class LocalPlatform:
     log: Path
     process: subprocess.Popen[bytes]
     started_s: float
+    """How long the server took to start."""
     program: Sequence[str] = ()
     environment: Mapping[str, str] = field(default_factory=dict)
     _log_start: int = 0

@@ -49,7 +49,7 @@ class Latency:
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One kind of request with one outcome."""
+    """A row of the report: the count and latency of the requests with one kind and outcome."""
 
     kind: str
     outcome: str
@@ -59,12 +59,14 @@ class Line:
 
 @dataclass(frozen=True, slots=True)
 class Lateness:
-    """How late requests were sent."""
+    """How far the load generator fell behind its schedule."""
 
     late: int
+    """The number of requests, out of `sent`, that were delayed by more than `limit_ms`."""
     sent: int
     limit_ms: float
     by: Latency
+    """The distribution of the delays."""
 
     @property
     def share(self) -> float:
@@ -74,12 +76,13 @@ class Lateness:
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """All figures. `registering_s` runs from the first request to the last answer to a first registration."""
+    """The counts, latencies and durations of a run."""
 
     lines: tuple[Line, ...]
     total: Line
     elapsed_s: float
     registering_s: float
+    """The time from the start until the last response to a person's initial registration request."""
     registered: int
     lateness: Lateness | None
 
@@ -95,7 +98,7 @@ class Figures:
 
 
 def figures_of(attempts: tuple[Attempt, ...], late_ms: float, arrived_ns: int = 0) -> Figures:
-    """Return the figures of these requests. Spans start when the first browser arrived, if there are any."""
+    """Compute the figures of a run. Durations start at `arrived_ns` if given, else at the first request."""
     groups: dict[tuple[str, str], list[Attempt]] = defaultdict(list)
     for attempt in attempts:
         groups[attempt.kind, _outcome(attempt)].append(attempt)
@@ -173,10 +176,7 @@ class Verdict:
 
 @dataclass(frozen=True, slots=True)
 class LoadReport:
-    """The result of a run. `reduced` is a note that is set if a system limit reduced the run's size.
-
-    `began_unix_s` is when the first request was sent; `scripts` has every request with its bytes.
-    """
+    """The result of a load test."""
 
     options: LoadOptions
     base_url: str
@@ -187,11 +187,16 @@ class LoadReport:
     connecting_s: float
     reopened: int
     repeated: int
+    """The number of retries with the same idempotency key."""
     followed: int
+    """The number of polls after a 202."""
     cpu_us_per_request: float
     reduced: str
+    """A note if a system limit reduced the size of the run, otherwise empty."""
     began_unix_s: float
+    """When the first request was sent."""
     scripts: tuple[Script, ...]
+    """Each person's raw requests and responses."""
     history: History
     figures: Figures
     findings: tuple[Finding, ...]

@@ -1,7 +1,8 @@
-"""Sends the prepared requests over open connections, retries them, and records the answers.
+"""Sends the prepared requests of a load test over open connections, retries them, and records the responses.
 
-It uses callbacks instead of a task for each person: a response leads directly to the next step. Responses are
-only parsed during the run where the next step needs them.
+Each simulated person has a `Script` of requests. For speed, the runner uses callbacks instead of a task per
+person, and parses a response during the run only if the next step needs it. A 202 means that the server's
+decision is pending; the request is then "followed" by polling the response's location.
 """
 
 from __future__ import annotations
@@ -133,6 +134,7 @@ class Runner:
             self._proceed(script)
 
     def _tick(self) -> None:
+        """Start the scripts whose scheduled time has come, and schedule the next call."""
         schedule, now_ns = self._schedule, time.monotonic_ns()
         assert schedule is not None
         for _ in range(_SLICE):
@@ -203,8 +205,8 @@ class Runner:
     def _on_response(self, connection: Connection, status: int, body: bytes, received_ns: int) -> None:
         script, request = connection.call
         connection.call = None
-        followed = request.follows
-        if followed is None:
+        original = request.follows
+        if original is None:
             request.received_ns, request.status, request.body = received_ns, status, body
             if status == 202:
                 request.location = connection.headers().get("location", "")
@@ -214,9 +216,9 @@ class Runner:
             if retry is not None:
                 self._schedule_retry(script, *retry, connection)
                 return
-            if followed is not None and status not in (0, 202):
-                followed.decided_status, followed.decided_body = status, body
-                followed.decided_ns = received_ns
+            if original is not None and status not in (0, 202):
+                original.decided_status, original.decided_body = status, body
+                original.decided_ns = received_ns
         self._advance(script, connection)
 
     def _schedule_retry(
@@ -231,8 +233,7 @@ class Runner:
             self._release(connection, spare=connection in self._spare_set)
 
     def _advance(self, script: Script, connection: Connection) -> None:
-        """After an answer: wait for the duplicate's, continue with the next step, or start the next
-        person."""
+        """Once no request of the script is pending, send its next step or finish the script."""
         script.open -= 1
         spare = connection in self._spare_set
         if script.open == 0 and self._prepare_next(script):
@@ -260,8 +261,11 @@ class Runner:
             self._free.append(connection)
 
     def _prepare_next(self, script: Script) -> bool:
-        """Return whether the script continues. Steps that make no sense after the first answer are
-        skipped."""
+        """Prepare the script's next step, and return whether there is one.
+
+        The script ends if its first request got no decision. A cancellation is skipped if nothing was
+        registered.
+        """
         steps = script.steps
         while script.next < len(steps):
             request, first = steps[script.next], steps[0]
@@ -379,7 +383,7 @@ def link_in(request: Request) -> str | None:
 
 
 def is_decided(request: Request) -> bool:
-    """Return whether the answer is a decision, so that its key is used."""
+    """Return whether the server accepted or refused the request, which consumes its idempotency key."""
     return read_answer(*request.final)[0] in (Outcome.ACCEPTED, Outcome.REFUSED)
 
 

@@ -1,4 +1,7 @@
-"""Simulated buyers who pay and cancel during a fault rehearsal, and the check of their money afterwards."""
+"""Simulated buyers who pay and cancel during a rehearsal (a fault-injection test on a real cluster).
+
+Afterwards, each buyer's ticket statuses and paid amount are compared with the simulated payment provider.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,9 @@ class Buyer:
     events: Sequence[str]
     cancels: bool
     links: list[str] = field(default_factory=list)
+    """The secret link token of each of the buyer's registrations."""
     page_url: str = ""
+    """The URL of the provider's payment page."""
 
 
 class Buyers:

@@ -1,4 +1,9 @@
-"""The faults that a rehearsal can inject into a cluster, with their durations and recovery goals."""
+"""The faults that a rehearsal (a fault-injection test) can inject into a cluster, with their recovery goals.
+
+Registration processes append requests to a partitioned Kafka log ("intake"). Each partition is owned by one
+processing process, its decider, which accepts or refuses the requests ("deciding"). A "hand-over" moves a
+partition to another process. The engines are Kafka, etcd and PostgreSQL.
+"""
 
 from __future__ import annotations
 
@@ -37,20 +42,19 @@ class Measure(StrEnum):
 
 @dataclass(slots=True)
 class FaultContext:
-    """The cluster during a fault.
-
-    `victims` are the affected nodes. `sidelined` are processing processes that keep running while others
-    decide in their place; it is checked that they write nothing more. Closing `slowdowns` ends them.
-    """
+    """The state that a fault's `prepare`, `inject` and `heal` functions share."""
 
     cluster: LocalCluster
     partitions: Sequence[int]
     offsets: OffsetWatcher
     provider: Provider | None = None
     victims: list[Node] = field(default_factory=list)
+    """The nodes that the fault affects."""
     sidelined: list[Node] = field(default_factory=list)
+    """Deciders that stay alive while others take over. The rehearsal checks that they write nothing more."""
     host: str = ""
     slowdowns: ExitStack = field(default_factory=ExitStack)
+    """The active CPU and disk slowdowns. Closing the stack ends them."""
 
     def decider(self) -> Node:
         """Return the process that decides most of the partitions under load."""
@@ -82,12 +86,9 @@ class FaultContext:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A fault to rehearse. `goal_s` is the limit for the time that `measure` names.
+    """A fault to rehearse.
 
     `prepare` runs before the load starts, `inject` starts the fault, and `heal` ends it after `hold_s`.
-    `buyers` adds people who pay and cancel, and lowers the rate of free registrations, which would pile up
-    for minutes. `lasts` means that the cluster cannot fail over, so it recovers only when the fault ends.
-    `is_total` means that no process can serve a page, so no browsers are simulated.
     """
 
     name: str
@@ -95,15 +96,24 @@ class Fault:
     goal: str
     measure: Measure
     goal_s: float | None
+    """The limit for the time that `measure` names."""
     hold_s: float
     inject: Callable[[FaultContext], None]
     heal: Callable[[FaultContext], None]
     prepare: Callable[[FaultContext], None] | None = None
     hosts: bool = False
+    """Whether the fault needs a cluster with test hosts (network namespaces)."""
     ha: bool = False
+    """Whether the fault needs the high-availability profile."""
     buyers: bool = False
+    """Whether to add buyers who pay and cancel.
+
+    This also lowers the rate of free registrations, which would otherwise pile up for minutes.
+    """
     lasts: bool = False
+    """Whether the cluster cannot fail over, and so recovers only when the fault ends."""
     is_total: bool = False
+    """Whether no process can serve a page, in which case no browsers are simulated."""
 
 
 def partition_leaders(cluster: LocalCluster, partitions: Sequence[int]) -> list[int]:
