@@ -37,6 +37,7 @@ _TRANSPOSITIONS: Final = {
     7: Image.Transpose.TRANSVERSE,
     8: Image.Transpose.ROTATE_90,
 }
+"""The operation that turns an image upright, by Exif orientation. Values above 4 swap the axes."""
 
 
 class TooManyPixels(Exception):
@@ -55,7 +56,10 @@ class _Decoded(NamedTuple):
 
 
 def decode_image(content: bytes, max_size: tuple[int, int]) -> Image.Image:
-    """An RGB or RGBA image that fits the size. Raises `TooManyPixels`, or any error for a damaged file."""
+    """Return an RGB or RGBA image that fits `max_size`.
+
+    Raises `TooManyPixels`. A damaged file can raise any exception.
+    """
     decoded = _decode_heic(content) if _HEIC_BRAND.match(content) else _decode(content, 2 * max(max_size))
     small = _downscale(decoded, max_size[::-1] if decoded.orientation > 4 else max_size)
     if decoded.orientation in _TRANSPOSITIONS:

@@ -1,8 +1,9 @@
-"""Re-encodes an uploaded image so that only its pixels remain. Uploads are untrusted, so `images` runs this
-in an isolated process.
+"""Re-encodes an uploaded image so that only its pixels remain.
 
-The output starts with one line: the format, width and height, followed by the image; or only a fault's code,
-with the limit in megapixels if that was exceeded.
+Uploads are untrusted, so `images.py` runs these functions in an isolated process.
+
+On success, the output is a line with format, width and height, followed by the image. On failure, it is a
+line with an error code, plus the limit in megapixels if the image was too large.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""API operations for the period that a restore has lost, and for the sales and draws that it has paused."""
+"""API operations for organizers after a backup was restored.
+
+Changes made after the backup may be lost, so a restore pauses ticket sales and lottery draws. Organizers read
+here which period was lost, and resume their events.
+"""
 
 from __future__ import annotations
 
@@ -95,8 +99,10 @@ class PauseOperations:
             if not key.sees(event.id) or event.id not in chosen[pause]:
                 continue
             if pause is Pause.SALES and event.id not in body.keep_closed:
-                entry = await self.event_cache.latest(event.id)
-                if not await self.commands.submit_named(entry, OpenEvent(), "resume", str(event.version)):
+                cached_event = await self.event_cache.latest(event.id)
+                if not await self.commands.submit_named(
+                    cached_event, OpenEvent(), "resume", str(event.version)
+                ):
                     raise Problem("unavailable").retry_after(1)
             await self.restores.resume(event, pause)
         if body.acknowledge and not key.events:

@@ -66,7 +66,10 @@ _NAT64: Final = ipaddress.IPv6Network("64:ff9b::/96")
 
 
 class AddressPolicy:
-    """Allows public addresses, and those in `networks`. With `NOWHERE`, allows no address."""
+    """Allows public addresses and addresses in `networks`.
+
+    A trial copy of an installation passes `NOWHERE` as `networks`, which allows no address at all.
+    """
 
     def __init__(self, networks: Iterable[str] = ()) -> None:
         self._is_isolated = networks == NOWHERE

@@ -33,7 +33,10 @@ class Forbidden(OSError):
 
 
 class Guard:
-    """Selects allowed addresses; with `listed_only` only those in the operator's networks."""
+    """Filters resolved addresses by an `AddressPolicy`.
+
+    Connections without TLS set `listed_only`, which allows only the networks that the operator has listed.
+    """
 
     def __init__(self, allowed: AddressPolicy, *, listed_only: bool = False) -> None:
         self._allowed = allowed

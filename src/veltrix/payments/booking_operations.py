@@ -1,5 +1,9 @@
 """API operations on a whole booking (several occurrences of a series booked at once): read it, pay for it,
-cancel it, and decide on its refund."""
+cancel it, and decide on its refund.
+
+The API calls an occurrence a "date", and a booking "dates together". Each occurrence has its own
+registration; `subject` is the caller's access to the registration in the request path.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Lists the payments and refunds of an event: GET /v1/events/{event}/payments."""
+"""Lists the payments and refunds of an event: GET /v1/events/{event}/payments.
+
+Most rows come from the search index of registrations. Chargebacks and returned refunds are added from the
+journal, the append-only accounting record of all money movements.
+"""
 
 from __future__ import annotations
 
@@ -82,14 +86,14 @@ class PaymentListOperations:
     )
     async def list_payments(self, key: ApiKey, query: Query, event: Event) -> PaymentPage:
         offset, limit = parse_cursor(query, "payments", event.id, int) or 0, page_size(query)
-        page, others = (
+        page, journal_movements = (
             await self._people.money(event.id, 0, offset + limit),
             await self._only_in_journal(event),
         )
         newest = sorted(
-            [*others, *page.items], key=lambda item: (item.at_ms, item.registration), reverse=True
+            [*journal_movements, *page.items], key=lambda item: (item.at_ms, item.registration), reverse=True
         )
-        page = replace(page, items=tuple(newest[offset:][:limit]), total=page.total + len(others))
+        page = replace(page, items=tuple(newest[offset:][:limit]), total=page.total + len(journal_movements))
         ids = dict.fromkeys(movement.registration for movement in page.items)
         loaded = [await self._queries.registration(registration_id) for registration_id in ids]
         registrations = [registration for registration in loaded if registration is not None]
@@ -142,7 +146,7 @@ class PaymentListOperations:
         return sorted(rows, key=lambda row: row.cash_position, reverse=True)
 
     async def _only_in_journal(self, event: Event) -> list[Movement]:
-        """Return the movements that accounts do not show: chargebacks, and refunds that were returned."""
+        """Return the movements that the search index lacks: chargebacks, and refunds that were returned."""
         movements, sent_ms = dict[tuple[int, EntryKind], Movement](), dict[str, int]()
         for row in await self._refunds_and_chargebacks(event):
             entry = row.row

@@ -122,25 +122,27 @@ def is_imported_reference(reference: str) -> bool:
 
 
 def earlier_day(clock: Clock, subject: RegistrationAccess, day: str) -> str:
-    """The day on which money moved; empty for today. Raises `Problem` if it is in the future."""
+    """Return `day` if it is in the past, or "" if it is today. Raises `Problem` for a future day."""
     today = _day_at(subject.entry, clock.now_ms())
     if day > today:
         raise invalid_body(FieldFault("/day", "coming_day"))
     return "" if day == today else day
 
 
-def bank_day(clock: Clock, entry: CachedEvent, registration: Registration, day: str) -> str | UnsetType:
+def bank_day(
+    clock: Clock, cached_event: CachedEvent, registration: Registration, day: str
+) -> str | UnsetType:
     """Return the bank's booking day if it is before today, else `UNSET`.
 
     A day before the order is ignored, because spreadsheets mix up days and months.
     """
-    if not _day_at(entry, bought_ms(registration)) <= day < _day_at(entry, clock.now_ms()):
+    if not _day_at(cached_event, bought_ms(registration)) <= day < _day_at(cached_event, clock.now_ms()):
         return UNSET
     return day
 
 
-def _day_at(entry: CachedEvent, at_ms: int) -> str:
-    return local_day(at_ms, entry.event.spec.time_zone).isoformat()
+def _day_at(cached_event: CachedEvent, at_ms: int) -> str:
+    return local_day(at_ms, cached_event.event.spec.time_zone).isoformat()
 
 
 def _is_day(text: str) -> bool:
@@ -254,18 +256,18 @@ class ManualPaymentOperations:
         body: PaymentBody,
     ) -> ReversePayment:
         """Name the payment in the command, unless this is a retry. Raises `Problem`."""
-        entry, gateway = subject.entry, self._submitter.gateway
+        cached_event, gateway = subject.entry, self._submitter.gateway
         content = fingerprint_content((identity.route, subject.registration.id), body)
-        envelope = self._submitter.envelope(identity, entry, command, content)
+        envelope = self._submitter.envelope(identity, cached_event, command, content)
         if await gateway.first_decision(envelope.id, envelope.fingerprint) is not None:
             return command
-        statement = statement_of(entry.event, subject.registration)
+        statement = statement_of(cached_event.event, subject.registration)
         line = _mistaken_payment(statement, body)
         is_imported = is_imported_reference(line.payment.reference)
         if is_imported or (body.payment and line is not statement.reversible):
-            await gateway.require_rules(entry.partition, Since.JOURNAL)
+            await gateway.require_rules(cached_event.partition, Since.JOURNAL)
         if is_imported:
-            await self._transfers.reopen(entry.event, line, command.amount_minor, envelope.id)
+            await self._transfers.reopen(cached_event.event, line, command.amount_minor, envelope.id)
         return replace(command, payment=line.payment.id)
 
     @Operation(

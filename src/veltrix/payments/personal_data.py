@@ -1,4 +1,8 @@
-"""Exports and erases a person's payments, their bank accounts, and their unmatched bank transfers."""
+"""Exports and erases a person's payments, their bank accounts, and their unmatched bank transfers.
+
+The classes implement `PersonalDataStore` for data access and erasure requests. A `Presence` is the person's
+data in one event, and a "question" is an unmatched transfer that awaits the organizer's review.
+"""
 
 from __future__ import annotations
 

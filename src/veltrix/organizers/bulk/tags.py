@@ -1,5 +1,8 @@
-"""Adds or removes a tag on many registrations for a bulk action. Their notes are read and written in one
-batch, because each write waits for the disk."""
+"""Adds or removes tags on many registrations for a bulk action.
+
+Tags are stored in the organizer's note on a registration. The notes are read and written in one batch,
+because each write waits for the disk.
+"""
 
 from __future__ import annotations
 
@@ -24,17 +27,17 @@ class TagChanges:
         self._actors = actors
 
     async def change_tags(
-        self, organizer: str, by: str, registrations: Sequence[Registration], body: NoteBody
+        self, organizer: str, api_key_id: str, registrations: Sequence[Registration], body: NoteBody
     ) -> dict[str, Problem]:
-        """Change the tags of these registrations as `changeNote` does; returns the problems by registration.
+        """Change the tags as the API operation `changeNote` does, and return the errors by registration id.
 
-        `by` is the id of the acting API key. Idempotent.
+        The call is idempotent. Notes that were changed concurrently are read and written again.
         """
         faults = list(note_faults(body))
         if faults:
             return {registration.id: invalid_body(*faults) for registration in registrations}
         problems: dict[str, Problem] = {}
-        actor_name, remaining = await self._actors.name(by), list(registrations)
+        actor_name, remaining = await self._actors.name(api_key_id), list(registrations)
         for _ in range(_ATTEMPTS):
             notes = await self._notes.latest(organizer, [registration.id for registration in remaining])
             changes = []

@@ -32,14 +32,17 @@ _FINAL_MESSAGE_STATUSES: Final = ("sent", "stopped")
 _ATTEMPTS: Final = 5
 
 
-def validate_discontinuation(spec: EventSpec, type_key: str, to: str | None) -> None:
-    """Raise `Problem` unless the ticket type exists and `to` is a valid target, or None to cancel."""
+def validate_discontinuation(spec: EventSpec, type_key: str, target_key: str | None) -> None:
+    """Raise `Problem` unless the ticket type exists and `target_key` names another type of the same kind.
+
+    `target_key` is None if the tickets are to be cancelled instead of moved.
+    """
     kinds = {candidate.key: (candidate.addon_to is None, candidate.admits) for candidate in spec.categories}
     if type_key not in kinds:
         raise _unknown_ticket_type("/category", type_key, kinds)
     others = [key for key, kind in kinds.items() if kind == kinds[type_key] and key != type_key]
-    if to is not None and to not in others:
-        raise _unknown_ticket_type("/to", to, others)
+    if target_key is not None and target_key not in others:
+        raise _unknown_ticket_type("/to", target_key, others)
 
 
 def _unknown_ticket_type(field: str, value: str, expected: Iterable[str]) -> Problem:
@@ -53,25 +56,32 @@ def has_ticket_type(registration: Registration, type_key: str) -> bool:
     )
 
 
-def discontinuation_requests(registration: Registration, type_key: str, to: str) -> list[tuple[str, Any]]:
-    """Return the requests that cancel a registration's tickets of this type, or move them to type `to`."""
+def discontinuation_requests(
+    registration: Registration, type_key: str, target_key: str
+) -> list[tuple[str, Any]]:
+    """Return the path and body of the API requests that move a registration's tickets to the target type.
+
+    If `target_key` is empty, the requests cancel the tickets. `seat` is the API's name for a ticket number.
+    """
     path = f"/v1/registrations/{registration.id}"
     numbers = [
         ticket.number
         for ticket in registration.active_tickets()
         if ticket.category == type_key and not ticket.part_of
     ]
-    if to:
-        return [(f"{path}/move", {"seat": number, "category": to}) for number in numbers]
+    if target_key:
+        return [(f"{path}/move", {"seat": number, "category": target_key}) for number in numbers]
     return [(f"{path}/cancel", {"seat": number}) for number in numbers]
 
 
-def discontinuation_refund_minor(event: Event, registration: Registration, type_key: str, to: str) -> int:
+def discontinuation_refund_minor(
+    event: Event, registration: Registration, type_key: str, target_key: str
+) -> int:
     """By how much the discontinuation increases the refund due to this registration."""
     before = statement_of(event, registration)
     if not before.paid_minor:
         return 0
-    target = event.spec.category(to)
+    target = event.spec.category(target_key)
     discontinued = {ticket.number for ticket in registration.active_tickets() if ticket.category == type_key}
 
     def change(ticket: Ticket) -> Ticket:
@@ -104,12 +114,13 @@ class TicketDiscontinuation:
         self,
         context: JobContext[object, DiscontinuationProgress],
         type_key: str,
-        people: Mapping[str, str],
+        recipient_filter: Mapping[str, str],
         texts: Texts | None,
     ) -> int | None:
-        """Take the ticket type off sale and send the message.
+        """Take the ticket type off sale and send the organizer's message.
 
-        Returns when to poll again, or None once the tickets can be processed.
+        Returns the time (ms since the epoch) at which to call again, or None once the tickets can be
+        processed.
         """
         progress = context.progress
         if not progress.off_sale:
@@ -118,7 +129,7 @@ class TicketDiscontinuation:
         if not texts or progress.message_sent:
             return None
         path = f"/v1/events/{context.event}/messages"
-        message = {"to": people, "texts": texts, "send": {"when": "now"}}
+        message = {"to": recipient_filter, "texts": texts, "send": {"when": "now"}}
         created = await self._requests.send(context, "POST", path, message, key="message")
         view = await self._requests.send(context, "GET", f"{path}/{created['message']['id']}")
         if (

@@ -1,9 +1,13 @@
-"""Deletes the form answers of an event when the retention period set by its organizer has passed. Consents
-are kept as proof. Every registration process polls for such events and starts a background job.
+"""Deletes the form answers of an event when the retention period set by its organizer has passed.
 
-The log is immutable, so the job re-encrypts each registration without answers under a new key, and then
-destroys the old keys by erasing a fictitious person. Log, ledger and audit stay valid, and a restored vault
-is cleaned again. Notes and tags become unreadable, and bank details move to the new keys.
+Consents are kept as proof. Every process of the registration service polls for such events and starts a
+background job.
+
+Answers are part of encrypted payloads (`box`) in the immutable command log, so they can only be deleted by
+destroying their keys in the vault. The job first stores each registration again without answers under a new
+key, using the `RemoveAttendee` command. It then assigns the old keys to a fictitious person and erases that
+person. Because this is an ordinary erasure, log, ledger and audit stay valid, and a restored vault is cleaned
+again. Notes and tags become unreadable, and bank details move to the new keys.
 """
 
 from __future__ import annotations
@@ -142,10 +146,13 @@ class AnswerRetention:
                 yield view.event
 
     async def step(self, context: _Context) -> int | None:
-        """Re-encrypt the next page of registrations without answers; then delete the invitations, the old
-        keys and the event's files."""
-        entry, progress = await self._event_cache.find(context.event), context.progress
-        due_ms = answers_expire_ms(entry.event)
+        """Run one step of the job. Returns 0 to run again at once, or None when the job is finished.
+
+        Each step re-encrypts a page of registrations without answers. The last steps delete the invitations,
+        the old keys and the event's files.
+        """
+        cached_event, progress = await self._event_cache.find(context.event), context.progress
+        due_ms = answers_expire_ms(cached_event.event)
         if due_ms is None or due_ms > self._ports.clock.now_ms():
             return None  # the organizer has changed the event meanwhile
         queries = self._ports.queries
@@ -156,7 +163,7 @@ class AnswerRetention:
             for registration, data in zip(page, decrypted, strict=True):
                 await context.give_way()
                 if not await self._strip_answers(
-                    entry, registration, data.person, data.seats, has_notes=registration.id in notes
+                    cached_event, registration, data.person, data.seats, has_notes=registration.id in notes
                 ):
                     raise Problem("overloaded")  # changed concurrently; the step is retried
                 context.count("done")
@@ -164,7 +171,7 @@ class AnswerRetention:
             return 0
         if await self._delete_invitations(context) is not None:
             return 0
-        await self._destroy_unused_keys(entry, context)
+        await self._destroy_unused_keys(cached_event, context)
         organizer, now_ms = context.organizer, self._ports.clock.now_ms()
         await self._delete_files(organizer, context.event)
         await self._completed.add(
@@ -174,100 +181,115 @@ class AnswerRetention:
 
     async def _strip_answers(
         self,
-        entry: CachedEvent,
+        cached_event: CachedEvent,
         registration: Registration,
         contact: Person | None,
         guests: dict[int, Person | None],
         *,
         has_notes: bool,
     ) -> bool:
-        """Remove the answers of one registration; False if it has changed since it was read.
+        """Remove the answers of one registration. Returns False if it has changed since it was read.
 
-        With notes, its keys are replaced even if it has no answers.
+        A registration with notes gets new keys even if it has no answers, so that the notes become
+        unreadable.
         """
-        version, form = registration.version, entry.event.spec.form
+        version, form = registration.version, cached_event.event.spec.form
         for number, person in ((None, contact), *guests.items()):
             if person is None or ((stripped := without_answers(person, form)) == person and not has_notes):
                 continue
-            command = await self._reencrypt_command(entry, registration, stripped, number)
-            if not await self._commands.submit_one(entry, command, version):
+            command = await self._reencrypt_command(cached_event, registration, stripped, number)
+            if not await self._commands.submit_one(cached_event, command, version):
                 return False
             version += 1
-        formers = registration.former_holders or ()
-        people = await decrypt_payloads(self._ports.vault, entry.event.id, [former.box for former in formers])
-        for former, person in zip(formers, people, strict=True):
+        former_holders = registration.former_holders or ()
+        people = await decrypt_payloads(
+            self._ports.vault, cached_event.event.id, [former.box for former in former_holders]
+        )
+        for former, person in zip(former_holders, people, strict=True):
             if person is None or ((stripped := without_answers(person, form)) == person and not has_notes):
                 continue
-            box = await self._encrypt(entry, registration, stripped, former.box)
-            command = RemoveAttendee(registration.id, former.person, box, order=former.order)
-            if not await self._commands.submit_one(entry, command, version):
+            payload = await self._encrypt(cached_event, registration, stripped, former.box)
+            command = RemoveAttendee(registration.id, former.person, payload, order=former.order)
+            if not await self._commands.submit_one(cached_event, command, version):
                 return False
             version += 1
         return True
 
     async def _reencrypt_command(
-        self, entry: CachedEvent, registration: Registration, data: Person, ticket_number: int | None
+        self, cached_event: CachedEvent, registration: Registration, data: Person, ticket_number: int | None
     ) -> RemoveAttendee:
         """Build the command that replaces the data of a registration or of one ticket, under a new key."""
-        box, person = registration.box, registration.person
+        payload, person = registration.box, registration.person
         if ticket_number is not None:
             (guest_ticket,) = (
                 candidate for candidate in registration.seats if candidate.number == ticket_number
             )
             assert guest_ticket.box is not None, "its data was read"
-            box, person = guest_ticket.box, person if guest_ticket.person is UNSET else guest_ticket.person
-        encrypted = await self._encrypt(entry, registration, data, box)
+            payload, person = (
+                guest_ticket.box,
+                person if guest_ticket.person is UNSET else guest_ticket.person,
+            )
+        encrypted = await self._encrypt(cached_event, registration, data, payload)
         return RemoveAttendee(
             registration.id, person, encrypted, UNSET if ticket_number is None else ticket_number
         )
 
     async def _encrypt(
-        self, entry: CachedEvent, registration: Registration, data: Person, replaced: EncryptedPayload
+        self, cached_event: CachedEvent, registration: Registration, data: Person, replaced: EncryptedPayload
     ) -> EncryptedPayload:
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         identity, nonce = (
-            system_command_id(entry, registration.id, key_id),
+            system_command_id(cached_event, registration.id, key_id),
             self._submitter.random_bytes.token(NONCE_BYTES),
         )
-        return encrypt_person(data, key, nonce, entry.event.id, identity, key_id, replaced.form_version)
+        return encrypt_person(
+            data, key, nonce, cached_event.event.id, identity, key_id, replaced.form_version
+        )
 
-    async def _destroy_unused_keys(self, entry: CachedEvent, context: _Context) -> None:
+    async def _destroy_unused_keys(self, cached_event: CachedEvent, context: _Context) -> None:
         """Destroy all keys of the event that no registration uses any more."""
-        _, end = await self._ports.log.bounds(entry.partition)
-        await self._commands.wait_until_decided(entry.partition, end)
+        _, end = await self._ports.log.bounds(cached_event.partition)
+        await self._commands.wait_until_decided(cached_event.partition, end)
         await self._ports.queries.barrier()
-        used = await self._used_keys(entry)
+        used = await self._used_keys(cached_event)
         keys: dict[str, str] = {}
-        async for payloads in stored_payloads(self._ports, entry.partition, [entry.event.id], 0, end):
-            keys |= {box.key_id: box.command for _, box, _, _ in payloads if box.key_id not in used}
+        async for payloads in stored_payloads(
+            self._ports, cached_event.partition, [cached_event.event.id], 0, end
+        ):
+            keys |= {
+                payload.key_id: payload.command for _, payload, _, _ in payloads if payload.key_id not in used
+            }
             await context.give_way()
             if len(keys) >= limits.KEYS_DESTROYED_AT_ONCE:
-                await self._destroy(entry, keys, context)
+                await self._destroy(cached_event, keys, context)
                 keys = {}
-        await self._destroy(entry, keys, context)
+        await self._destroy(cached_event, keys, context)
 
-    async def _used_keys(self, entry: CachedEvent) -> set[str]:
-        registrations = all_registrations(self._ports.queries, Filter(entry.event.id))
-        return {box.key_id async for registration in registrations for box in registration.boxes()}
+    async def _used_keys(self, cached_event: CachedEvent) -> set[str]:
+        registrations = all_registrations(self._ports.queries, Filter(cached_event.event.id))
+        return {payload.key_id async for registration in registrations for payload in registration.boxes()}
 
-    async def _destroy(self, entry: CachedEvent, keys: dict[str, str], context: _Context) -> None:
-        """Destroy those of the keys that still exist: attribute them to a fictitious person, and erase that
-        person. `keys` maps key ids to their commands. Other keys get another person, because a repeated
-        erasure has no effect."""
+    async def _destroy(self, cached_event: CachedEvent, keys: dict[str, str], context: _Context) -> None:
+        """Destroy the keys that still exist, by attributing them to a fictitious person and erasing that
+        person.
+
+        `keys` maps each key id to the id of the command that used it. Each batch of keys gets its own
+        fictitious person, because a repeated erasure has no effect.
+        """
         existing = await self._ports.vault.existing(list(keys)) if keys else set()
         remaining = [key_id for key_id in keys if key_id in existing]
         if not remaining:
             return
         name = " ".join(["answers", context.id, *remaining])  # no e-mail address has a space
-        fictitious_person = entry.hashes.person(name)
+        fictitious_person = cached_event.hashes.person(name)
         key_groups = [
             KEY_SEPARATOR.join(remaining[start : start + _KEYS_PER_COMMAND])
             for start in range(0, len(remaining), _KEYS_PER_COMMAND)
         ]
         attributions = [AttributeKey(fictitious_person, group, whole=True) for group in key_groups]
-        async with self._rotation.replacing(entry, keys):
+        async with self._rotation.replacing(cached_event, keys):
             if not (
-                await self._commands.submit_all(entry, attributions)
-                and await self._commands.submit_one(entry, ErasePerson(fictitious_person))
+                await self._commands.submit_all(cached_event, attributions)
+                and await self._commands.submit_one(cached_event, ErasePerson(fictitious_person))
             ):
                 raise Problem("unavailable")

@@ -1,8 +1,12 @@
-"""Exports all stored data about a person, for data access requests: registrations, commands, notices and
-mail preferences, and what each store of personal data adds (`stores.py`).
+"""Exports all stored data about a person, for data access requests: registrations, commands with their
+decisions, notices (such as mails) and mail preferences, and what each store in `stores.py` adds.
 
-Organizers search by e-mail address. Holders use the link of a registration, an order or a ticket, and get
-only what that link opens, because it does not prove that they own the address.
+Organizers search by e-mail address. Ticket holders use the secret link of a registration, an order or a
+ticket. They get only the data that this link gives access to, because it does not prove that they own the
+address.
+
+A `Presence` is the person's data in one event, and a `person` string is the keyed hash of their address. In
+stored fields, `seat` is a ticket number, `seats` are tickets, and `box` is an encrypted payload.
 """
 
 from __future__ import annotations
@@ -114,9 +118,9 @@ class PersonalDataExportOperations:
             raise invalid_query("email", "missing")
         email = email_spellings("query:email", query["email"])[0]
         exports, presences = list[KeptEvent](), list[Presence]()
-        searched = [entry async for entry in self._events(organizer, query.get("event"))]
-        for entry in searched:
-            export, in_event = await self._export_address(entry, email)
+        searched = [cached_event async for cached_event in self._events(organizer, query.get("event"))]
+        for cached_event in searched:
+            export, in_event = await self._export_address(cached_event, email)
             if export.registrations or export.decisions or export.seats:
                 exports.append(export)
                 presences += in_event
@@ -138,14 +142,14 @@ class PersonalDataExportOperations:
         problems=BY_REF,
     )
     async def by_link(self, access: RegistrationAccess) -> JsonResponse[PersonExport]:
-        registration, entry = access.registration, access.entry
+        registration, cached_event = access.registration, access.entry
         if access.seat is not None:
             (decrypted,) = await decrypt_registrations(self._vault, [registration])
             person = decrypted.seats.get(access.seat)
             parts = [await self._export_ticket(access, decrypted)]
         else:
             contact = access.former_holder or registration
-            (person,) = await decrypt_payloads(self._vault, entry.event.id, [contact.box])
+            (person,) = await decrypt_payloads(self._vault, cached_event.event.id, [contact.box])
             parts = [await self._export_order(registration, access.order, contact.person)]
             if person is not None and access.link is not None:
                 parts += [
@@ -153,7 +157,7 @@ class PersonalDataExportOperations:
                     async for other, order, buyer in self._other_occurrences(access, person.email)
                 ]
         subject = DataSubject(
-            entry.event.organizer,
+            cached_event.event.organizer,
             None if person is None else canonical_email(person.email),
             [presence for _, presence in parts],
             by_link=access.link is not None,
@@ -163,17 +167,22 @@ class PersonalDataExportOperations:
     async def _other_occurrences(
         self, access: RegistrationAccess, email: str
     ) -> AsyncIterator[tuple[Registration, str, str]]:
-        """Yield (registration, order, person hash) for the order's other occurrences, including rebooked and
-        transferred ones.
+        """Yield (registration, order id, person hash) for the order's other occurrences, including rebooked
+        and transferred ones.
 
-        The address must match, because a correction updates them one at a time.
+        The buyer's address must match `email`, because an address correction updates the registrations one at
+        a time.
         """
-        own, organizer = access.registration, access.entry.event.organizer
-        held = [] if access.former_holder else await self._bookings.occurrences_of(own)
+        linked_registration, organizer = access.registration, access.entry.event.organizer
+        held = [] if access.former_holder else await self._bookings.occurrences_of(linked_registration)
         orders = {occurrence.registration.id: order_of(occurrence.registration) for occurrence in held}
-        related = await self._bookings.related_registration_ids(organizer, own)
+        related = await self._bookings.related_registration_ids(organizer, linked_registration)
         for registration_id in dict.fromkeys([*orders, *related]):
-            other = None if registration_id == own.id else await self._queries.registration(registration_id)
+            other = (
+                None
+                if registration_id == linked_registration.id
+                else await self._queries.registration(registration_id)
+            )
             if other is None:
                 continue
             if buyer := buyer_in(other, orders.get(other.id, access.order)):
@@ -188,8 +197,8 @@ class PersonalDataExportOperations:
         self, registration: Registration, order: str, person: str
     ) -> tuple[KeptEvent, Presence]:
         """Export what one registration stores about an order's buyer, who may have transferred it."""
-        entry = await self._event_cache.find(registration.event)
-        presence = await find_presence(self._queries, entry, person, registration.id)
+        cached_event = await self._event_cache.find(registration.event)
+        presence = await find_presence(self._queries, cached_event, person, registration.id)
         presence.orders = {order}
         held = [registration] if order == order_of(registration) else []
         return await self._export_person(presence, held, by_link=True), presence
@@ -219,10 +228,10 @@ class PersonalDataExportOperations:
     async def _events(self, organizer: str, event: str | None) -> AsyncIterator[CachedEvent]:
         """All events of the organizer, or only the given one."""
         if event is not None:
-            entry = await self._event_cache.find(event)
-            if entry.event.organizer != organizer:
+            cached_event = await self._event_cache.find(event)
+            if cached_event.event.organizer != organizer:
                 raise Problem("unknown_event")
-            yield entry
+            yield cached_event
             return
         async for view in all_events(self._queries, organizer):
             try:
@@ -230,21 +239,23 @@ class PersonalDataExportOperations:
             except Problem:
                 continue  # the event's hash key is destroyed, so nobody can be found in it
 
-    async def _export_address(self, entry: CachedEvent, email: str) -> tuple[KeptEvent, list[Presence]]:
+    async def _export_address(
+        self, cached_event: CachedEvent, email: str
+    ) -> tuple[KeptEvent, list[Presence]]:
         """Export what an event stores about an address, whether it is a contact's or an attendee's."""
         matches = email_matcher(email)
-        presence = await find_presence(self._queries, entry, entry.hashes.person(email))
+        presence = await find_presence(self._queries, cached_event, cached_event.hashes.person(email))
         export, presences = await self._export_person(presence, presence.held, by_link=False), [presence]
         _remove_hash_collisions(export, presence, email)
         known_ids = {registration.id for registration in export.registrations}
         async for registration, decrypted, numbers in find_registrations(
-            self._queries, self._vault, Filter(entry.event.id), matches
+            self._queries, self._vault, Filter(cached_event.event.id), matches
         ):
             if registration.id in known_ids:
                 continue
             if decrypted.person is not None and matches(decrypted.person.email):  # an older release's hash
                 presences.append(
-                    await find_presence(self._queries, entry, registration.person, registration.id)
+                    await find_presence(self._queries, cached_event, registration.person, registration.id)
                 )
                 older = await self._export_person(presences[-1], [registration], by_link=True)
                 export.registrations += older.registrations
@@ -260,14 +271,14 @@ class PersonalDataExportOperations:
         self, access: RegistrationAccess, decrypted: PersonalData
     ) -> tuple[KeptEvent, Presence]:
         """Export what is stored about the attendee of a single ticket."""
-        entry, registration = access.entry, access.registration
+        cached_event, registration = access.entry, access.registration
         holder, person = decrypted.seats.get(access.seat or 0), access.person
-        if holder is not None:  # before rules version 4, only this data named them
-            person = entry.hashes.person(canonical_email(holder.email) or "")
+        if holder is not None:  # before rules version 4, only the payload identified the attendee
+            person = cached_event.hashes.person(canonical_email(holder.email) or "")
         decisions = [
             (decision, fact)
             for decision, fact in (
-                await find_presence(self._queries, entry, person, registration.id)
+                await find_presence(self._queries, cached_event, person, registration.id)
             ).decisions
             if fact is not None and fact.fact.seat == access.seat
         ]
@@ -277,16 +288,16 @@ class PersonalDataExportOperations:
             if access.seat == (ticket.number if ticket.addon is UNSET else ticket.addon.ticket)
         ]
         export = KeptEvent(
-            entry.event.id,
-            entry.event.spec.title.best(""),
+            cached_event.event.id,
+            cached_event.event.spec.title.best(""),
             person,
             [],
-            await self._decisions(entry.event.id, decisions),
+            await self._decisions(cached_event.event.id, decisions),
             await self._notices(registration.id, person, decisions),
             list(self._export_tickets(registration, decrypted, ticket_numbers)),
         )
         own_tickets = tuple(ticket for ticket in registration.seats if ticket.number in ticket_numbers)
-        return export, Presence(entry, person, [], guest_in=[replace(registration, seats=own_tickets)])
+        return export, Presence(cached_event, person, [], guest_in=[replace(registration, seats=own_tickets)])
 
     def _export_tickets(
         self, registration: Registration, decrypted: PersonalData, numbers: list[int]
@@ -317,15 +328,17 @@ class PersonalDataExportOperations:
     async def _export_person(
         self, presence: Presence, registrations: Sequence[Registration], *, by_link: bool
     ) -> KeptEvent:
-        """The registrations that the person holds, with their requests and notices."""
-        entry, person, decisions = presence.entry, presence.person, presence.decisions
+        """Export the registrations that the person holds, with the person's requests and notices."""
+        cached_event, person, decisions = presence.entry, presence.person, presence.decisions
         decrypted = await decrypt_registrations(self._vault, registrations)
         rows = [
-            row_out(add_details(registration_out(registration, None), registration, entry.event.spec), data)
+            row_out(
+                add_details(registration_out(registration, None), registration, cached_event.event.spec), data
+            )
             for registration, data in zip(registrations, decrypted, strict=True)
         ]
         for row, registration in zip(rows, registrations, strict=True):
-            add_holder_balance(row, entry.event, registration)
+            add_holder_balance(row, cached_event.event, registration)
         for row, data, registration in zip(rows, decrypted, registrations, strict=True):
             if by_link:
                 hide_other_attendees(row, data, registration)
@@ -336,11 +349,11 @@ class PersonalDataExportOperations:
             if (registration_id := registration_of(*decided)) is not None
         }
         return KeptEvent(
-            entry.event.id,
-            entry.event.spec.title.best(""),
+            cached_event.event.id,
+            cached_event.event.spec.title.best(""),
             person,
             rows,
-            await self._decisions(entry.event.id, decisions),
+            await self._decisions(cached_event.event.id, decisions),
             [
                 notice
                 for registration_id in sorted(registration_ids)
@@ -352,8 +365,8 @@ class PersonalDataExportOperations:
         self, event: str, decisions: Iterable[tuple[Decision, NumberedFact | None]]
     ) -> list[KeptDecision]:
         decisions = list(decisions)
-        boxes = [await self._payload_of(decision, fact) for decision, fact in decisions]
-        data = await decrypt_payloads(self._vault, event, boxes)
+        payloads = [await self._payload_of(decision, fact) for decision, fact in decisions]
+        data = await decrypt_payloads(self._vault, event, payloads)
         return [
             KeptDecision(
                 decision.kind,
@@ -364,22 +377,24 @@ class PersonalDataExportOperations:
                 decision.partition,
                 decision.offset,
                 None if person is None else _shown_person(person),
-                box is not None and person is None,
+                payload is not None and person is None,
             )
-            for (decision, fact), box, person in zip(decisions, boxes, data, strict=True)
+            for (decision, fact), payload, person in zip(decisions, payloads, data, strict=True)
         ]
 
     async def _payload_of(self, decision: Decision, fact: NumberedFact | None) -> EncryptedPayload | None:
-        """The encrypted payload of a decision, from its facts."""
+        """Return the encrypted personal data of a decided command, taken from the changes (facts) that it
+        caused.
+        """
         registration = None if fact is None else fact.fact.registration
         if fact is None or registration is None or not decision.key_id:
             return None
-        if registration.id != decision.subject:  # the next fact has the registration that a ticket became
+        if registration.id != decision.subject:  # a transferred ticket's new registration is in the next fact
             (fact,) = await self._queries.facts(decision.partition, fact.seq, 1)
             registration = fact.fact.registration
             assert registration is not None, "somebody received a ticket"
         key_id = split_keys(decision.key_id)[0]
-        return next((box for box in registration.boxes() if box.key_id == key_id), None)
+        return next((payload for payload in registration.boxes() if payload.key_id == key_id), None)
 
     async def _notices(
         self, registration: str, person: str, decisions: Iterable[tuple[Decision, NumberedFact | None]]

@@ -1,4 +1,10 @@
-"""Identifies the person whose data is exported or erased, and finds their registrations, orders and keys."""
+"""Identifies the person whose data is exported or erased, and finds their registrations, orders and
+encryption keys.
+
+Each event knows a person by a keyed hash of their e-mail address (`person`). The search starts from the
+decisions stored under this hash. A decision is the outcome of a command, and its fact is the change that
+resulted.
+"""
 
 from __future__ import annotations
 
@@ -27,19 +33,18 @@ Decided = tuple[Decision, NumberedFact | None]
 
 @dataclass(slots=True)
 class Presence:
-    """A person's data in one event. `person` is the event's keyed hash of their address.
-
-    `registrations` are those that they hold or held, and those with tickets that they transferred. `orders`
-    are the orders that they bought and pay for. `guest_in` are other people's registrations in which they
-    have a ticket.
-    """
+    """A person's data in one event."""
 
     entry: CachedEvent
     person: str
+    """The event's keyed hash of the person's e-mail address."""
     decisions: list[Decided]
     registrations: list[Registration] = field(default_factory=list)
+    """The registrations that the person holds or held, or to which they transferred tickets."""
     orders: set[str] = field(default_factory=set)
+    """The ids of the orders that the person bought and pays for."""
     guest_in: list[Registration] = field(default_factory=list)
+    """Other people's registrations in which the person has a ticket."""
     all_keys: list[str] = field(default_factory=list)
     """The keys that erasing the person destroys: `keys`, and the keys attributed to the person."""
 
@@ -59,9 +64,10 @@ class Presence:
         return [*self.held, *(snapshot for snapshot in snapshots if snapshot.person == self.person)]
 
     def holder_versions(self, registration: Registration) -> set[int]:
-        """Return the holder versions during which the person held the registration.
+        """Return the values of the counter `registration.holder` during which the person held the
+        registration.
 
-        Versions ended by an address correction are excluded: the person only received somebody else's mail.
+        Values ended by an address correction are excluded: the person only received somebody else's mail.
         """
         holders = {version.holder for version in self.versions() if version.id == registration.id}
         return {holder for holder in holders if holder + 1 not in (registration.corrected or ())}
@@ -81,25 +87,26 @@ class Presence:
 
 @dataclass(slots=True)
 class DataSubject:
-    """A person across several events of an organizer. `email` is None if it was erased or never given.
-
-    If `by_link`, the person is identified only by a registration link. Anybody can register with any address,
-    so nothing may then be looked up by address. `earlier_emails` were later corrected to `email`; only
-    erasures use them.
-    """
+    """A person across several events of an organizer."""
 
     organizer: str
     email: str | None
+    """The person's address, or None if it was erased or never given."""
     presences: Sequence[Presence]
     by_link: bool = False
+    """Whether the person is identified only by a registration link.
+
+    Anybody can register with any address, so nothing may then be looked up by address.
+    """
     earlier_emails: Sequence[str] = ()
+    """Addresses that were later corrected to `email`. Only erasures use them."""
     searched: Sequence[CachedEvent] = ()
     """The events that an export by address covers, also those without a presence."""
 
 
-async def find_presence(queries: Queries, entry: CachedEvent, person: str, only: str = "") -> Presence:
-    """Find a person's data in an event, or just in the registration whose id is `only`."""
-    event = entry.event.id
+async def find_presence(queries: Queries, cached_event: CachedEvent, person: str, only: str = "") -> Presence:
+    """Find a person's data in an event, or only in one registration if `registration_id` is given."""
+    event = cached_event.event.id
     history = [decided async for decided in history_of(queries, event, person)]
     decisions = [
         decided
@@ -122,16 +129,16 @@ async def find_presence(queries: Queries, entry: CachedEvent, person: str, only:
         order for registration in registrations.values() for order in orders_of_person(registration, person)
     }
     all_keys = [key for decision, _ in history for key in split_keys(decision.key_id)]
-    return Presence(entry, person, decisions, list(registrations.values()), orders, all_keys=all_keys)
+    return Presence(cached_event, person, decisions, list(registrations.values()), orders, all_keys=all_keys)
 
 
 async def earlier_contacts(queries: Queries, event: str, person: str) -> AsyncIterator[BuyerContact]:
     """The person's contact data from before their address was corrected to the present one."""
     queue = [(person, "")]
-    for later, only in queue:
-        async for decision, numbered in history_of(queries, event, later):
+    for later_person, registration_id in queue:
+        async for decision, numbered in history_of(queries, event, later_person):
             corrected = None if numbered is None else await corrected_buyer(queries, numbered.fact)
-            if corrected is not None and only in ("", decision.subject):
+            if corrected is not None and registration_id in ("", decision.subject):
                 earlier = corrected[0]
                 yield earlier
                 if (earlier.person, decision.subject) not in queue:

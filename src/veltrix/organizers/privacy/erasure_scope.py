@@ -26,20 +26,19 @@ class RelatedPurchases(Protocol):
     """Finds the registrations of one purchase. Implemented by `RelatedRegistrations` in `series/bookings`."""
 
     async def of(self, buyer: BuyerContact) -> list[BuyerContact]:
-        """The other registrations of the same purchase, each with its holder or with this buyer."""
+        """Return a contact for each other registration of the purchase: its holder, or the given buyer."""
 
 
 @dataclass(frozen=True, slots=True)
 class ErasureScope:
-    """The person and events that an erasure covers. The subject's first presence is the requested event.
-
-    `readable` lists the other events that still have the person's data. `inaccessible` counts such events
-    that the caller may not see.
-    """
+    """The person and events that an erasure covers."""
 
     subject: DataSubject
+    """The person to erase. The first of their presences is in the requested event."""
     readable: list[CachedEvent]
+    """The other events in which the person's data can still be decrypted."""
     inaccessible: int
+    """The number of further events with such data, which the caller's API key may not see."""
 
     @property
     def other_events(self) -> list[str]:
@@ -55,30 +54,32 @@ class ErasureScopes:
         self._event_cache = event_cache
         self._related = related
 
-    async def find(self, key: ApiKey, entry: CachedEvent, email: str) -> ErasureScope:
+    async def find(self, api_key: ApiKey, cached_event: CachedEvent, email: str) -> ErasureScope:
         await self._queries.barrier()
-        return await self._scope(key, email, *await self._presences(entry, email))
+        return await self._scope(api_key, email, *await self._presences(cached_event, email))
 
-    async def find_without_address(self, key: ApiKey, entry: CachedEvent, sale: Registration) -> ErasureScope:
+    async def find_without_address(
+        self, api_key: ApiKey, cached_event: CachedEvent, sale: Registration
+    ) -> ErasureScope:
         """Find the scope for a box-office buyer without an address, whose hash differs in each
         registration.
         """
-        presences = [await find_presence(self._queries, entry, sale.person)]
+        presences = [await find_presence(self._queries, cached_event, sale.person)]
         buyer = buyer_in(sale, order_of(sale))
         for contact in await self._related.of(buyer) if buyer else ():
             other = await self._event_cache.find(contact.registration.event)
             (person,) = await decrypt_payloads(self._vault, other.event.id, [contact.box])
             if person is None or not person.email:
                 presences.append(await find_presence(self._queries, other, contact.person))
-        return await self._scope(key, None, *presences)
+        return await self._scope(api_key, None, *presences)
 
     async def _scope(
-        self, key: ApiKey, email: str | None, requested: Presence, *others: Presence
+        self, api_key: ApiKey, email: str | None, requested: Presence, *others: Presence
     ) -> ErasureScope:
         visible, readable, inaccessible = [requested], list[CachedEvent](), 0
         for presence in others:
             is_readable = bool(presence.guest_in or await self._vault.keys(presence.all_keys))
-            if not key.sees(presence.entry.event.id):
+            if not api_key.sees(presence.entry.event.id):
                 inaccessible += is_readable
                 continue
             visible.append(presence)
@@ -88,9 +89,10 @@ class ErasureScopes:
         subject = DataSubject(requested.entry.event.organizer, email, visible, earlier_emails=sorted(earlier))
         return ErasureScope(subject, readable, inaccessible)
 
-    async def _presences(self, entry: CachedEvent, email: str) -> list[Presence]:
-        matches, event = email_matcher(email), entry.event.id
-        requested = await find_presence(self._queries, entry, entry.hashes.person(email))
+    async def _presences(self, cached_event: CachedEvent, email: str) -> list[Presence]:
+        """Find the person's data in the requested event, then in every event that their purchases lead to."""
+        matches, event = email_matcher(email), cached_event.event.id
+        requested = await find_presence(self._queries, cached_event, cached_event.hashes.person(email))
         async for registration, _, _ in find_registrations(
             self._queries, self._vault, Filter(event), matches
         ):
@@ -120,8 +122,8 @@ class ErasureScopes:
 
     async def _earlier_emails(self, presence: Presence) -> list[str]:
         event = presence.entry.event.id
-        boxes = [contact.box async for contact in earlier_contacts(self._queries, event, presence.person)]
-        people = await decrypt_payloads(self._vault, event, boxes)
+        payloads = [contact.box async for contact in earlier_contacts(self._queries, event, presence.person)]
+        people = await decrypt_payloads(self._vault, event, payloads)
         return [person.email for person in people if person is not None and person.email]
 
 

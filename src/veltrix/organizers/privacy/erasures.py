@@ -1,8 +1,11 @@
-"""Erases a person's data from an event and from the other events of their orders there (`erasure_scope.py`).
+"""Erases a person's data from an event, and from the other events that their orders extend to
+(`erasure_scope.py`).
 
-The log is immutable, so an erasure destroys the keys under which the person's data is encrypted. This module
-searches for those keys. If the person is an attendee in another contact's data, that data is first
-re-encrypted without them under a new key. The stores of personal data (`stores.py`) delete the rest.
+The command log is immutable, so an erasure destroys the keys of the person's encrypted payloads (`box`). The
+`ErasePerson` command destroys the keys recorded under the keyed hash of an address (`person`). This module
+searches the log for further keys, and first assigns them to that hash with `AttributeKey`. If the person is
+an attendee in another contact's data, that data is re-encrypted without them under a new key. The stores in
+`stores.py` delete the rest.
 """
 
 from __future__ import annotations
@@ -73,16 +76,15 @@ class RefundsDue(msgspec.Struct):
 
 @dataclass(slots=True)
 class _KeyUsage:
-    """An encryption key that protects data about the person, the command with that data, and the resulting
-    registration, if any.
-
-    `whole`: the data is the person's own, rather than that of a contact who registered them.
-    """
+    """An encryption key that protects data about the person."""
 
     key_id: str
     command: str
+    """The id of the command that carried the data."""
     whole: bool
+    """True if the data is the person's own, False if it belongs to a contact who registered them."""
     registration: str = ""
+    """The id of the registration that resulted from the command, if any."""
 
 
 class _KeySearch:
@@ -93,10 +95,10 @@ class _KeySearch:
     separate hash is used, and all keys of the person are first attributed to it.
     """
 
-    def __init__(self, entry: CachedEvent, email: str) -> None:
+    def __init__(self, cached_event: CachedEvent, email: str) -> None:
         self._email = email
-        self._usual_hash = entry.hashes.person(email)
-        self._separate_hash = entry.hashes.person(f"{email} alone")  # no e-mail address has a space
+        self._usual_hash = cached_event.hashes.person(email)
+        self._separate_hash = cached_event.hashes.person(f"{email} alone")  # no e-mail address has a space
         self._matches = email_matcher(email)
         self._hash_is_shared = False
         self._under_other_hashes: dict[str, _KeyUsage] = {}
@@ -209,18 +211,18 @@ class ErasureOperations:
         return await self._finish(scope, response)
 
     async def _erase_without_address(
-        self, request: HttpRequest, key: ApiKey, entry: CachedEvent, sale_id: str
+        self, request: HttpRequest, key: ApiKey, cached_event: CachedEvent, sale_id: str
     ) -> JsonResponse[Erased]:
         """Erase a buyer who gave no address. No other data can mention them, so the log is not searched."""
         if not sale_id:
             raise invalid_body(FieldFault("/email", "missing"))
         await self._ports.queries.barrier()
         sale = await self._ports.queries.registration(sale_id) if is_id(REGISTRATION, sale_id) else None
-        if sale is None or sale.event != entry.event.id:
+        if sale is None or sale.event != cached_event.event.id:
             raise Problem("unknown_registration")
         identity = self._submitter.request(request, _ERASE)
-        envelope = self._envelope(identity, entry, sale.person)
-        scope = await self._scopes.find_without_address(key, entry, sale)
+        envelope = self._envelope(identity, cached_event, sale.person)
+        scope = await self._scopes.find_without_address(key, cached_event, sale)
         if await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint) is None:
             (contact,) = await decrypt_payloads(self._ports.vault, sale.event, [sale.box])
             if contact is None:
@@ -232,7 +234,7 @@ class ErasureOperations:
                 command = ErasePerson(other.person)
                 if not await self._commands.submit_named(other.entry, command, envelope.id, other.person):
                     raise Problem("unavailable").retry_after(1)
-        response = await self._submitter.submit(request, identity, envelope, entry.partition)
+        response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
         return await self._finish(scope, response)
 
     async def _finish(self, scope: ErasureScope, response: JsonResponse[Erased]) -> JsonResponse[Erased]:
@@ -272,34 +274,40 @@ class ErasureOperations:
         return RefundsDue(refunds, scope.other_events or UNSET, scope.inaccessible or UNSET)
 
     async def subjects_of(
-        self, entry: CachedEvent, erasure: Envelope, addresses: Iterable[str]
+        self, cached_event: CachedEvent, erasure: Envelope, addresses: Iterable[str]
     ) -> dict[str, DataSubject]:
-        """Identify the person of an erasure among `addresses`, after a restore. The result is by address."""
-        unrestricted_key = ApiKey("", entry.event.organizer, frozenset(), "", 0)
+        """Return the data subject for each of `addresses` whose hash the erasure names.
+
+        Used after a restore.
+        """
+        unrestricted_key = ApiKey("", cached_event.event.organizer, frozenset(), "", 0)
         return {
-            email: (await self._scopes.find(unrestricted_key, entry, email)).subject
+            email: (await self._scopes.find(unrestricted_key, cached_event, email)).subject
             for email in {canonical_email(address) or address for address in addresses}
-            if erasure.person in _KeySearch(entry, email).hashes
+            if erasure.person in _KeySearch(cached_event, email).hashes
         }
 
-    async def repeat(self, entry: CachedEvent, erasure: Envelope, addresses: Iterable[str]) -> None:
+    async def repeat(self, cached_event: CachedEvent, erasure: Envelope, addresses: Iterable[str]) -> None:
         """Repeat an erasure that a restore has removed from the log."""
-        for email, subject in (await self.subjects_of(entry, erasure, addresses)).items():
+        for email, subject in (await self.subjects_of(cached_event, erasure, addresses)).items():
             await self.erase_in_stores(subject)
             async with AsyncExitStack() as rotations:
-                hashes = await self._attribute_keys([entry], email, "", rotations)
-                command = ErasePerson(hashes[entry.event.id])
-                await self._commands.submit_named(entry, command, erasure.id, "repeat")
+                hashes = await self._attribute_keys([cached_event], email, "", rotations)
+                command = ErasePerson(hashes[cached_event.event.id])
+                await self._commands.submit_named(cached_event, command, erasure.id, "repeat")
 
-    def _envelope(self, identity: RequestIdentity, entry: CachedEvent, person: str) -> Envelope:
+    def _envelope(self, identity: RequestIdentity, cached_event: CachedEvent, person: str) -> Envelope:
         content = fingerprint_content((_ERASE, person))
-        return self._submitter.envelope(identity, entry, ErasePerson(person), content)
+        return self._submitter.envelope(identity, cached_event, ErasePerson(person), content)
 
-    async def _command(self, entry: CachedEvent, person: str) -> ErasePerson:
-        applied = Filter(entry.event.id, frozenset({RegistrationStatus.APPLIED}), person=person)
+    async def _command(self, cached_event: CachedEvent, person: str) -> ErasePerson:
+        """Build the erasure command, which also withdraws the person's applications if the rules support
+        that.
+        """
+        applied = Filter(cached_event.event.id, frozenset({RegistrationStatus.APPLIED}), person=person)
         applications = await self._ports.queries.registrations(applied, -1, limits.ENTRIES_PER_ERASURE)
         if applications and await self._submitter.gateway.has_rules(
-            entry.partition, Since.ERASURE_WITHDRAWS_APPLICATIONS
+            cached_event.partition, Since.ERASURE_WITHDRAWS_APPLICATIONS
         ):
             return ErasePerson(person, tuple(order.id for order in applications))
         return ErasePerson(person)
@@ -309,28 +317,32 @@ class ErasureOperations:
             await store.erase(subject)
 
     async def _attribute_keys(
-        self, entries: Sequence[CachedEvent], email: str, trace: str, rotations: AsyncExitStack
+        self, cached_events: Sequence[CachedEvent], email: str, trace: str, rotations: AsyncExitStack
     ) -> dict[str, str]:
-        """Record which keys protect data of this address, so that the erasure destroys all of them and no
-        others. Returns the hash to erase in each event. Raises `Problem` if this is not possible now.
+        """Record which keys protect data of this address, so that the erasure destroys exactly these keys.
 
-        Each partition is read once, however many of the events it has. `rotations` must stay open until
-        the erasure is submitted.
+        Returns the hash to erase, by event id. Raises `Problem` if the keys cannot be recorded now. Each log
+        partition is read once, however many of the events it has. `rotations` must stay open until the
+        erasure is submitted.
         """
         hashes = {}
-        for partition in dict.fromkeys(entry.partition for entry in entries):
-            in_partition = [entry for entry in entries if entry.partition == partition]
-            searches = {entry.event.id: _KeySearch(entry, email) for entry in in_partition}
+        for partition in dict.fromkeys(cached_event.partition for cached_event in cached_events):
+            in_partition = [
+                cached_event for cached_event in cached_events if cached_event.partition == partition
+            ]
+            searches = {
+                cached_event.event.id: _KeySearch(cached_event, email) for cached_event in in_partition
+            }
             _, end = await self._ports.log.bounds(partition)
             await self._search(partition, 0, end, searches)
-            for entry in in_partition:
-                hashes[entry.event.id] = await self._attribute_in_event(
-                    entry, searches[entry.event.id], end, trace, rotations
+            for cached_event in in_partition:
+                hashes[cached_event.event.id] = await self._attribute_in_event(
+                    cached_event, searches[cached_event.event.id], end, trace, rotations
                 )
         return hashes
 
     async def _attribute_in_event(
-        self, entry: CachedEvent, search: _KeySearch, first: int, trace: str, rotations: AsyncExitStack
+        self, cached_event: CachedEvent, search: _KeySearch, first: int, trace: str, rotations: AsyncExitStack
     ) -> str:
         """Attribute the keys in one event, whose log was searched up to `first`, and return the hash to
         erase.
@@ -338,26 +350,26 @@ class ErasureOperations:
         If the person was registered by a contact, the contact's data is first re-encrypted without them.
         """
         for _ in range(_ATTEMPTS):
-            _, end = await self._ports.log.bounds(entry.partition)
-            await self._search(entry.partition, first, end, {entry.event.id: search})
-            await self._search_corrected(entry.event.id, search)
+            _, end = await self._ports.log.bounds(cached_event.partition)
+            await self._search(cached_event.partition, first, end, {cached_event.event.id: search})
+            await self._search_corrected(cached_event.event.id, search)
             first = end
             if not search.keys_to_attribute:
                 return search.person
-            await self._commands.wait_until_decided(entry.partition, end)
+            await self._commands.wait_until_decided(cached_event.partition, end)
             # A lagging replica would show no registration for a key, and the contact's data would be lost.
             await self._ports.queries.barrier()
             for usage in search.keys_to_attribute.values():
                 usage.registration = usage.registration or await self._registration_of(usage.command)
-            if not await self._reencrypt_registrations(entry, search, trace):
+            if not await self._reencrypt_registrations(cached_event, search, trace):
                 usages = search.keys_to_attribute.values()
                 shared_keys = {usage.key_id: usage.command for usage in usages if not usage.whole}
-                await rotations.enter_async_context(self._rotation.replacing(entry, shared_keys))
+                await rotations.enter_async_context(self._rotation.replacing(cached_event, shared_keys))
                 commands = [
                     AttributeKey(search.person, usage.key_id, usage.registration, usage.whole)
                     for usage in usages
                 ]
-                if await self._commands.submit_all(entry, commands, trace):
+                if await self._commands.submit_all(cached_event, commands, trace):
                     return search.person
         raise Problem("unavailable").retry_after(1)  # the data kept changing
 
@@ -384,7 +396,9 @@ class ErasureOperations:
         subject = "" if decided is None else decided[0].subject
         return subject if is_id(REGISTRATION, subject) else ""
 
-    async def _reencrypt_registrations(self, entry: CachedEvent, search: _KeySearch, trace: str) -> bool:
+    async def _reencrypt_registrations(
+        self, cached_event: CachedEvent, search: _KeySearch, trace: str
+    ) -> bool:
         """Re-encrypt, without the person, the registrations that use one of the keys. Returns whether there
         were any.
 
@@ -397,18 +411,21 @@ class ErasureOperations:
         ):
             registration = await self._ports.queries.registration(registration_id)
             if registration is not None and (
-                command := await self._reencryption(entry, registration, search)
+                command := await self._reencryption(cached_event, registration, search)
             ):
                 commands.append(command)
                 versions.append(registration.version)
         if commands:
-            await self._commands.submit_all(entry, commands, trace, versions)
+            await self._commands.submit_all(cached_event, commands, trace, versions)
         return bool(commands)
 
     async def _reencryption(
-        self, entry: CachedEvent, registration: Registration, search: _KeySearch
+        self, cached_event: CachedEvent, registration: Registration, search: _KeySearch
     ) -> RemoveAttendee | None:
-        """The command for the first of the contact and the former holders whose data has to be replaced."""
+        """Build the command that re-encrypts the registration's first affected payload, or return None.
+
+        The contact's payload is checked first, then the payloads of former holders.
+        """
         usages = search.keys_to_attribute
         owners: list[tuple[str | UnsetType, str, EncryptedPayload]] = [
             (UNSET, registration.person, registration.box),
@@ -418,17 +435,17 @@ class ErasureOperations:
             usage = usages.get(box.key_id)
             if usage is None or (usage.whole and order is not UNSET):
                 continue
-            (data,) = await decrypt_payloads(self._ports.vault, entry.event.id, [box])
+            (data,) = await decrypt_payloads(self._ports.vault, cached_event.event.id, [box])
             if data is None:
                 continue
             remaining = (
                 Person("", "", data.locale) if usage.whole else _without_attendee(data, search.matches)
             )
             key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
-            identity = system_command_id(entry, registration.id, key_id)
+            identity = system_command_id(cached_event, registration.id, key_id)
             nonce = self._submitter.random_bytes.token(NONCE_BYTES)
             encrypted = encrypt_person(
-                remaining, key, nonce, entry.event.id, identity, key_id, box.form_version
+                remaining, key, nonce, cached_event.event.id, identity, key_id, box.form_version
             )
             return RemoveAttendee(
                 registration.id, search.person if usage.whole else owner, encrypted, order=order

@@ -1,4 +1,8 @@
-"""The response body of an export of a person's data."""
+"""The response body of an export of a person's data, which `data_export.py` builds.
+
+The names are published in the API: `Kept…` means "stored about the person", a `seat` is a ticket, a ticket's
+`category` is its type, and a `spot` is a reserved seat.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""Re-encrypts records under their owner's current key before an older key is destroyed.
+"""Re-encrypts records, such as bank accounts, under their owner's current key before an older key is
+destroyed.
 
-Keys of people who are not being erased are destroyed when answers are deleted, and when an attendee in a
-contact's data is erased.
+A person can lose a key without being erased: when form answers are deleted, and when an attendee whom they
+registered is erased. Their other records must stay readable in both cases.
 """
 
 from __future__ import annotations
@@ -28,17 +29,19 @@ from veltrix.records.store import Record
 
 @dataclass(slots=True)
 class _OldKeys:
-    """The keys being replaced. Maps each key id to its originating command, its secret and its successor."""
+    """The encryption keys of one event that are being replaced. All mappings are by key id."""
 
     entry: CachedEvent
     commands: Mapping[str, str]
+    """The id of the command that first used each key."""
     secrets: Mapping[str, bytes] = field(repr=False)
     successors: dict[str, str | None] = field(default_factory=dict)
+    """A cache of the replacement keys' ids. None means that a key has no replacement."""
 
 
 @dataclass(frozen=True, slots=True)
 class KeyRotation:
-    """Rotates the keys of the record types in `kinds`. Notes are excluded, so they end with the old key."""
+    """Rotates the keys of the record types in `kinds`. Notes are excluded, so they become unreadable."""
 
     ports: Ports
     submitter: CommandSubmitter
@@ -46,7 +49,7 @@ class KeyRotation:
     kinds: Sequence[PersonalRecords[Any]]
 
     @asynccontextmanager
-    async def replacing(self, entry: CachedEvent, old_keys: Mapping[str, str]) -> AsyncIterator[None]:
+    async def replacing(self, cached_event: CachedEvent, old_keys: Mapping[str, str]) -> AsyncIterator[None]:
         """Re-encrypt records around a block that destroys `old_keys` (key id to originating command id).
 
         The first pass runs before the block, so that a crash loses no record. A concurrent request can write
@@ -56,7 +59,7 @@ class KeyRotation:
         if not secrets:
             yield
             return
-        old = _OldKeys(entry, old_keys, secrets)
+        old = _OldKeys(cached_event, old_keys, secrets)
         await self._move_records(old)
         yield
         with suppress(TimeoutError):  # a stalled relay must not fail an erasure that is decided
@@ -66,7 +69,9 @@ class KeyRotation:
         await self._move_records(old)
 
     async def _move_records(self, old: _OldKeys) -> None:
-        """Re-encrypt affected records in all the organizer's events: bank accounts move with their money."""
+        """Re-encrypt the affected records in all the organizer's events, because a bank account follows a
+        payment that is moved to another event.
+        """
         for kind in self.kinds:
             async for record in kind.store.scan(old.entry.event.organizer):
                 await self._move(kind, record, old)
@@ -94,7 +99,7 @@ class KeyRotation:
             old.successors[key_id] = current or await self._new_key(old.entry, decided[0])
         return old.successors[key_id]
 
-    async def _new_key(self, entry: CachedEvent, origin: Decision) -> str | None:
+    async def _new_key(self, cached_event: CachedEvent, origin: Decision) -> str | None:
         """Create a key for a person whose data is in no registration, as after a transfer under rules 10.
 
         Returns None if the person was erased meanwhile, because an erasure destroys only earlier keys.
@@ -102,10 +107,12 @@ class KeyRotation:
         if origin.person is None:
             return None
         key_id, _ = await self.submitter.reserve.take()
-        if not await self.commands.submit_one(entry, AttributeKey(origin.person, key_id, origin.subject)):
+        if not await self.commands.submit_one(
+            cached_event, AttributeKey(origin.person, key_id, origin.subject)
+        ):
             return None
         await self.ports.queries.barrier()
-        async for decision, _fact in history_of(self.ports.queries, entry.event.id, origin.person):
+        async for decision, _fact in history_of(self.ports.queries, cached_event.event.id, origin.person):
             if decision.kind == KIND_OF[ErasePerson] and decision.offset > origin.offset:
                 return None
         return key_id

@@ -1,7 +1,8 @@
-"""Finds every version of the personal data of some events, so that its keys can be destroyed.
+"""Finds every version of the encrypted personal data of some events, so that its keys can be destroyed.
 
-The log has all versions. Where a log was lost, the only remaining copies are in the ledger's facts. Invoices
-are left out, because the law requires them to be kept.
+The command log has all versions. Where a log was lost, the only remaining copies are in the facts, the
+changes that the ledger database recorded for each command. Invoices are left out, because the law requires
+them to be kept.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""Export and erasure for stores outside the ledger: the interface, and notes, files, messages and mails.
+"""Defines how personal data outside the ledger (the database of registrations) is exported and erased, and
+implements this for notes, temporary files, messages and mails.
 
 `server/wiring/personal_data.py` lists all stores once, for both export and erasure. A test fails for every
 kind of record and every table that is neither in that list nor declared free of attendees' data.
@@ -63,7 +64,11 @@ class NoteData(PersonalDataStore):
             ]
 
     async def erase(self, subject: DataSubject) -> None:
-        """Move notes that may mention the guest from the contact's key to the key that will be destroyed."""
+        """Make notes unreadable on registrations in which the person is a guest, because they may mention the
+        person.
+
+        The notes are re-encrypted under the guest's key, which the erasure destroys.
+        """
         for presence in subject.presences:
             for registration in presence.guest_in:
                 for ticket in registration.seats:
@@ -108,8 +113,11 @@ class MessageData(PersonalDataStore):
 
 
 class DirectMailData(PersonalDataStore):
-    """Direct mails to the person, and those that they had sent to another address. Notification deletes the
-    spooled copies when it learns of the erasure."""
+    """Mails stored with their text that went to the person, or to another address at the person's request.
+
+    They are stored as admin actions of the notification service (table `outreach.orders`), which deletes its
+    spooled copies when it learns of the erasure.
+    """
 
     kinds = ("outreach.orders",)
 

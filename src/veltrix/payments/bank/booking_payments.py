@@ -1,5 +1,11 @@
-"""Splits a bank transfer among the registrations of a booking (several occurrences booked at once). The
-payment reference names one registration, but the amount covers all of them."""
+"""Splits a bank transfer among the registrations of a booking (several occurrences of a series booked at
+once).
+
+The payment reference names one registration, but the amount covers all of them.
+
+`OrderOccurrences` lists a buyer's registrations: those still `held`, and those `transferred` to somebody
+else, for which the buyer may still owe money. A `payer` is the id of the buyer's order.
+"""
 
 from __future__ import annotations
 

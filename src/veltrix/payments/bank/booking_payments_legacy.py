@@ -1,5 +1,8 @@
-"""Guesses the amounts of payments that rules 10 and earlier split among the occurrences of a booking. Those
-rules gave the shares no common id."""
+"""Guesses the original amounts of old payments that were split among the registrations of a booking.
+
+Up to version 10 of the business rules, the shares of such a payment had no common id, so only their times
+show which shares belong together.
+"""
 
 from __future__ import annotations
 

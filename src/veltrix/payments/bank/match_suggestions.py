@@ -18,14 +18,14 @@ _NUMBER: Final = re.compile(r"[0-9]{4,}")
 
 
 class MatchSuggestion(NamedTuple):
-    """The registrations that a payment is probably for, matched `by` reference, name or amount.
-
-    `event` is the first registration's event.
-    """
+    """The registrations that a payment is probably for."""
 
     parts: tuple[Part, ...] = ()
+    """The suggested registrations, each with its share of the amount."""
     by: str = ""
+    """What matched: "reference", "name" (also for an invoice number) or "amount". Empty without a match."""
     event: str = ""
+    """The id of the first registration's event."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +115,9 @@ class DebtorIndex:
         return list(debtors.values())
 
     def _pair(self, amount_minor: int) -> list[Debtor]:
-        """The only two debtors that owe this amount together."""
+        """Return the two debtors whose debts add up to the amount, or an empty list unless exactly one
+        pair does.
+        """
         pair: list[Debtor] = []
         for first_minor, debtors in self._by_amount.items():
             other_minor = amount_minor - first_minor

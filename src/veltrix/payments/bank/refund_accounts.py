@@ -1,11 +1,13 @@
 """Decides who gets a refund by bank transfer, and to which account.
 
-A payment is refunded to its payer: to the account that they entered, else the account that paid, else another
-account that they have paid from. Rules version 10 and earlier did not record who transferred a ticket. Such
-money goes to the account that paid, or to the current holder if that account is unknown.
+A payment is refunded to its payer, who may have passed the ticket on since. Payers are identified by their
+order id (`order`). The refund goes to the account that they entered, else the account that paid, else another
+account that they have paid from. Up to version 10 of the business rules, previous holders were not recorded.
+Their money goes to the account that paid, or to the current holder if that account is unknown.
 
 An account from which a refund was returned is ignored until it is entered again. So is an organizer's own
-account, which earlier releases sometimes mistook for the payer's.
+account, which earlier releases sometimes mistook for the payer's. A "file" is a SEPA refund file for the
+bank.
 """
 
 from __future__ import annotations
@@ -43,17 +45,16 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 
 
 class Payer(NamedTuple):
-    """A payer and their known bank accounts. If they were erased, `person` and the accounts are None.
-
-    `paid_from` is the account stored with their registration, which is not tied to a payment. `returned` has
-    the IBANs from which refunds were returned.
-    """
+    """A payer and their known bank accounts. If they were erased, `person` and the accounts are None."""
 
     contact: BuyerContact
     person: Person | None
     entered: BankAccount | None
+    """The account that was entered for refunds."""
     paid_from: BankAccount | None
+    """The paying account stored with the registration, which is not tied to a particular payment."""
     returned: frozenset[str] = frozenset()
+    """The IBANs from which the bank has returned refunds."""
 
     def account_for(self, paid_from: BankAccount | None) -> BankAccount | None:
         """The account for the refund of money that came from `paid_from`."""
@@ -70,11 +71,16 @@ class RefundRoute(NamedTuple):
 
     @property
     def has_unknown_payer(self) -> bool:
-        """Whether `payer` is only the present holder, in place of a previous one."""
+        """Whether the real payer is an unrecorded previous holder, for whom `payer` names the current
+        holder.
+        """
         return self.payer.contact.order != self.line.payment.payer
 
     @property
     def bypasses_holder(self) -> bool:
+        """Whether the refund goes to an unrecorded previous holder's account instead of the current
+        holder.
+        """
         return (
             self.has_unknown_payer
             and self.paid_from is not None
@@ -91,33 +97,31 @@ class RefundRoute(NamedTuple):
 
 
 class RefundDestination(NamedTuple):
-    """The part of a refund that goes to one account.
-
-    `paid_from` lists any other accounts that paid it. `file` is the id of the refund file that contains it,
-    and `is_outdated` means that the account in that file no longer applies.
-    """
+    """The part of a refund that goes to one account."""
 
     account: BankAccount | None
     amount_minor: int
     paid_from: list[BankAccount]
+    """The accounts, other than `account`, that the money came from."""
     is_other_account: bool
     file: str = ""
+    """The id of the refund file that contains this part, if any."""
     is_outdated: bool = False
+    """Whether the account in that refund file no longer applies."""
 
 
 class RefundAccountView(NamedTuple):
-    """The destinations of a payer's refunds, those in refund files first. `account` is the first one's.
-
-    `is_needed` means that money is refundable; the destinations then cover only that money. `is_fixed` means
-    that all of it is in a file, so the account cannot be changed. `refunds_others` means that further money,
-    omitted here, goes to a previous holder's account.
-    """
+    """The destinations of a payer's refunds. Refunds that are already in a file come first."""
 
     account: BankAccount | None
+    """The account of the first destination, or the payer's known account if nothing was paid."""
     destinations: list[RefundDestination]
     is_needed: bool
+    """Whether a refund is due. If so, the destinations cover only the amount due."""
     is_fixed: bool
+    """Whether the whole refund is in a file, so that the account cannot be changed."""
     refunds_others: bool = False
+    """Whether further money, omitted here, goes to a previous holder's account."""
 
 
 class RefundAccounts:
@@ -184,11 +188,11 @@ class RefundAccounts:
         """The bank transfers in files that refund these payments."""
         transfers = dict[tuple[str, tuple[str, int]], list[tuple[PendingEntry, list[RefundRoute]]]]()
         for registration, items in pending.items():
-            own = [route for route in routes if route.line.registration == registration]
+            registration_routes = [route for route in routes if route.line.registration == registration]
             for item in items:
-                if included := [route for route in own if entries_with(route.line, [item])]:
+                if included := [route for route in registration_routes if entries_with(route.line, [item])]:
                     transfers.setdefault((item.file.id, item.entry.transfer_key), []).append((item, included))
-        firsts = [parts[0][0] for parts in transfers.values()]
+        first_entries = [parts[0][0] for parts in transfers.values()]
         return [
             RefundDestination(
                 account,
@@ -199,7 +203,7 @@ class RefundAccounts:
                 account is None or await self.is_account_outdated(first.entry),
             )
             for first, parts, account in zip(
-                firsts, transfers.values(), await self.accounts_in_files(firsts), strict=True
+                first_entries, transfers.values(), await self.accounts_in_files(first_entries), strict=True
             )
         ]
 
@@ -247,11 +251,12 @@ class RefundAccounts:
             raise Problem("refund_in_file")
 
     async def owner_of(self, registration: Registration, account: BankAccount) -> str | None:
-        """Identify the payer of a transfer by its account, for references that identify no holder.
+        """Identify the payer of a bank transfer by its account, when the payment reference identifies no
+        holder.
 
-        Returns the order of the holder who has paid from the account, or else whose name it has. The earliest
-        holder wins, because a new one can enter any name. Returns None without a match, or if there was only
-        one holder.
+        Returns the order id of the ticket holder who has paid from the account before, or else whose name
+        matches the account holder. The earliest holder wins, because a later holder can enter any name.
+        Returns None without a match, or if the registration has had only one holder.
         """
         if registration.account is UNSET or not registration.account.buyers:
             return None
@@ -328,6 +333,7 @@ class RefundAccounts:
         }
 
     async def _unless_own(self, event: Event, paid_from: BankAccount | None) -> BankAccount | None:
+        """Return `paid_from`, or None if it is one of the organizer's own accounts."""
         return None if paid_from is None or paid_from.iban in await self.own.ibans(event) else paid_from
 
     async def _first_buyers_account(
@@ -414,6 +420,10 @@ class RefundAccounts:
         return [payer._replace(returned=returned.get(payer.contact.order, frozenset())) for payer in payers]
 
     async def _may_roll_back(self, registration: Registration) -> bool:
+        """Whether a rollback to a release without the payment journal is still possible.
+
+        If so, accounts are also stored by registration, where that release reads them.
+        """
         return not await self._gateway.has_journal(
             (await self._event_cache.find(registration.event)).partition
         )
@@ -445,7 +455,9 @@ def other_accounts(account: BankAccount | None, routes: Iterable[RefundRoute]) -
 
 
 def is_other_account(account: BankAccount | None, routes: Sequence[RefundRoute]) -> bool:
-    """Whether some of the money came from another account, or from somebody else's that is not known."""
+    """Whether some of the money came from an account other than `account`, or from an unknown payer's
+    unknown account.
+    """
     is_unverified = any(route.has_unknown_payer and route.paid_from is None for route in routes)
     return account is not None and (is_unverified or bool(other_accounts(account, routes)))
 

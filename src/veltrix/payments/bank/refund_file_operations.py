@@ -445,6 +445,9 @@ class RefundFileOperations:
         entries: list[RefundFileEntry],
         account: BankAccount | None,
     ) -> bool:
+        """Whether a bank transfer in an open file must no longer be sent, because its account is erased or
+        unusable, or the refund is no longer owed.
+        """
         others = await self._accounts.accounts_in_files(
             [PendingEntry(record, entry) for entry in entries[1:]]
         )

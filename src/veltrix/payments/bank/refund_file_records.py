@@ -36,28 +36,31 @@ class FileState(StrEnum):
 class RefundFileEntry(msgspec.Struct):
     """One registration's share of one bank transfer.
 
-    The entries of a transfer share the number `transfer` and the registration that it is `listed` under.
-    `payer` is the refunded order, `person` the keyed hash of its buyer's address, and `payments` the refunded
-    payments' ids; release 0.7.0 did not store these three. `money` is the reference of the payment that rules
-    version 10 refunds first.
-
-    An entry is `reserved` once the decider has set its amount aside, `refused` if it could not be recorded
-    because it was refunded in another way, and `returned` if the bank sent it back.
+    Entries written by release 0.7.0 have no `payer`, `person` or `payments`.
     """
 
     registration: str
     amount_minor: int
     money: str
+    """The reference of the payment that rules version 10 refunds first."""
     account: EncryptedAccount
     refused: bool = False
+    """Whether recording the refund failed because the money had been refunded in another way."""
     listed: str = ""
+    """The id of the registration under which the whole bank transfer is listed."""
     event: str = ""
     transfer: int = 0
+    """A number that all entries of one bank transfer share."""
     payer: str = ""
+    """The id of the order whose buyer is refunded."""
     person: str = ""
+    """The keyed hash of that buyer's e-mail address."""
     payments: tuple[str, ...] = ()
+    """The ids of the refunded payments."""
     reserved: bool = False
+    """Whether the amount is set aside in the registration, so that it cannot be refunded twice."""
     returned: bool = False
+    """Whether the bank sent the money back."""
 
     @property
     def transfer_key(self) -> tuple[str, int]:

@@ -1,9 +1,11 @@
 """Creates refund files (SEPA batches for the bank), marks them as sent, and discards them.
 
-Each step stores the file's new state with a due time, then submits one command per entry under an id derived
-from the file's, so any process can finish it after a crash. An open file's amounts are reserved with
-`BeginRefund`. Rules version 10 lacks that command, so its files are reserved once the partition adopts the
-rules with the journal.
+Each step first stores the file's new state with a due time for background work, and then submits one command
+per entry. Command ids are derived from the file id, so any process can finish the step after a crash.
+
+The `BeginRefund` command reserves an open file's amounts, so that they cannot be refunded twice. It came with
+the version of the business rules that introduced the payment journal (`has_journal`). Files created under
+version 10 are reserved once their event's log partition is upgraded.
 """
 
 from __future__ import annotations
@@ -120,8 +122,10 @@ class RefundFiles:
         *,
         sent: bool,
     ) -> None:
-        """Record unconfirmed refunds as sent before the restore, or allow them into files. Raises
-        `Problem`."""
+        """Resolve the refunds selected by `covers` that may have been sent before a backup was restored.
+
+        If `sent`, they are recorded as sent; otherwise they may go into a file again. Raises `Problem`.
+        """
         async with self._lock(event.organizer):
             parts = [
                 part
@@ -162,8 +166,11 @@ class RefundFiles:
             return await self._finish(await self._reload(record))
 
     async def reserve_open_files(self, event: Event, registration: Registration) -> bool:
-        """Set aside the registration's money that is in a file made under rules 10, before a rebooking moves
-        the rest. False if some of it is in a file and cannot be set aside. Raises `Problem`."""
+        """Reserve the registration's money in files created under rules version 10, before a rebooking moves
+        the rest.
+
+        Returns False if some money is in a file and cannot be reserved. Raises `Problem`.
+        """
         pending = await self._store.pending_entries([BookedOccurrence(registration, event)])
         files = [await self.resume(file) for file, entry in pending[registration.id] if not entry.reserved]
         return all(
@@ -278,7 +285,11 @@ class RefundFiles:
         return await self._save(record, file, 0)
 
     async def _reserve(self, file: str, entry: RefundFileEntry) -> None:
-        """Reserve an entry's amount if it is still available. Entries from 0.7.0 may use undecided money."""
+        """Reserve an entry's amount if it is still available.
+
+        Entries from release 0.7.0 may include money for which the organizer has not yet chosen between refund
+        and fee.
+        """
         registration, event = occurrence = await self._occurrence(entry)
         if not await self._has_journal(event.id):
             return
@@ -312,8 +323,10 @@ class RefundFiles:
     async def _record_transfer(
         self, file: str, entries: Sequence[RefundFileEntry], *, after_restore: bool
     ) -> None:
-        """Record the entries of one bank transfer. The holder of several occurrences gets one mail, and
-        nobody gets one `after_restore`."""
+        """Record the entries of one bank transfer as sent.
+
+        The holder of several occurrences gets a single mail. No mail is sent if `after_restore` is set.
+        """
         occurrences = [await self._occurrence(entry) for entry in entries]
         announced = len(entries) > 1 and all(
             entry.payer in ("", order_of(registration))
@@ -340,11 +353,14 @@ class RefundFiles:
             )
         if announced and not after_restore:
             occurrences.sort(key=lambda occurrence: occurrence.event.spec.starts_ms())
-            once = f"{_entry_key(file, entries[0])} {entries[0].listed}"
+            deduplication_key = f"{_entry_key(file, entries[0])} {entries[0].listed}"
             sent_minor = sum(entry.amount_minor for entry in entries)
-            await self._mails.notify_refund(occurrences[0].event.organizer, once, occurrences, sent_minor)
+            await self._mails.notify_refund(
+                occurrences[0].event.organizer, deduplication_key, occurrences, sent_minor
+            )
 
     async def _record_again(self, part: RefundPart) -> None:
+        """Record a refund that was sent, but whose record was lost in a restore."""
         registration = part.occurrence.registration
         payments = tuple(route.line.payment.id for route in part.routes)
         reference = "" if await self._has_journal(registration.event) else reference_to_take_from(part)
@@ -407,6 +423,7 @@ class RefundFiles:
         return await self._store.records.get(record.document.organizer, record.id) or record
 
     async def _save(self, record: Record[RefundFile], file: RefundFile, due_ms: int) -> Record[RefundFile]:
+        """Store the file. `due_ms` is when background work should resume it, or 0 if no work remains."""
         saved = await self._store.records.change(record, file, due_ms=due_ms)
         if saved is None:
             raise Problem("unavailable").retry_after(1)
@@ -431,8 +448,10 @@ def _has_begun(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) 
 
 
 def _recorded_refund(file: str, entry: RefundFileEntry, occurrence: BookedOccurrence) -> str:
-    """The id of the refund of an entry that was never set aside. Old rules did not always keep the reference.
-    Raises `Problem` if there is none."""
+    """Return the refund id for an entry that was recorded without being reserved, or raise `Problem`.
+
+    The refund is found by its amount, because older rules did not always store the reference.
+    """
     refunds = [
         refund
         for refund in occurrence.statement.refunds

@@ -1,7 +1,7 @@
-"""Limits a refund file to what rules version 10 and release 0.7.0 can record.
+"""Limits a refund file (a SEPA batch for the bank) while an upgrade from release 0.7.0 is incomplete.
 
-They support only one entry and one bank transfer per registration, and an entry can refer to at most one
-payment. The remaining refunds are left for the next file.
+That release and version 10 of the business rules support only one entry and one bank transfer per
+registration, and an entry can refer to at most one payment. The remaining refunds are left for the next file.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from veltrix.payments.bank.refund_list import BankRefund, RefundPart
 
 
 def for_old_rules(refunds: Iterable[BankRefund]) -> Iterator[BankRefund]:
+    """Yield refunds that share no registration, each reduced to what one entry can record."""
     used = set[str]()
     for refund in refunds:
         registrations = {refund.registration.id, *(part.occurrence.registration.id for part in refund.parts)}
@@ -22,7 +23,10 @@ def for_old_rules(refunds: Iterable[BankRefund]) -> Iterator[BankRefund]:
 
 
 def reference_to_take_from(part: RefundPart) -> str:
-    """The reference of the payment that a refund must name, so that it is not taken from other payments."""
+    """Return the reference of the payment to refund, so that the refund is not taken from other payments.
+
+    The result is empty if the refund covers all payments, or if none of its payments has a reference.
+    """
     registration, event = part.occurrence
     held = [line for line in statement_of(event, registration).payments if line.held_minor]
     if len(held) == len(part.routes):

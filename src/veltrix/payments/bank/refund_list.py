@@ -69,17 +69,17 @@ def find_obstacle(
 
 
 class RefundPart(NamedTuple):
-    """One registration's share of a bank transfer.
-
-    `pending` is set once it is in a file, and `is_unconfirmed` if it may have been sent before a restore.
-    """
+    """One registration's share of a bank transfer."""
 
     occurrence: BookedOccurrence
     routes: list[RefundRoute]
+    """The refunded payments, each with its payer and account."""
     amount_minor: int
     account: BankAccount | None
     pending: PendingEntry | None
+    """The entry of the unsent refund file that contains this part, if any."""
     is_unconfirmed: bool
+    """Whether the refund may already have been sent before a backup was restored."""
 
     @property
     def payer(self) -> Payer:
@@ -171,7 +171,8 @@ class BankRefundList:
         """
         filters = [Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))]
         if not await self._series_reader.is_sold_individually(event):
-            # This occurrence may have retained all its money as the fee of the course.
+            # In a series that is sold as a whole, this occurrence may have kept all its money as the
+            # cancellation fee while other occurrences still owe a refund.
             filters.append(Filter(event.id, frozenset({RegistrationStatus.CANCELLED})))
         by_arrival = {
             registration.arrival: registration
@@ -285,7 +286,10 @@ def _owed_parts(
 def _transfers(
     booking: Sequence[BookedOccurrence], parts: Mapping[str, list[RefundPart]]
 ) -> list[list[RefundPart]]:
-    """Group a booking's parts into transfers. If its first registration is in any, return only those."""
+    """Group a booking's refund parts into bank transfers.
+
+    If the first registration has parts of its own, only the transfers that include these parts are returned.
+    """
     transfers = dict[tuple[str, str, str], list[RefundPart]]()
     for registration, _ in booking:
         for part in parts[registration.id]:

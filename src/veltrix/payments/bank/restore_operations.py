@@ -1,5 +1,8 @@
-"""API operations for what a restore leaves to the organizer: bank transfers to record again, and refunds that
-may have been sent."""
+"""API operations for the organizer's payment tasks after a backup was restored.
+
+Changes since the backup are lost. So bank statements must be imported again, and the organizer must confirm
+which refunds the bank has already sent.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Recognizes incoming payments on a bank statement that are refunds returned by the bank."""
+"""Recognizes incoming payments on a bank statement that are refunds returned by the bank.
+
+The statement import compares each payment with the transfers in sent refund files. A match becomes a
+"question" (an unmatched payment), which the organizer confirms.
+"""
 
 from __future__ import annotations
 
@@ -43,8 +47,8 @@ class ReturnedRefunds:
         Each refund is matched only once. Among several candidates, one sent to that account is preferred, and
         otherwise the oldest, because a later one may be the same refund sent again.
         """
-        taken = {record.value.refund for record in questions.open.values()}
-        taken |= {answer.refund for answer in questions.answers.values()}
+        matched_refunds = {record.value.refund for record in questions.open.values()}
+        matched_refunds |= {answer.refund for answer in questions.answers.values()}
         plans = [
             plan
             for plan in plans
@@ -59,13 +63,13 @@ class ReturnedRefunds:
                 transfer
                 for lookup_key in [match.named.id for match in plan.matches] or [iban]
                 for transfer in index.get((payment.amount_minor, lookup_key), ())
-                if transfer.refund not in taken
+                if transfer.refund not in matched_refunds
                 and (not payment.day or payment.day >= transfer.earliest_day)
                 and (plan.matches or scope.includes(transfer.refund.event))
             ]
             if candidates:
                 plan.refund = next((sent for sent in candidates if sent.iban == iban), candidates[0]).refund
-                taken.add(plan.refund)
+                matched_refunds.add(plan.refund)
 
     async def mark_returned(self, scope: EventScope, refund: SentRefund) -> None:
         """Mark the refund as returned in its file. Raises `Problem` if it is unknown or inaccessible."""

@@ -30,10 +30,9 @@ _ANY_DAY: Final = "any"
 
 
 class SeenPayment(msgspec.Struct, omit_defaults=True):
-    """A payment from a statement, stored under its key before it is processed.
+    """A payment from a statement, stored under the hash of its row (its key) before it is processed.
 
-    `command` is the id of the command that records it, and `questions` are the ids of its unmatched-payment
-    records. Its outcome is derived from these.
+    Its outcome is not stored, but derived from `command` and `questions`.
     """
 
     amount_minor: int
@@ -41,10 +40,13 @@ class SeenPayment(msgspec.Struct, omit_defaults=True):
     day: str = ""
     references: tuple[str, ...] = ()
     sender: str = ""
+    """A digest of the payer's name, or of the transfer's text if there is no name."""
     name: str = ""
     iban: str = ""
     command: str = ""
+    """The id of the command that records the payment."""
     questions: tuple[str, ...] = ()
+    """The ids of the unmatched-payment records created for the organizer's review."""
 
     @classmethod
     def of(cls, payment: StatementPayment) -> SeenPayment:
@@ -55,8 +57,11 @@ class SeenPayment(msgspec.Struct, omit_defaults=True):
         return cls(payment.amount_minor, payment.currency, payment.day, tuple(references), sender, name, iban)
 
     def has_other_payer(self, other: SeenPayment) -> bool:
-        """Whether both name and account differ. One is not enough: formats shorten names, and some have the
-        organizer's own account."""
+        """Whether both name and account differ.
+
+        A single difference is not enough: file formats shorten names, and some list the organizer's own
+        account.
+        """
         pairs = ((self.name, other.name), (self.iban, other.iban))
         return all(left and right and left != right for left, right in pairs)
 
@@ -78,8 +83,8 @@ def unordered_day(day: str) -> tuple[int, ...]:
 class SimilarPayments:
     """Finds payments that may be the same bank transfer, although their rows differ.
 
-    They have the same amount and day, a reference in common (or the same sender, if one has no reference),
-    and are not surely from different payers. A missing day equals any.
+    Two payments are similar if they have the same amount and day, share a reference (or the sender, if either
+    has no reference), and are not clearly from different payers. A missing day matches any day.
     """
 
     def __init__(self) -> None:

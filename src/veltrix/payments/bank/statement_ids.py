@@ -1,9 +1,12 @@
-"""Allocates the ids under which statement payments are recorded or stored as unmatched ("questions").
+"""Allocates ids for the payments of a bank statement: a command id to record a payment, or a "question" id to
+store it as unmatched for the organizer's review.
 
 Releases up to 0.7.0 derive an id from the event, the references (or else the sender), amount and day, plus
-the payment's position among those with equal values. A new payment gets the first free position, so that
-these releases recognize it after a rollback. `SeenPayment` claims the ids; a used but unclaimed id comes from
-an earlier release.
+the payment's position among payments with equal values. A new payment gets the first free position, so that
+these releases recognize it after a rollback and do not record it twice.
+
+An id is "claimed" if a stored `SeenPayment` lists it. An id that is used but unclaimed comes from an earlier
+release.
 """
 
 from __future__ import annotations
@@ -28,11 +31,13 @@ from veltrix.ports.queries import Queries
 
 
 class IdGroup(NamedTuple):
-    """The values from which a sequence of ids is derived. `registration` is the referenced one, if any."""
+    """The values from which a sequence of ids is derived."""
 
     event: str
     registration: str
+    """The id of the registration that the payment refers to, if any."""
     traits: tuple[object, ...]
+    """The payment's reference numbers (or sender), amount, currency and day."""
 
     @classmethod
     def of(cls, payment: StatementPayment, event: str, registration: str = "") -> IdGroup:

@@ -1,6 +1,9 @@
-"""Imports a bank statement for one event or all: records the payments that match a registration, and stores
-the unmatched ones for the organizer to decide. An interrupted import is completed by sending the file
-again."""
+"""Imports a bank statement for one event or for all events of an organizer.
+
+`StatementReader` parses the file, the planner chooses an action for each payment, and `StatementImporter`
+carries out the plans. Payments that match a registration are recorded. Unmatched payments are stored as
+"questions" for the organizer to review. An interrupted import is completed by sending the file again.
+"""
 
 from __future__ import annotations
 

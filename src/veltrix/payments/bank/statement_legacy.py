@@ -1,7 +1,8 @@
-"""Recognizes the payments that releases up to 0.7.0 imported.
+"""Recognizes bank statement payments that releases up to 0.7.0 imported, so that they are not recorded twice.
 
-Those releases stored only ids, which different transfers can share (see `statement_ids.py`). A payment claims
-such an id unless it may be a different transfer; then it becomes a "question", which the organizer reviews.
+Those releases stored only ids, and different transfers can produce the same id (see `statement_ids.py`). If a
+payment is clearly the transfer behind an old id, it "claims" the id by storing it in `plan.seen`. Otherwise
+it becomes a "question", an unmatched payment that the organizer reviews.
 """
 
 from __future__ import annotations
@@ -77,17 +78,18 @@ class LegacyImports:
                     plan.seen.command = command
 
     async def _claim_ids(self, group: IdGroup, plans: list[Plan]) -> None:
+        """Assign the group's old ids to the plans, or mark the plans as doubtful if that is ambiguous."""
         unclaimed = await self._ids.legacy_ids(group, len(plans))
-        waiting = [ids for ids in unclaimed if ids.question in self._questions.open]
+        open_ids = [ids for ids in unclaimed if ids.question in self._questions.open]
         settled = [ids for ids in unclaimed if ids.question not in self._questions.open]
-        others = await self._claim_open_questions(plans, waiting)
-        if not others or (not settled and len(plans) - len(others) == len(waiting)):
+        remaining_plans = await self._claim_open_questions(plans, open_ids)
+        if not remaining_plans or (not settled and len(plans) - len(remaining_plans) == len(open_ids)):
             return
-        if len(others) > len(settled) or await self._may_be_new(group, others, settled):
-            for plan in others:
+        if len(remaining_plans) > len(settled) or await self._may_be_new(group, remaining_plans, settled):
+            for plan in remaining_plans:
                 plan.doubtful = True
             return
-        for plan, ids in zip(others, settled, strict=False):
+        for plan, ids in zip(remaining_plans, settled, strict=False):
             if await self._ids.is_recorded(ids.command):
                 plan.seen.command = ids.command
             else:

@@ -1,5 +1,8 @@
-"""Finds the registrations that the payments of a bank statement may be for: by their references, or among all
-that have an amount due."""
+"""Finds the registrations that the payments of a bank statement may be for.
+
+A payment is matched by its payment reference, which encodes an event and a number. For payments without a
+reference, this module lists all registrations with an amount due (debtors) as candidates.
+"""
 
 from __future__ import annotations
 
@@ -38,27 +41,29 @@ _DECRYPTED_AT_ONCE: Final = 64
 
 @dataclass(slots=True, eq=False)
 class Balance:
-    """What is due for a registration, the rest of its booking, and the tickets that were transferred from it.
-    Earlier payments of the same file count as recorded. `manual_amounts` were perhaps recorded by hand."""
+    """The amounts due and paid for a registration, its booking, and the tickets transferred from it.
+
+    Earlier payments of the same file count as already recorded.
+    """
 
     registrations: list[str]
     due_minor: int
     paid_minor: int
     manual_amounts: set[int]
+    """The amounts of payments recorded by hand. A transfer of such an amount may be a duplicate."""
 
 
 @dataclass(frozen=True, slots=True)
 class Match:
-    """The registration that a payment reference leads to.
-
-    `named` has the reference, and `current` receives the money; they differ after a rebooking. `payer` is the
-    order whose buyer was given the reference, or empty if several people were.
-    """
+    """The registration that a payment reference leads to."""
 
     named: Registration
+    """The registration that the reference belongs to."""
     current: Registration
+    """The registration that receives the money. It differs from `named` after a rebooking."""
     balance: Balance
     payer: str
+    """The id of the order whose buyer was given the reference, or empty if several people were given it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -138,6 +138,10 @@ class StatementOperations:
         problems=("unknown_event", "upgrade_in_progress"),
     )
     async def import_statement(self, request: HttpRequest, *, records: bool = True) -> BankReport:
+        """Import the statement in the request body.
+
+        The replay of an idempotent request passes `records=False`, which forces a dry run.
+        """
         require_media_type(request.headers.get(b"content-type"), _MEDIA_TYPES)
         dry_run = request.query("dry_run").get("dry_run", "false")
         if dry_run not in ("false", "true"):

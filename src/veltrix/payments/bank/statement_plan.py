@@ -28,38 +28,39 @@ class Action(Enum):
     ASK = auto()
     WAIT = auto()
     KNOWN = auto()
+    """The payment was already recorded."""
     DISMISSED = auto()
     OTHER_EVENT = auto()
 
 
 @dataclass(slots=True)
 class Plan:
-    """The plan for one payment. The action is `RECORD` until the planner finds a reason against it.
-
-    `other_event` is a referenced event outside the scope. `partial` means that only part of the amount is for
-    `matches`, and `doubtful` that the transfer may have been imported before. `refund` is the refund that the
-    payment seems to return.
-
-    The last four fields describe the question: `question` is its id (empty if too many are open), and `home`
-    is the event that lists it.
-    """
+    """The plan for one payment. The action is `RECORD` until the planner finds a reason against it."""
 
     payment: StatementPayment
     seen: SeenPayment
+    """The history record by which later imports recognize the payment."""
     matches: list[Match]
     other_event: str
+    """The id of a referenced event that this import does not cover, if any."""
     action: Action = Action.RECORD
     partial: bool = False
+    """Whether only part of the amount is for the registrations in `matches`."""
     doubtful: bool = False
+    """Whether the transfer may have been imported before."""
     refund: SentRefund | None = None
+    """The sent refund that the bank seems to have returned with this payment."""
     reason: Reason | None = None
+    """Why the payment needs review."""
     suggestion: MatchSuggestion = field(default_factory=MatchSuggestion)
     question: str = ""
+    """The id of the payment's question. Empty if it needs none, or if too many are open."""
     home: str = ""
+    """The id of the event under which the question is listed."""
 
     @property
     def targets(self) -> list[Match]:
-        """One match for each balance: the references of a booking or a rebooking lead to the same one."""
+        """One match per distinct balance. References within a booking or a rebooking share a balance."""
         by_balance: dict[Balance, Match] = {}
         for match in self.matches:
             by_balance.setdefault(match.balance, match)

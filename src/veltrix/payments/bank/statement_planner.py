@@ -134,21 +134,21 @@ def _new_plan(
     payment: StatementPayment, stored: Record[SeenPayment] | None, matches: ReferenceMatches
 ) -> Plan:
     references = [(event, number) for event, numbers in payment.references.items() for number in numbers]
-    own = [matches.own[reference] for reference in references if reference in matches.own]
+    matches_in_scope = [matches.own[reference] for reference in references if reference in matches.own]
     # Two events can have the same references. Then the one in the scope is meant.
-    own_keys = {event_key(match.named.event) for match in own}
-    others = (
+    own_keys = {event_key(match.named.event) for match in matches_in_scope}
+    other_references = (
         reference
         for reference in references
         if reference in matches.elsewhere and event_key(reference[0]) not in own_keys
     )
-    other_event = next((matches.elsewhere[reference] for reference in others), "")
+    other_event = next((matches.elsewhere[reference] for reference in other_references), "")
     return Plan(
         payment,
         SeenPayment.of(payment) if stored is None else copy(stored.value),
-        own,
+        matches_in_scope,
         other_event,
-        Action.OTHER_EVENT if other_event and not own else Action.RECORD,
+        Action.OTHER_EVENT if other_event and not matches_in_scope else Action.RECORD,
         partial=bool(other_event),
     )
 
@@ -267,19 +267,25 @@ def _suggest_by_reference(plan: Plan) -> MatchSuggestion:
 
 
 async def _reserve_ids(plans: Sequence[Plan], ids: IdAllocator, questions: QuestionIndex) -> None:
-    """Give new commands and questions their ids. If an event would have too many questions, those with a
-    suggestion are kept first."""
-    waiting, kept = Counter(record.document.event for record in questions.open.values()), set[str]()
+    """Allocate ids for new commands and questions.
+
+    If an event would exceed its limit of open questions, payments with a suggested registration take
+    priority.
+    """
+    open_counts, queued_keys = (
+        Counter(record.document.event for record in questions.open.values()),
+        set[str](),
+    )
     for plan in sorted(plans_with_action(Action.ASK, plans), key=lambda plan: not plan.suggestion.parts):
-        waiting[plan.home] += 1
-        if waiting[plan.home] <= limits.PAYMENT_QUESTIONS_MAX:
-            kept.add(plan.payment.key)
+        open_counts[plan.home] += 1
+        if open_counts[plan.home] <= limits.PAYMENT_QUESTIONS_MAX:
+            queued_keys.add(plan.payment.key)
     for plan in plans:
         payment, seen, named = plan.payment, plan.seen, plan.matches[0].named if plan.matches else None
         group = (
             IdGroup.of(payment, plan.home) if named is None else IdGroup.of(payment, named.event, named.id)
         )
-        if payment.key in kept:
+        if payment.key in queued_keys:
             plan.question = (await ids.reserve(group)).question
             seen.questions += (plan.question,)
         # An undecided command of an interrupted import is repeated; a refused one needs a new id.
@@ -313,9 +319,9 @@ async def unpaid_reservations(
 
 
 def _events_of_account(scope: StatementScope, plans: Sequence[Plan]) -> list[Event]:
-    """Return the events with a grace period that use the statement's bank account.
+    """Return the events that use the statement's bank account and give late transfers a grace period.
 
-    If there are several accounts, the payments' references identify the statement's.
+    If the events use several accounts, the payments' references show which account the statement is for.
     """
     events = [
         event for event in scope.events_in_scope() if event.status in (EventStatus.OPEN, EventStatus.CLOSED)

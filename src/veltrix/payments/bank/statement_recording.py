@@ -1,5 +1,7 @@
-"""Submits the commands for bank transfers, whether they come straight from a statement or from the
-organizer's answer about an unmatched payment."""
+"""Records incoming bank transfers by submitting commands to the event's log and waiting for their decisions.
+
+It is used by the statement import, and when the organizer assigns an unmatched payment (a "question").
+"""
 
 from __future__ import annotations
 
@@ -67,8 +69,8 @@ class BankTransferRecorder:
     ) -> Registration | None:
         """Record a payment under the command id `identity`, and remember the transfer for refunds and books.
         Returns the registration afterwards. Raises `Problem`, also if the payment is refused."""
-        key, entry = request.organizer_key, await self._event_cache.find(registration.event)
-        command = replace(command, day=bank_day(self._clock, entry, registration, transfer.day))
+        key, cached_event = request.organizer_key, await self._event_cache.find(registration.event)
+        command = replace(command, day=bank_day(self._clock, cached_event, registration, transfer.day))
         account = transfer.account
         if account != NO_ACCOUNT and not command.payer:
             owner = await self._refund_accounts.owner_of(registration, account)
@@ -78,7 +80,7 @@ class BankTransferRecorder:
         else:
             await self._submitter.announcer.announce(key.organizer, registration, command)
             outcome = await submit_and_wait(
-                self._clock, self._submitter.gateway, request, entry, identity, command
+                self._clock, self._submitter.gateway, request, cached_event, identity, command
             )
             if outcome.decision.outcome is not Outcome.ACCEPTED:
                 raise self._submitter.refused(request, outcome)
@@ -89,9 +91,10 @@ class BankTransferRecorder:
         return updated
 
     async def save_missing_transfers(self, organizer: str, known: Iterable[Plan]) -> None:
-        """Remember the transfers of payments whose import was interrupted after it had recorded them.
+        """Store the bank details of payments that an interrupted import recorded without them.
 
-        A transfer is stored only under its payer's key, so that it never outlives their erasure.
+        The details are stored only under the payer's encryption key, so that erasing the payer erases them
+        too.
         """
         plans = {imported_reference(plan.payment.key): plan for plan in known if plan.matches}
         for reference in await self._refund_accounts.references_without_transfer(organizer, plans):
@@ -105,31 +108,35 @@ class BankTransferRecorder:
 
     async def release(self, request: HttpRequest, order: Registration) -> None:
         """End an overdue reservation, unless it has changed."""
-        entry = await self._event_cache.find(order.event)
-        identity = command_id((entry.event.organizer, "overdue", order.id, str(order.version)))
+        cached_event = await self._event_cache.find(order.event)
+        identity = command_id((cached_event.event.organizer, "overdue", order.id, str(order.version)))
         gateway, command = self._submitter.gateway, ReleaseHold(order.id)
-        await submit_and_wait(self._clock, gateway, request, entry, identity, command, order.version)
+        await submit_and_wait(self._clock, gateway, request, cached_event, identity, command, order.version)
 
     async def mark_under_review(
         self, request: HttpRequest, parts: Iterable[Part], question: str, *, answered: bool
     ) -> None:
-        """Hold the suggested registrations' seats during a payment's review; `answered` ends that."""
+        """Hold the suggested registrations' seats while a payment is reviewed, or end the hold if
+        `answered`.
+        """
         state = "answered" if answered else "open"
         for part in parts:
             if (registration := await self._queries.registration(part.registration)) is None:
                 continue
-            entry = await self._event_cache.find(registration.event)
+            cached_event = await self._event_cache.find(registration.event)
             identity = command_id(
                 (
-                    entry.event.organizer,
+                    cached_event.event.organizer,
                     "payment question",
-                    entry.event.id,
+                    cached_event.event.id,
                     registration.id,
                     f"{question}/{state}",
                 )
             )
             command = QuestionPayment(registration.id, question, answered)
-            await submit_and_wait(self._clock, self._submitter.gateway, request, entry, identity, command)
+            await submit_and_wait(
+                self._clock, self._submitter.gateway, request, cached_event, identity, command
+            )
 
 
 def imported_transfer(payer: BankPayerDetails | None, day: str, payment_key: str) -> ImportedTransfer:
@@ -156,7 +163,7 @@ async def submit_and_wait(
     clock: Clock,
     gateway: CommandGateway,
     request: HttpRequest,
-    entry: CachedEvent,
+    cached_event: CachedEvent,
     identity: str,
     command: Command,
     version: int | None = None,
@@ -165,15 +172,17 @@ async def submit_and_wait(
     same request may be sent again."""
     envelope = Envelope(
         identity,
-        entry.event.organizer,
-        entry.event.id,
+        cached_event.event.organizer,
+        cached_event.event.id,
         command,
         Actor.ORGANIZER,
         clock.now_ms(),
         "",
         version=version,
     )
-    outcome = await gateway.append_and_wait(envelope, entry.partition, limits.WAIT_MAX_S, request.trace)
+    outcome = await gateway.append_and_wait(
+        envelope, cached_event.partition, limits.WAIT_MAX_S, request.trace
+    )
     if isinstance(outcome, QueuedCommand):
         raise Problem("unavailable").retry_after(5)
     return outcome

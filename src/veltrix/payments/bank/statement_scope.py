@@ -35,16 +35,14 @@ class EventScope:
 
 @dataclass(frozen=True, slots=True)
 class StatementScope(EventScope):
-    """An event scope with the data needed to import a statement.
-
-    `events` has all the organizer's events, because their transfers arrive in the same account. `home` is the
-    event that lists payments whose event is unknown, or empty for an organizer-wide scope. `currency` is the
-    most common one in the scope.
-    """
+    """An event scope with the data needed to import a statement."""
 
     events: dict[str, Event]
+    """All the organizer's events by id, also outside the scope, because they may share a bank account."""
     home: str
+    """The id of the event that lists payments whose event is unknown. Empty for an organizer-wide scope."""
     currency: str
+    """The most common currency of the events in the scope."""
 
     def events_in_scope(self) -> list[Event]:
         return [event for event in self.events.values() if self.includes(event.id)]

@@ -46,7 +46,10 @@ async def close_leftover_questions(
 
 
 def _key_of(question: str, group: IdGroup, index: QuestionIndex) -> str:
-    """The key that a question shares with those of other events; empty if it is not in this group."""
+    """Return the key from which the question's id was derived, or "" if the question is not in this group.
+
+    The duplicates of the question in other events were derived from the same key.
+    """
     for key in map(group.key, count(1)):
         if (candidate := question_id(group.event, key)) == question:
             return key

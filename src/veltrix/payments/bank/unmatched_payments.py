@@ -55,7 +55,10 @@ class Reason(StrEnum):
 
 
 class SentRefund(msgspec.Struct, frozen=True):
-    """A bank transfer of a sent refund file, by its number. It is listed with `registration` of `event`."""
+    """Identifies a sent refund by the id of its refund file and its `transfer` number in that file.
+
+    `event` and `registration` are the ids under which the refund is listed.
+    """
 
     file: str
     transfer: int
@@ -136,14 +139,16 @@ class Answer(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class QuestionIndex:
-    """All questions of an organizer, by id. `legacy_events` have questions of releases up to 0.7.0.
-    `reopened` and `dismissed_reversals` are about reversed payments, by their keys."""
+    """All open and answered questions of an organizer, by id."""
 
     open: dict[str, Record[UnmatchedPayment]]
     answers: dict[str, Answer]
     legacy_events: set[str]
+    """The ids of the events that have questions from releases up to 0.7.0."""
     reopened: dict[str, Record[UnmatchedPayment]]
+    """The open questions about payments that the organizer reversed, by payment key."""
     dismissed_reversals: set[str]
+    """The keys of the payments that were reversed and then dismissed."""
 
     def __contains__(self, question: str) -> bool:
         return question in self.open or question in self.answers
@@ -307,8 +312,11 @@ class UnmatchedPaymentStore:
         return [(question, payer) for question, payer in pairs if payer is not None]
 
     async def encrypt_with_any(self, question: Record[UnmatchedPayment], key_ids: Sequence[str]) -> None:
-        """Make the payer's details depend on one of a person's keys, so that erasing them erases these too.
-        Raises `Problem` unavailable after a concurrent change."""
+        """Encrypt the payer's details under one of a person's keys too, so that an erasure covers them.
+
+        Does nothing if one of the keys is already used. Raises `Problem` unavailable after a concurrent
+        change.
+        """
         value, document = question.value, question.document
         keys = await self._vault.keys(list(key_ids)) if set(key_ids).isdisjoint(value.keys) else {}
         if not keys:

@@ -17,12 +17,17 @@ from veltrix.records.store import RecordStore
 
 
 def live_account_id(provider: str, number: int) -> str:
-    """Return an account's id. The first is the provider's name, which older releases used for all money."""
+    """Return the id of a live account, such as `stripe-2`.
+
+    Account 1 has the plain provider name, under which older releases booked all money.
+    """
     return provider if number == 1 else f"{provider}-{number}"
 
 
 class AccountNumbers:
-    """Stores the provider's account id (empty if unknown) for each number, even after its removal."""
+    """Stores the provider's own id (empty if unknown) of each numbered account, including removed
+    accounts.
+    """
 
     def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
         self._ids = RecordStore(documents, signer, entropy, "payment_account_ids", list[str])
@@ -31,43 +36,46 @@ class AccountNumbers:
     async def assign(
         self,
         organizer: str,
-        name: str,
+        provider_name: str,
         provider: PaymentProvider,
-        key: ProviderAccount,
+        credentials: ProviderAccount,
         provider_id: str,
         now_ms: int,
     ) -> int:
-        """Return the number of the key's account.
+        """Return the number (from 1) of the account that the credentials belong to, adding it if it is new.
 
-        If ids are missing, the payments it can read identify it.
+        If the provider's account id is unknown, an account is recognized by whether the credentials can read
+        its payments.
         """
-        record = await self._ids.get(organizer, name)
+        record = await self._ids.get(organizer, provider_name)
         ids = [*record.value] if record else [""]
         if provider_id and provider_id in ids:
             return ids.index(provider_id) + 1
         number = 1
         for known_id in ids:
-            account_id = live_account_id(name, number)
-            if not (known_id and provider_id) and await self._may_own(organizer, account_id, provider, key):
+            account_id = live_account_id(provider_name, number)
+            if not (known_id and provider_id) and await self._may_own(
+                organizer, account_id, provider, credentials
+            ):
                 ids[number - 1] = known_id or provider_id
                 break
             number += 1
         else:
             ids.append(provider_id)
-        if not await self._ids.put(organizer, name, record, ids, now_ms):
+        if not await self._ids.put(organizer, provider_name, record, ids, now_ms):
             raise Unavailable("another key is being saved")
         return number
 
     async def _may_own(
-        self, organizer: str, account_id: str, provider: PaymentProvider, key: ProviderAccount
+        self, organizer: str, account_id: str, provider: PaymentProvider, credentials: ProviderAccount
     ) -> bool:
-        """Whether the key can read one of the account's newest payments, or there is none."""
+        """Whether the credentials can read one of the account's newest payments, or it has no payments."""
         refusals = 0
         async for record in self._payments.scan(organizer):
             payment = record.value
             if payment.account_id == account_id and payment.provider_id and not payment.has_test_id:
                 with suppress(Rejected):
-                    await provider.look(key, payment.provider_id)
+                    await provider.look(credentials, payment.provider_id)
                     return True
                 refusals += 1
                 if refusals == limits.ACCOUNT_PAYMENTS_TRIED:

@@ -39,7 +39,8 @@ from veltrix.web.requests import HttpRequest
 KIND: Final = "payment_account"
 """The record kind.
 
-These records are always due, so that `veltrix doctor` can list all organizers' accounts.
+The records are saved with `due_ms=1`, so that `veltrix doctor` finds all organizers' accounts by querying due
+records.
 """
 _ID: Final = "account"
 _FORGOTTEN: Final = "forgotten"
@@ -60,26 +61,28 @@ class SecretCheck(StrEnum):
 
 
 class StoredProviderAccount(msgspec.Struct):
-    """An organizer's account at a payment provider. `test` means that no real money is paid.
-
-    Earlier accounts are kept for their payments: `former` has the last one at each other provider, and
-    `replaced` the rest. `number` distinguishes live accounts at one provider.
-    """
+    """An organizer's account at a payment provider. Earlier accounts are kept to manage their payments."""
 
     provider: str
     secret: str
     notice_secret: str = ""
+    """The signing secret of the provider's webhook."""
     methods: list[str] = []
     name: str = ""
     test: bool = False
+    """Whether payments use no real money."""
     checked_ms: int = 0
     books_secret: str = ""
+    """The separate access token that Mollie requires for reading payouts."""
     former: dict[str, StoredProviderAccount] = {}
+    """The last account at each other provider, by provider name."""
     notice_secret_check: SecretCheck = SecretCheck.NOT_CHECKED
     reads_disputes: bool = True
     reads_balance: bool = True
     number: int = 1
+    """The number that distinguishes live accounts at one provider."""
     replaced: list[StoredProviderAccount] = []
+    """The earlier accounts that are not in `former`."""
 
     @property
     def id(self) -> str:

@@ -21,20 +21,21 @@ from veltrix.records.store import Record
 
 @dataclass(slots=True)
 class FailedRefund:
-    """A failed refund, and the holding that has its money now.
-
-    `is_legacy` means that the registration's account has no record of the failure, so `failed_minor` excludes
-    it.
-    """
+    """A failed refund, and the holding that now contains its money."""
 
     refund: OnlineRefund
     holding: Holding
     is_legacy: bool
+    """Whether the refund failed under older business rules, which did not record failures in the
+    registration.
+
+    `holding.line.failed_minor` then excludes it.
+    """
     owed_minor: int = 0
 
     @property
     def is_open(self) -> bool:
-        """Whether the organizer has to act, or to learn that the refund they made did not happen."""
+        """Whether money is still owed, or the organizer has not yet seen that their own refund failed."""
         return self.owed_minor > 0 or (self.refund.nothing_owed and not self.refund.seen)
 
     @property
@@ -78,12 +79,13 @@ class FailedRefunds:
 
 
 def _assign_owed(holding: Holding, failures: list[FailedRefund]) -> None:
+    """Set `owed_minor` of each failure to its share of what the holding still owes."""
     known = [failure for failure in failures if account_knows_failure(holding, failure.refund)]
     _spread(holding.line.failed_minor, [failure for failure in known if not failure.refund.nothing_owed])
     if legacy := [failure for failure in failures if failure.is_legacy]:
         _spread(still_owed_minor(holding, [failure.refund for failure in legacy]), legacy)
     for failure in failures:
-        if not failure.refund.recorded and not failure.refund.seen:  # no account has its money
+        if not failure.refund.recorded and not failure.refund.seen:  # the payment is in no registration
             failure.owed_minor = failure.refund.amount_minor
 
 

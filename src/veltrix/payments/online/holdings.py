@@ -1,4 +1,8 @@
-"""Finds the registrations that hold money of an online payment, which moves with transfers and rebookings."""
+"""Finds the registrations that hold the money of an online payment.
+
+The money follows the tickets when they are transferred to another person or rebooked to another date, so one
+payment can be spread over several registrations. Each share is a `Holding`.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +23,17 @@ from veltrix.ports.queries import Queries
 
 @dataclass(frozen=True, slots=True)
 class Holding:
-    """One payment in one registration. All amounts of `line` are zero if its money has never been there or
-    has moved on. `refunds` are all refunds of the registration's account, by id."""
+    """One registration's share of a payment."""
 
     event: Event
     registration: Registration
     line: PaymentLine
+    """The payment's amounts in this registration.
+
+    All are zero if the money was never there or has moved on.
+    """
     refunds: dict[str, Refund]
+    """All refunds of the registration by id, including refunds of other payments."""
 
     @property
     def is_gone(self) -> bool:

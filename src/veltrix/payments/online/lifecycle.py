@@ -1,8 +1,8 @@
 """Drives an online payment from checkout to completion.
 
-A payment is a stored record that becomes due whenever it may need work. Any registration process then fetches
-its status from the provider and submits the resulting command. Each step is idempotent and may be repeated
-after a crash, because provider requests and commands have ids derived from the payment's id.
+A payment is a stored record with a due time (0: no work). When it is due, any process polls the provider and
+submits the resulting command. Webhooks and facts (recorded changes of registrations) make it due early. Steps
+can be repeated after a crash, because request and command ids are derived from the payment's id.
 """
 
 from __future__ import annotations
@@ -169,8 +169,8 @@ class OnlinePayments:
         `language`, and unless at the door, pay for all occurrences of their booking.
         """
         owed_with = partial(self.purchases.owed_with, all_dates=on_page and not at_door)
-        requested, together = registration, await owed_with(registration)
-        opened = opened_of(together[0])
+        requested, unpaid = registration, await owed_with(registration)
+        opened = opened_of(unpaid[0])
         existing = None if opened is None else await self.records.get(organizer, opened.id)
         if existing is not None:
             existing = await self._expedite(existing)
@@ -178,8 +178,8 @@ class OnlinePayments:
                 raise Problem("unavailable").retry_after(limits.PROVIDER_RETRY_S)
             if existing.value.stage is not Stage.CLOSED and not existing.value.is_abandoned:
                 return existing
-            together = await owed_with(await self._ports.queries.registration(requested.id) or requested)
-        registration = together[0]
+            unpaid = await owed_with(await self._ports.queries.registration(requested.id) or requested)
+        registration = unpaid[0]
         account = await self.accounts.of(organizer)
         if account is None:
             raise Problem("no_payment_account")
@@ -187,13 +187,13 @@ class OnlinePayments:
         value = PaymentRecord(registration.id, account.provider, language, closes_ms, at_door=at_door)
         value.payer, value.person, value.on_page = registration.box, registration.person, on_page
         value.account = account.id
-        value.orders = {booked.id: order_of(booked) for booked in together}
+        value.orders = {booked.id: order_of(booked) for booked in unpaid}
         if on_page and not at_door and not is_incomplete(registration):
             value.transferred = await self.purchases.transferred_due(registration)
             value.orders |= dict.fromkeys(value.transferred, order_of(registration))
         value.one_mail = len(value.orders) > 1 and not is_incomplete(registration)
         if is_incomplete(registration) or [*value.orders] != [requested.id]:
-            value.dates = {booked.id: 0 for booked in together}
+            value.dates = {booked.id: 0 for booked in unpaid}
         is_lost = opened is not None and existing is None  # the restored records are older than the log
         identity = opened.id if opened and is_lost else payment_id(registration)
         record = await self._new(organizer, identity, registration, value)
@@ -381,7 +381,7 @@ class OnlinePayments:
             self.work.wake()
 
     def learn(self, numbered: NumberedFact) -> None:
-        """Note which payments a fact makes due."""
+        """Queue a check of the payments that a changed registration may need refunded or closed."""
         fact = numbered.fact
         if (registration := fact.registration) is not None:
             for payment in payments_to_check(registration):
@@ -461,6 +461,7 @@ class OnlinePayments:
         await self.work.run_overlapping(self._prepare_round)
 
     async def _prepare_round(self) -> None:
+        """Before each round of work, make the payments due that `learn` has queued."""
         for throttle in self._throttles.values():
             throttle.forget_until(self.work.caught_up_ms - _SOON_MS)  # a new payment is due that much later
         if self._checks_failures:
@@ -521,22 +522,22 @@ class OnlinePayments:
         registrations: Sequence[Registration],
         account: StoredProviderAccount,
     ) -> Record[PaymentRecord]:
-        """Open the payment at the provider, once the decider knows it."""
+        """Open the checkout at the provider, once the registrations are held for this payment."""
         if record.value.problem:  # the provider has refused, and closing was not decided in time
             return await self._close(record, record.value.problem)
         now_ms, bought = self._ports.clock.now_ms(), await self.purchases.hold(record, registrations)
         if not bought:
-            young = now_ms < record.document.created_ms + _UNDECIDED_MS
-            if bought is None or (young and not record.value.dates):
+            is_recent = now_ms < record.document.created_ms + _UNDECIDED_MS
+            if bought is None or (is_recent and not record.value.dates):
                 return await self._store(record, record.value, now_ms + _SOON_MS)
             record = await self._close(record)
-            if record.value.stage is Stage.CLOSED:  # the next try may have its id
+            if record.value.stage is Stage.CLOSED:  # the next attempt may reuse the id
                 await self.records.remove(record.document.organizer, record.id)
             return record
-        if not await self._all_wanted(record, bought):  # somebody gave up while they waited
+        if not await self._all_wanted(record, bought):  # the order changed while it was queued
             return await self._close(record)
         value = deepcopy(record.value)
-        if value.closes_ms < now_ms + _MIN_OPEN_MS:  # somebody waited long, and the provider would refuse
+        if value.closes_ms < now_ms + _MIN_OPEN_MS:  # the provider rejects so short a deadline
             value.closes_ms, value.attempt = now_ms + limits.PROVIDER_PAGE_MINUTES * 60_000, value.attempt + 1
             record = await self._store(record, value, record.document.due_ms)
         parts = {
@@ -709,7 +710,7 @@ class OnlinePayments:
                 and after is not None
                 and not (after.account and record.id in after.account.test_payments)
             ):
-                value.needs_reversal = True  # the rules are pinned
+                value.needs_reversal = True  # older rules recorded it as real money
             if decided.decision.outcome is not Outcome.ACCEPTED:
                 _log.error("payment_not_recorded", payment=record.id, reason=decided.decision.detail)
                 refund = self.refunds.add(value, record.id, amount_minor, RefundReason.TOO_LATE, registration)
@@ -719,15 +720,13 @@ class OnlinePayments:
                     holder_id = holding.registration.id
                     requested = [refund for refund in value.refunds if refund.registration == holder_id]
                     late_minor = too_late_minor(holding) - sum(refund.amount_minor for refund in requested)
-                    if holding.is_gone and late_minor > 0:  # the organizer may have been faster
+                    if holding.is_gone and late_minor > 0:  # the organizer may have refunded it
                         late.append((holding, late_minor))
         self.refunds.add_late(value, record.id, late)
         return value
 
     async def _holdings_after_payment(self, payment_id: str, registration: Registration) -> list[Holding]:
-        """Return the holdings where a payment may be late; with transferred ones if the event is
-        cancelled.
-        """
+        """Return the holdings for which a payment may be too late, following transfers if cancelled."""
         event = (await self._event_cache.latest(registration.event)).event
         if event.status is not EventStatus.CANCELLED:
             return [holding_of(event, registration, payment_id)]
@@ -761,7 +760,7 @@ class OnlinePayments:
         return not transferred or transferred == await self.purchases.transferred_due(bought[0])
 
     async def _is_wanted(self, record: Record[PaymentRecord], registration: Registration) -> bool:
-        """Whether the checkout is still the holder's, for the amount due, and in time."""
+        """Whether the checkout belongs to the current holder, matches the amount due and has not expired."""
         if not record.value.is_of_holder(registration):
             return False
         opened, ends_ms = opened_of(registration), registration.hold_deadline_ms

@@ -528,7 +528,7 @@ class OnlinePaymentOperations:
             else:
                 await self._payments.due_now(organizer, payment)
             if account.notice_secret and account.notice_secret_check is SecretCheck.NOT_CHECKED:
-                await self._webhooks.forget_refusals(organizer)  # they were those of the previous secret
+                await self._webhooks.forget_refusals(organizer)  # they concerned the previous secret
             await self._payments.accounts.record_check(organizer, account, SecretCheck.ACCEPTED)
         return HttpResponse(200)
 
@@ -560,7 +560,7 @@ class OnlinePaymentOperations:
 
 
 def _settle_retried(failures: Sequence[FailedRefund], amount_minor: int) -> None:
-    """Mark the failed refunds whose money a new refund takes completely."""
+    """Mark as resolved the failed refunds that a new refund of `amount_minor` covers in full."""
     for failure in failures:
         amount_minor -= failure.owed_minor
         failure.refund.seen = failure.refund.seen or amount_minor >= 0

@@ -1,5 +1,9 @@
-"""Mails a previous holder about the refund of their payment, if the ticket was transferred under rules 10 or
-earlier. Otherwise the account knows the payer, and the refund's fact causes the mail."""
+"""Mails a ticket's previous holder about the refund of their online payment.
+
+Normally, the registration identifies the payer, and recording the refund triggers the mail. This module
+covers tickets transferred under version 10 or earlier of the business rules, which did not record the
+previous holder. It takes the address from the payment's record instead.
+"""
 
 from __future__ import annotations
 
@@ -25,18 +29,18 @@ from veltrix.schemas.personal_data import decrypt_payloads
 
 @dataclass(frozen=True)
 class PayerRefundMail(DirectMail):
-    """A mail about a refund.
-
-    `outcome` is empty if it was sent, `failed` if it is still owed, and `otherwise` if the organizer then
-    repaid it in another way. `practice` means test mode.
-    """
+    """A mail to a previous holder about their refund."""
 
     kind = NoticeKind.PAYER_REFUND
     amount_label = "refunded"
     title: str
     amount: str
     practice: bool
+    """Whether the payment was made in test mode."""
     outcome: str
+    """"" if the refund was sent, "failed" if it is still owed, or "otherwise" if the organizer repaid it
+    in another way.
+    """
 
 
 class PayerRefundMails:

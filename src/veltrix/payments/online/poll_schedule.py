@@ -14,8 +14,10 @@ _INTERVALS_MS: Final = (180_000, 600_000, 3_600_000)
 """Each interval applies until the checkout is as old as the next interval."""
 
 
-def next_poll_ms(record: Record[PaymentRecord], bought: Sequence[Registration], now_ms: int) -> int:
-    """The time of the next poll, at the latest when a hold ends."""
+def next_poll_ms(record: Record[PaymentRecord], registrations: Sequence[Registration], now_ms: int) -> int:
+    """Return the time of the next poll, which is no later than the registrations' first hold deadline."""
     age_ms = now_ms - record.document.created_ms
     every_ms = next((ms for ms, until_ms in pairwise(_INTERVALS_MS) if age_ms < until_ms), _INTERVALS_MS[-1])
-    return min([now_ms + every_ms, *(held.hold_deadline_ms for held in bought if held.hold_deadline_ms)])
+    return min(
+        [now_ms + every_ms, *(held.hold_deadline_ms for held in registrations if held.hold_deadline_ms)]
+    )

@@ -1,5 +1,8 @@
-"""Tracks the online payments that need the organizer's attention: disputed payments, and those with a refund
-that has failed or waits for balance."""
+"""Tracks the online payments that need the organizer's attention.
+
+These are disputed payments, payments with a failed refund, and payments whose refund is waiting because the
+organizer's balance at the provider is too low. A "holding" is one registration's share of a payment.
+"""
 
 from __future__ import annotations
 
@@ -47,6 +50,7 @@ class UnsendableMoney:
     by_registration: Mapping[str, Sequence[_StuckMoney]]
 
     def minor(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> int:
+        """Return the part of the refund that cannot be sent, in minor units."""
         return self.preview(registration, cancelled=cancelled, percent=percent)[1]
 
     def preview(self, registration: Registration, *, cancelled: bool, percent: int = 0) -> tuple[int, int]:
@@ -68,8 +72,8 @@ class UnsendableMoney:
             if percent:
                 owed_minor -= holding_of(event, registration, stuck.record.id).line.owed_minor
             failed_minor = 0 if percent else min(owed_minor, stuck.failed_minor)
-            is_taken = stuck.record.value.is_charged_back(owed_minor - failed_minor)
-            unsent_minor += owed_minor if is_taken else failed_minor
+            is_charged_back = stuck.record.value.is_charged_back(owed_minor - failed_minor)
+            unsent_minor += owed_minor if is_charged_back else failed_minor
         return after_minor - (before_minor if percent else 0), unsent_minor
 
 
@@ -218,12 +222,15 @@ class PaymentProblemIndex:
             await self._index.remove(organizer, record.id)
 
     async def dismiss(self, record: Record[PaymentRecord], *, returned: bool) -> Record[PaymentRecord] | None:
-        """Note that the organizer has dealt with the problems of this record, and perhaps `returned` the
-        money of failed refunds in another way. None if the request must be repeated."""
+        """Mark the payment's current problems as dealt with, and return the updated record.
+
+        `returned` means that the organizer repaid the failed refunds in another way, which is then recorded.
+        Returns None if the request must be retried.
+        """
         draft = Record(deepcopy(record.value), record.document)
         failures = await self._failures.of(draft)
         problems, settled = _open_problems(draft.value, failures), set[str]()
-        is_owed = any(failure.owed_minor for failure in failures)  # then the organizer has returned just that
+        is_owed = any(failure.owed_minor for failure in failures)  # if so, only that money was repaid
         for failure in failures:
             is_returned = returned and (failure.owed_minor > 0 if is_owed else failure.is_open)
             if is_returned and not await self._record_return(draft, failure):
@@ -245,7 +252,10 @@ class PaymentProblemIndex:
         return None
 
     async def _record_return(self, draft: Record[PaymentRecord], failure: FailedRefund) -> bool:
-        """Record that the organizer has refunded this money. False if that is undecided or refused."""
+        """Record a manual refund in place of a failed one.
+
+        Returns False if the command is pending or refused.
+        """
         refund, registration = failure.refund, failure.holding.registration
         amount_minor = failure.owed_minor or min(refund.amount_minor, failure.holding.unsent_minor)
         if not amount_minor:
@@ -278,6 +288,6 @@ def _waiting_sum(value: PaymentRecord) -> WaitingSum:
 
 
 def _open_problems(value: PaymentRecord, failures: Sequence[FailedRefund]) -> list[str]:
-    """The names of the problems that were not dismissed: ids of refunds, and those of a dispute."""
+    """Return the problems that were not dismissed: ids of failed refunds, `DISPUTE` or `LOST_DISPUTE`."""
     refund_ids = [failure.refund.id for failure in failures if failure.is_open]
     return [name for name in refund_ids if name not in value.dismissed] + value.dispute_problems

@@ -1,8 +1,8 @@
-"""Finds the registrations that an online payment pays for, and submits the commands that follow from the
-payment.
+"""Finds the registrations that an online payment pays for, and submits the payment's commands to the log.
 
-Usually that is one registration. The occurrences of a booking share one payment, and each gets its own
-command. The commands are idempotent, so they can be repeated after a crash.
+Usually there is one registration. In a booking, the registrations for several occurrences (`dates`) share one
+payment, and each gets its own command. Commands are decided asynchronously and are idempotent, so callers
+repeat them after a crash or while the decision is pending.
 """
 
 from __future__ import annotations
@@ -48,7 +48,10 @@ class RecordedPaymentResult(NamedTuple):
     decided: DecidedCommand
 
     def only_pays_tickets(self, payment_id: str) -> bool:
-        """Whether the whole share pays prices. False for a repeated command, whose result may be outdated."""
+        """Whether the whole share went towards ticket prices, leaving nothing to refund.
+
+        Returns False for a repeated command, whose result may be outdated.
+        """
         after = None if self.decided.own is None else self.decided.own.fact.registration
         if after is None or after.account is UNSET or after.version <= self.registration.version:
             return False
@@ -79,8 +82,12 @@ class Purchases:
         self._mails = mails
 
     async def owed_with(self, registration: Registration, *, all_dates: bool) -> list[Registration]:
-        """The registrations that are paid together: this one, or all of its booking that await payment.
-        `all_dates`: also those that are already confirmed, because they were to be paid at the door."""
+        """Return the registrations to pay in one checkout: the given registration, or its booking's unpaid
+        ones.
+
+        With `all_dates`, this also applies to bookings that are already confirmed because they were to be
+        paid at the door.
+        """
         if not is_incomplete(registration):
             unpaid = (
                 await self.unpaid(registration, await self.dates.occurrences_of(registration))
@@ -101,7 +108,9 @@ class Purchases:
             or await self._online_sales.accepts_real_payments(booked.event)
         ]
 
-    async def unpaid(self, own: Registration, dates: Sequence[BookedOccurrence]) -> list[Registration]:
+    async def unpaid(
+        self, registration: Registration, dates: Sequence[BookedOccurrence]
+    ) -> list[Registration]:
         """The confirmed registrations among these occurrences that one payment covers: all with an amount
         due, unless a checkout is open for only some of them."""
         owed = [
@@ -110,19 +119,21 @@ class Purchases:
             if occurrence.is_active
             and occurrence.due_minor > 0
             and occurrence.registration.status is RegistrationStatus.CONFIRMED
-            and occurrence.registration.seats[0].currency == own.seats[0].currency
+            and occurrence.registration.seats[0].currency == registration.seats[0].currency
             and await self._online_sales.accepts_real_payments(occurrence.event)
         ]
-        first = next((unpaid for unpaid in owed if unpaid.id == own.id), owed[0] if owed else own)
+        first = next(
+            (unpaid for unpaid in owed if unpaid.id == registration.id), owed[0] if owed else registration
+        )
         return [unpaid for unpaid in owed if _opened_id(unpaid) == _opened_id(first)]
 
     async def of(self, value: PaymentRecord) -> list[Registration]:
         """Load the payer's registrations that a payment is for, starting with its main registration."""
         return await self._load([*value.dates] or [value.registration])
 
-    async def transferred_due(self, own: Registration) -> dict[str, int]:
-        """What the holder's order owes in registrations of other holders."""
-        return (await self.dates.order_occurrences(own)).transferred_due()
+    async def transferred_due(self, registration: Registration) -> dict[str, int]:
+        """Return what the holder still owes for tickets that they transferred, by registration id."""
+        return (await self.dates.order_occurrences(registration)).transferred_due()
 
     async def transferred_of(self, value: PaymentRecord) -> list[Registration]:
         """The registrations of other holders that a payment pays for."""
@@ -195,9 +206,11 @@ class Purchases:
 
     async def close_lost(self, registration: Registration, payment_id: str) -> None:
         """Record that a checkout without a record is closed."""
-        entry = await self._event_cache.latest(registration.event)
+        cached_event = await self._event_cache.latest(registration.event)
         body = ClosePayment(registration.id, payment_id)
-        await self._commands.submit_named(entry, body, COMMAND_TOPIC, f"{payment_id}/lost/{registration.id}")
+        await self._commands.submit_named(
+            cached_event, body, COMMAND_TOPIC, f"{payment_id}/lost/{registration.id}"
+        )
 
     async def can_decide(self, event: str, command: Command) -> bool:
         return await self._commands.can_decide(await self._event_cache.find(event), command)
@@ -209,8 +222,8 @@ class Purchases:
         if registration_id != record.value.registration:  # it may belong to another occurrence
             (registration,) = await self._load([registration_id])
             event = registration.event
-        entry = await self._event_cache.latest(event)
-        return await self._commands.submit_named(entry, body, COMMAND_TOPIC, f"{record.id}/{name}")
+        cached_event = await self._event_cache.latest(event)
+        return await self._commands.submit_named(cached_event, body, COMMAND_TOPIC, f"{record.id}/{name}")
 
     async def _open(
         self, record: Record[PaymentRecord], registration: Registration, name: str
@@ -229,7 +242,7 @@ class Purchases:
         return record.value.note_decision(decided) or registration
 
     def _needs_time(self, record: Record[PaymentRecord], registration: Registration) -> bool:
-        """Whether somebody waited for the provider, and would have too little time to pay now."""
+        """Whether the payer waited so long for the checkout that the hold leaves too little time to pay."""
         now_ms, ends_ms = self._ports.clock.now_ms(), registration.hold_deadline_ms
         waited_ms = now_ms - record.document.created_ms
         soon_ms = now_ms + limits.PAYMENT_LEAST_S * 1000
@@ -287,5 +300,5 @@ def _opened_id(registration: Registration) -> str:
 
 
 def _command_name(name: str, record: Record[PaymentRecord], registration: str) -> str:
-    """The name of a command, with the registration where there are several."""
+    """Return the name for a command id, adding the registration id unless it is the payment's main one."""
     return name if registration == record.value.registration else f"{name}/{registration}"

@@ -1,5 +1,9 @@
-"""The stored record of an online payment: its stage and its refunds. The personal data in it is encrypted
-with the payer's own key."""
+"""The stored record of an online payment: its checkout, refunds and dispute. `lifecycle.py` advances it.
+
+The record mirrors the provider's state. The money is also booked in each registration's "account" by
+commands, which the decider (the service that applies the business rules) accepts or refuses. The personal
+data in the record is encrypted with the payer's own key.
+"""
 
 from __future__ import annotations
 
@@ -31,12 +35,17 @@ TEST_SUFFIX: Final = "-test"
 DISPUTE: Final = "dispute"
 LOST_DISPUTE: Final = "lost_dispute"
 PART: Final = "."
-"""Separates the id of a combined refund from the number of a part. As the accounts keep these ids, the parts
-can be found again after the payment's record is lost."""
+"""Separates the id of a combined refund from the number of a part.
+
+The registrations store these ids, so the parts can be found again if the payment's record is lost.
+"""
 COMMAND_TOPIC: Final = "online payment"
 """A part of the id of every command that follows from a payment."""
 ACCEPTED: Final = frozenset({RefundState.ON_ITS_WAY, RefundState.DONE})
-"""Refunds that the provider has. They may still fail: a bank can return money days after it arrived."""
+"""The states of refunds that the provider has accepted.
+
+They may still fail: a bank can return money days later.
+"""
 
 
 class Stage(StrEnum):
@@ -228,7 +237,7 @@ class PaymentRecord(msgspec.Struct):
         return self.provider_id.startswith("cs_test_")
 
     def set_mode(self, *, is_test: bool | None) -> None:
-        """Note the provider's evidence or the organizer's confirmation, unless the mode is known."""
+        """Store whether the payment was a test, unless its mode is already stored or `is_test` is None."""
         if is_test is not None and not self.account:
             self.account, self.needs_reversal = self.provider + TEST_SUFFIX * is_test, is_test
 
@@ -244,7 +253,7 @@ class PaymentRecord(msgspec.Struct):
 
     @property
     def is_settled(self) -> bool:
-        """Whether the provider's latest news is read, and no refund, dispute or reversal follows."""
+        """Whether the payment was polled after its last webhook, and has no refund, dispute or reversal."""
         has_dispute = self.dispute_status is not None or self.withdrawn_minor > 0
         return bool(self.looked_ms) and not (
             self.refunds or self.refunds_unread or has_dispute or self.needs_reversal
@@ -307,7 +316,9 @@ class PaymentRecord(msgspec.Struct):
 
     @property
     def is_stuck(self) -> bool:
-        """Whether some of its money cannot be refunded automatically, even if that was dismissed."""
+        """Whether a chargeback or failed refund blocks automatic refunds, even if the problem was
+        dismissed.
+        """
         return self.withdrawn_minor > 0 or any(refund.is_unsettled for refund in self.refunds)
 
     def is_charged_back(self, amount_minor: int) -> bool:
@@ -335,7 +346,7 @@ class PaymentRecord(msgspec.Struct):
         return sum(refund.amount_minor for refund in self.refunds if refund.state in ACCEPTED)
 
     def ordered_minor(self, order_id: str) -> int:
-        """The amount of one refund at the provider."""
+        """Return the total of the parts that form the provider refund `order_id`, excluding failed parts."""
         parts = (refund for refund in self.refunds if refund.order_id == order_id)
         return sum(refund.amount_minor for refund in parts if refund.state is not RefundState.FAILED)
 

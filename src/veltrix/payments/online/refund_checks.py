@@ -1,5 +1,8 @@
-"""Decides when the refunds of an online payment need a check: after a fact, and, in case that fact is lost,
-a minute after a command that may make money refundable."""
+"""Decides when an online payment must be checked for refunds to send.
+
+The usual trigger is a fact, the notification that a registration has changed. In case that notification is
+lost, a check is also scheduled for a minute after each command that may make money refundable.
+"""
 
 from __future__ import annotations
 

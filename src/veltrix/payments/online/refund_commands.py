@@ -1,4 +1,8 @@
-"""Builds the commands that begin and end an online refund."""
+"""Builds the commands that record an online refund in a registration.
+
+`BeginRefund` reserves the amount before the provider is called, and `EndRefund` records the result. Their
+`practice` field marks test mode.
+"""
 
 from __future__ import annotations
 

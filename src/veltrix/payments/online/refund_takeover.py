@@ -1,8 +1,12 @@
-"""Imports ("takes over") the provider's refunds that a payment's record lacks: those made in the provider's
-dashboard, and those lost by restoring a backup.
+"""Imports ("takes over") refunds that exist at the provider but not in our payment record, because they were
+made in the provider's dashboard or lost by restoring a backup.
 
-They are stored as `is_unbooked`, then booked without a mail: against owed money first, and against the price
-last, which a dashboard refund lowers. Methods modify the `draft` record in place.
+Such a refund is first added to the record as `is_unbooked`. It is then booked in the registrations' accounts
+without a mail: first against refunds that are owed, and last against the ticket price, which a dashboard
+refund lowers.
+
+Methods modify `draft`, an unsaved copy of the record, in place. `holdings` are the registrations' shares of
+the payment. `remote.order` is our id of a provider's refund, and is empty for a dashboard refund.
 """
 
 from __future__ import annotations
@@ -64,12 +68,17 @@ class RefundTakeover:
         self._submit = submit
         self._unaccounted = unaccounted
 
-    async def take_over(self, draft: Draft, holdings: Holdings, listed: Sequence[ProviderRefund]) -> bool:
-        """Do the next step for the listed refunds that the record lacks. False if there is none; otherwise
-        the caller stores the record, and repeats this with new holdings."""
+    async def take_over(
+        self, draft: Draft, holdings: Holdings, provider_refunds: Sequence[ProviderRefund]
+    ) -> bool:
+        """Run the next import step for the provider's refunds that are missing from the record.
+
+        Returns False if nothing is missing. Otherwise the caller stores the record, and calls again with
+        reloaded holdings.
+        """
         value, unknown = draft.value, list[ProviderRefund]()
         known_ids, count = {refund.provider_id for refund in value.refunds}, len(value.refunds)
-        for remote in listed:
+        for remote in provider_refunds:
             if remote.id in known_ids:
                 continue
             is_new = all(refund.id != remote.order for refund in value.refunds)
@@ -102,8 +111,10 @@ class RefundTakeover:
         return True
 
     async def lacks_failure(self, draft: Draft, holdings: Holdings) -> bool:
-        """Whether the log has the failure of a refund that the record still has as accepted. Under rules 10
-        its money is simply owed again, and would be sent a second time."""
+        """Whether the log shows that a refund failed although the record still lists it as accepted.
+
+        Under rules version 10, the money is then simply owed again, and would be sent a second time.
+        """
         for refund in draft.value.refunds:
             if refund.state in ACCEPTED:
                 event, name = holdings[refund.registration].event, f"{refund.id}/{RefundStatus.FAILED}"
@@ -169,8 +180,12 @@ class RefundTakeover:
                 excess.recorded, excess.is_unbooked = False, True
 
     def _add_sending(self, draft: Draft, name: str, remote: ProviderRefund, holdings: Holdings) -> bool:
-        """Add the shares that were booked as waiting for balance, if the record is older than the log. The
-        next poll records their state."""
+        """Restore the shares of a refund that the registrations list as being sent, and return whether any
+        exist.
+
+        This happens if the record is older than the log and the refund waited for balance. The next poll
+        records the shares' state.
+        """
         count = len(draft.value.refunds)
         for holding in holdings.values():
             for booked in holding.refunds.values():
@@ -209,6 +224,7 @@ class RefundTakeover:
         return True
 
     async def _report(self, draft: Draft, refund: OnlineRefund, event: str) -> None:
+        """List the refund as unaccounted, for the organizer to settle."""
         value, now_ms = draft.value, self._clock.now_ms()
         kind = UnaccountedKind.REFUNDED_TICKET if refund.recorded else UnaccountedKind.EXCESS_REFUND
         amount = refund.amount_minor, value.currency
@@ -222,8 +238,10 @@ class RefundTakeover:
 
 
 def resume_from_accounts(draft: Draft, holdings: Holdings) -> None:
-    """Add our own refunds that an account has as being sent or failed, if the record is older than the log.
-    The provider may never have heard of them."""
+    """Restore our own pending or failed refunds that the registrations list but the record lacks.
+
+    This happens if the record is older than the log. The provider may never have received these refunds.
+    """
     known_ids = {refund.id for refund in draft.value.refunds}
     for registration_id, holding in holdings.items():
         for refund in holding.refunds.values():

@@ -1,13 +1,15 @@
 """Sends refunds of online payments to the original payment method.
 
-The decider says what is owed. A refund is first stored in the payment's record, then its money is set aside
-(`BeginRefund`), then it is ordered from the provider, and then the result is recorded (`EndRefund`). Each
-step may be repeated after a crash. The money of a failed refund is owed again, and waits for the organizer.
-Refunds of several occurrences that are owed at the same time are the parts of one refund at the provider.
-A refund that waits for balance at the provider ends only when its money leaves. It is cancelled if a bank
-takes the money back meanwhile, where the provider allows that.
+Each registration's account shows what is owed; a `Holding` is one registration's share of the payment. A
+refund takes four steps, each of which may be repeated after a crash: store it in the payment's record,
+reserve its amount (`BeginRefund`), request ("order") it from the provider, and record the result
+(`EndRefund`). A failed refund is owed again, and the organizer must resolve it. Refunds owed at the same time
+for several occurrences are combined into one refund at the provider.
 
-No refund begins before those that the provider already has are read and taken over (`refund_takeover.py`).
+If the organizer's balance at the provider is too low, the refund stays pending until the provider pays it
+out. If the payment is charged back meanwhile, the refund is cancelled where the provider allows that.
+
+Before a new refund begins, the provider's existing refunds are imported (`refund_takeover.py`).
 """
 
 from __future__ import annotations
@@ -46,7 +48,7 @@ _CHARGED_BACK: Final = "the bank has taken the money back"
 
 
 class OnlineRefundProcessor:
-    """Works on the refunds of paid payments. Private methods change the record's value in place."""
+    """Processes the refunds of paid payments. Private methods modify `draft`, a copy of the record."""
 
     def __init__(
         self,
@@ -106,7 +108,7 @@ class OnlineRefundProcessor:
         *,
         may_order: bool = True,
     ) -> tuple[Record[PaymentRecord], bool]:
-        """Advance the payment's refunds, and send what is owed if `may_order`.
+        """Advance the payment's refunds. If `may_send` is false, only read from the provider.
 
         Returns the record and whether all work is done. Even then, the payment stays due until the caller has
         indexed it and called `schedule_poll`.
@@ -146,13 +148,17 @@ class OnlineRefundProcessor:
     async def notify_payer(
         self, record: Record[PaymentRecord], refund: OnlineRefund, holding: Holding
     ) -> None:
-        """Mail a payer whom the refund's fact does not reach."""
+        """Mail the payer if the regular refund mail cannot reach them (see `payer_mails.py`)."""
         try:
             await self._payer_mails.notify(record, refund, holding)
         except PortError as error:  # the refund goes on without its mail
             _log.warning("payer_not_told", refund=refund.id, error=str(error))
 
     async def _store(self, draft: Record[PaymentRecord], due_in_ms: int) -> Record[PaymentRecord] | None:
+        """Save the record and make it due after `due_in_ms` (0: at once).
+
+        Returns None on a write conflict.
+        """
         return await self._records.change(draft, draft.value, due_ms=self._clock.now_ms() + due_in_ms)
 
     def next_poll_ms(self, record: Record[PaymentRecord]) -> int:
@@ -195,7 +201,9 @@ class OnlineRefundProcessor:
         await self._throttle(draft.document.organizer)
         provider = self._accounts.providers[payment.provider]
         try:
-            listed = await provider.refunds(account.credentials, payment.reference, payment.currency)
+            provider_refunds = await provider.refunds(
+                account.credentials, payment.reference, payment.currency
+            )
         except Rejected as error:
             if not _requested(payment):
                 raise
@@ -204,13 +212,15 @@ class OnlineRefundProcessor:
                 await self._send(draft, parts, holdings, account, refusal)
             return _SOON_MS if _requested(payment) else 0
         if may_cancel and payment.is_overdrawn:
-            listed = [await self._cancel_if_waiting(draft, account, remote) for remote in listed]
-        if not await self._record_listed(draft, holdings, account, listed):
+            provider_refunds = [
+                await self._cancel_if_waiting(draft, account, remote) for remote in provider_refunds
+            ]
+        if not await self._record_listed(draft, holdings, account, provider_refunds):
             return _SOON_MS
         if _are_outdated(holdings, payment):
             return 0
         before = deepcopy(payment.refunds)
-        payment.refunds_unread = await self._takeover.take_over(draft, holdings, listed)
+        payment.refunds_unread = await self._takeover.take_over(draft, holdings, provider_refunds)
         if not payment.refunds_unread:
             return None
         return _SOON_MS if payment.refunds == before else 0
@@ -233,11 +243,11 @@ class OnlineRefundProcessor:
         draft: Record[PaymentRecord],
         holdings: Mapping[str, Holding],
         account: StoredProviderAccount,
-        listed: Sequence[ProviderRefund],
+        provider_refunds: Sequence[ProviderRefund],
     ) -> bool:
         """Record the state of the listed refunds that the record has. False if a command is undecided."""
-        by_id = {remote.id: remote for remote in listed}
-        by_order = {(remote.order, remote.amount_minor): remote for remote in listed}
+        by_id = {remote.id: remote for remote in provider_refunds}
+        by_order = {(remote.order, remote.amount_minor): remote for remote in provider_refunds}
         for refund in draft.value.refunds:
             remote = by_id.get(refund.provider_id) if refund.state in ACCEPTED else None
             if remote and not await self._record_result(draft, refund, holdings[refund.registration], remote):
@@ -252,8 +262,11 @@ class OnlineRefundProcessor:
     async def _owed_after_failures(
         self, draft: Record[PaymentRecord], holdings: Mapping[str, Holding]
     ) -> Counter[str] | None:
-        """Update the failed refunds, and return what is to be sent by registration id. None if a failure was
-        entered into an account or has yet to reach the record, so that this must be repeated."""
+        """Update the failed refunds, and return the amounts to refund by registration id.
+
+        Returns None if the call must be repeated, because a failure was just added to a registration or is
+        still missing from the record.
+        """
         owed = Counter(
             {registration_id: holding.line.automatic_minor for registration_id, holding in holdings.items()}
         )
@@ -273,7 +286,9 @@ class OnlineRefundProcessor:
     def _may_more_follow(
         self, payment: PaymentRecord, holdings: Mapping[str, Holding], owed: Mapping[str, int]
     ) -> bool:
-        """Whether the payment's occurrences may be in the middle of being cancelled one after the other."""
+        """Whether to wait for more refunds to combine, because a booking may be only partly cancelled so
+        far.
+        """
         if not _may_combine(payment, holdings, owed):
             return False
         changed_ms = max(holding.registration.changed_ms for holding in holdings.values())
@@ -285,19 +300,19 @@ class OnlineRefundProcessor:
     def _request_owed(
         self, draft: Record[PaymentRecord], holdings: Mapping[str, Holding], owed: Mapping[str, int]
     ) -> int:
-        """Add refunds, and return their number. One fails at once if a bank has taken the money."""
+        """Add a refund for each owed amount, and return their number. Charged-back amounts fail at once."""
         payment = draft.value
         counts = Counter(refund.registration for refund in payment.refunds)
         ids = [registration_id for registration_id in owed if counts[registration_id] < limits.REFUNDS_MAX]
         for registration_id in ids:
-            registration, is_taken = (
+            registration, is_charged_back = (
                 holdings[registration_id].registration,
                 payment.is_charged_back(owed[registration_id]),
             )
             refund = self.add(
                 payment, draft.id, owed[registration_id], _reason_for(registration), registration
             )
-            if is_taken:
+            if is_charged_back:
                 refund.state, refund.detail = RefundState.FAILED, _CHARGED_BACK
         if _may_combine(payment, holdings, owed):
             _combine(_requested(payment))
@@ -311,8 +326,11 @@ class OnlineRefundProcessor:
         account: StoredProviderAccount,
         result: ProviderRefund | None = None,
     ) -> None:
-        """Set the money of all parts aside, and order their sum unless the `result` is known. They stay
-        requested if that must be repeated."""
+        """Reserve the amounts of all parts, request their sum from the provider, and record the result.
+
+        The request is skipped if `result` is given. If a retry is needed, the parts stay in the state
+        `REQUESTED`.
+        """
         begun: list[tuple[OnlineRefund, Holding]] = []
         for refund in parts:
             if holding := await self._set_aside(draft, refund, holdings[refund.registration]):
@@ -388,11 +406,14 @@ class OnlineRefundProcessor:
     async def _record_result(
         self, draft: Record[PaymentRecord], refund: OnlineRefund, holding: Holding, result: ProviderRefund
     ) -> bool:
-        """Record what the provider says, first in the account. False if that is not decided yet."""
+        """Record the provider's result in the registration, then in the payment's record.
+
+        Returns False if the command is still pending.
+        """
         has_failed = result.state is RefundState.FAILED
-        has_left = result.state in ACCEPTED and not result.awaits_balance
+        is_paid_out = result.state in ACCEPTED and not result.awaits_balance
         is_sending = holding.has_refund(refund.id, RefundStatus.SENDING)
-        is_sent = has_left and is_sending
+        is_sent = is_paid_out and is_sending
         is_charged_back = has_failed and is_sending and draft.value.is_overdrawn
         if is_sent or (has_failed and refund.recorded):
             status = RefundStatus.SENT if is_sent else RefundStatus.FAILED
@@ -408,7 +429,7 @@ class OnlineRefundProcessor:
             if has_failed and refund.reason is RefundReason.DECIDED:
                 refund.nothing_owed = not (holding.line.owed_minor or holding.line.undecided_minor)
         should_notify = (has_failed and not is_charged_back) or (
-            has_left and refund.shown_state not in ACCEPTED
+            is_paid_out and refund.shown_state not in ACCEPTED
         )
         refund.state, refund.detail = result.state, result.detail
         refund.lacked_balance = has_failed and (refund.awaits_balance or "insufficient" in result.detail)

@@ -1,8 +1,9 @@
-"""Handles online refunds that failed under rules version 10 or earlier.
+"""Handles online refunds that failed under version 10 or earlier of the business rules.
 
-Those rules did not mark a failure in the registration, where the money just became owed or undecided again.
-Only the payment's record has the failure. Such a refund is not sent again, and the failure is added to the
-registration's account once the partition has a journal.
+Those rules did not mark a failure in the registration: the money just became refundable again, and only the
+payment's record shows the failure. Such a refund must not be sent again automatically. Once the event runs on
+rules with a payment journal, the failure is added to the registration's account (its list of payments and
+refunds). A `Holding` is one registration's share of the payment.
 """
 
 from __future__ import annotations
@@ -59,8 +60,11 @@ class LegacyFailures:
     async def enter(
         self, record: Record[PaymentRecord], refund: OnlineRefund, holding: Holding, owed_minor: int
     ) -> bool:
-        """Enter a failure into the account without a mail, if there is a journal. Returns whether `holding`
-        may be outdated now. After a crash in between, the account has the refund as being sent."""
+        """Record a failure in the registration's account without a mail, if the rules support that.
+
+        Returns whether `holding` may now be outdated. After a crash between the two commands, the account
+        lists the refund as being sent, and the next call completes it.
+        """
         if not (owed_minor or holding.has_refund(refund.id, RefundStatus.SENDING)):
             return False
         if not await self._gateway.has_journal((await self._event_cache.find(holding.event.id)).partition):
@@ -92,8 +96,11 @@ def account_knows_failure(holding: Holding, refund: OnlineRefund) -> bool:
 
 
 def still_owed_minor(holding: Holding, failures: Sequence[OnlineRefund]) -> int:
-    """What is still owed of failures that the account does not know. Refunds by hand since then count
-    against them, so that money which became owed afterwards is not mistaken for theirs."""
+    """Return the amount still owed for failed refunds that are missing from the registration's account.
+
+    Later manual refunds are subtracted, so that money which became owed afterwards is not attributed to the
+    failures.
+    """
     payment_id, since_ms = holding.line.payment.id, min(refund.at_ms for refund in failures)
     returned_minor = sum(
         part.amount_minor

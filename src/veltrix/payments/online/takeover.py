@@ -56,12 +56,14 @@ _OPEN_MS: Final = limits.CHECKOUT_OPEN_DAYS_MAX * limits.DAY_MS
 
 
 class Origin(NamedTuple):
-    """Who began a checkout. `language` is empty if that was not on one of our pages."""
+    """The payer who began a checkout, as identified by its return URL."""
 
     registration: str
     holder: int
+    """The registration's holder version at that time, a counter that rises with each ticket transfer."""
     at_door: bool = False
     language: str = ""
+    """The language of our page on which the checkout began. Empty if it began elsewhere."""
 
 
 class PaymentTakeover:
@@ -103,7 +105,10 @@ class PaymentTakeover:
                 await comparisons.update(organizer, account_id, lambda _: value, now_ms, due_ms=now_ms)
 
     async def compare_page(self, record: Record[Comparison]) -> Record[Comparison] | None:
-        """Compare the next page. None once nothing is left to do."""
+        """Compare the next page of payments.
+
+        Returns the saved progress, or None when the comparison has ended.
+        """
         organizer, value = record.document.organizer, record.value
         account = await self._payments.accounts.of(organizer)
         if account is None or not account.accounts_at(account.resolve(record.id).provider):
@@ -127,15 +132,15 @@ class PaymentTakeover:
         return await self._store.comparisons.change(record, value, due_ms=due_ms) or record
 
     async def adopt(
-        self, organizer: str, account: StoredProviderAccount, listed: KnownPayment, origin: Origin
+        self, organizer: str, account: StoredProviderAccount, provider_payment: KnownPayment, origin: Origin
     ) -> None:
         """Record a payment with a registration. Raises `Problem` if that must be repeated."""
-        record = await find_payment_record(self._payments.records, organizer, listed)
+        record = await find_payment_record(self._payments.records, organizer, provider_payment)
         if record is None:
             registration = await self._queries.registration(origin.registration)
             assert registration is not None, "registrations are never deleted"
             occurrences = await self._occurrences(registration)
-            record = await self._new_record(organizer, account, listed, origin, occurrences)
+            record = await self._new_record(organizer, account, provider_payment, origin, occurrences)
         with suppress(Problem):  # a worker has been faster, and takes over the refunds
             await self._take_over(record)
         latest = await self._payments.records.get(organizer, record.id)
@@ -143,7 +148,7 @@ class PaymentTakeover:
             raise Problem("unavailable").retry_after(1)
 
     async def claim_minor(self, registration: Registration) -> int:
-        """How much of an adopted payment the registration and the rest of its booking take."""
+        """Return the amount that the registration and the rest of its booking still have to pay."""
         return sum(map(_claim_minor, await self._occurrences(registration)))
 
     async def _end(self, record: Record[Comparison]) -> Record[Comparison] | None:
@@ -151,25 +156,33 @@ class PaymentTakeover:
         return None
 
     async def _compare(self, organizer: str, account: StoredProviderAccount, value: Comparison) -> str:
+        """Import what is missing from one page of payments, and return the next cursor ("" at the end)."""
         provider = self._payments.accounts.providers[account.provider]
         await self._payments.wait_for_throttle(organizer)
         page = await provider.payments(account.credentials, value.since_ms, value.until_ms, value.after)
-        for listed in page.items:
-            if not listed.payment.startswith(PAYMENT):
+        for provider_payment in page.items:
+            if not provider_payment.payment.startswith(PAYMENT):
                 continue  # of another shop
-            if (record := await find_payment_record(self._payments.records, organizer, listed)) is None:
-                await self._take_over_unknown(organizer, account, listed, is_late=value.is_complete)
-            elif await self._differs(record, listed):
+            if (
+                record := await find_payment_record(self._payments.records, organizer, provider_payment)
+            ) is None:
+                await self._take_over_unknown(organizer, account, provider_payment, is_late=value.is_complete)
+            elif await self._differs(record, provider_payment):
                 await self._take_over(record)
             self.counts["payments"] += 1
         return page.after
 
-    async def _differs(self, record: Record[PaymentRecord], listed: KnownPayment) -> bool:
+    async def _differs(self, record: Record[PaymentRecord], provider_payment: KnownPayment) -> bool:
         """Whether the record may be behind the provider, or behind the refunds and owed money in the log."""
         value = record.value
-        if value.stage is not Stage.PAID or listed.disputed or value.disputed or value.refunds_unread:
+        if (
+            value.stage is not Stage.PAID
+            or provider_payment.disputed
+            or value.disputed
+            or value.refunds_unread
+        ):
             return True
-        if listed.refunded_minor != value.accepted_minor:
+        if provider_payment.refunded_minor != value.accepted_minor:
             return True
         holdings = await self._payments.holdings_of(record)
         return any(holding.line.owed_minor or holding.line.sending_minor for holding in holdings.values())
@@ -182,40 +195,44 @@ class PaymentTakeover:
         self.counts["refunds_taken_over"] += len(_refund_ids(after) - _refund_ids(record.value))
 
     async def _take_over_unknown(
-        self, organizer: str, account: StoredProviderAccount, listed: KnownPayment, *, is_late: bool
+        self, organizer: str, account: StoredProviderAccount, provider_payment: KnownPayment, *, is_late: bool
     ) -> None:
-        origin = _origin(self._signer, listed.return_url)
-        if (origin is None and listed.return_url) or await self._store.get(organizer, derived_id(listed.id)):
+        origin = _origin(self._signer, provider_payment.return_url)
+        if (origin is None and provider_payment.return_url) or await self._store.get(
+            organizer, derived_id(provider_payment.id)
+        ):
             return  # of another installation, or already with the organizer
         registration = None if origin is None else await self._queries.registration(origin.registration)
         if origin is not None and registration is not None:
             occurrences = await self._occurrences(registration)
             if occurrences[0].event.organizer != organizer:
                 return  # another organizer uses the same provider account
-            if await self._is_expected(listed, origin, occurrences):
-                await self._take_over(await self._new_record(organizer, account, listed, origin, occurrences))
+            if await self._is_expected(provider_payment, origin, occurrences):
+                await self._take_over(
+                    await self._new_record(organizer, account, provider_payment, origin, occurrences)
+                )
                 return
-        now_ms, amount = self._clock.now_ms(), (listed.paid_minor, listed.currency)
+        now_ms, amount = self._clock.now_ms(), (provider_payment.paid_minor, provider_payment.currency)
         item = Unaccounted(
             UnaccountedKind.UNKNOWN_PAYMENT,
-            listed.payment,
+            provider_payment.payment,
             account.provider,
-            listed.id,
+            provider_payment.id,
             *amount,
-            listed.at_ms,
+            provider_payment.at_ms,
         )
-        item.listed, item.registration = listed, "" if registration is None else registration.id
-        item.reference, item.account = listed.reference, account.id
-        item.book("payment", listed.paid_minor, now_ms)
-        item.book("refund", -(listed.refunded_minor or 0), now_ms)
+        item.listed, item.registration = provider_payment, "" if registration is None else registration.id
+        item.reference, item.account = provider_payment.reference, account.id
+        item.book("payment", provider_payment.paid_minor, now_ms)
+        item.book("refund", -(provider_payment.refunded_minor or 0), now_ms)
         if not item.left_minor:
             item.state = UnaccountedState.REFUNDED
-        _log.warning("payment_unaccounted", payment=listed.payment)
+        _log.warning("payment_unaccounted", payment=provider_payment.payment)
         event = "" if registration is None else registration.event
         if is_late and item.state is UnaccountedState.OPEN:  # first, because a stored item is not retried
-            await self._pauses.pause_for(organizer, listed, event)
-        is_incomplete_list = listed.refunded_minor is None or listed.disputed
-        await self._store.add(organizer, listed.id, item, now_ms, event, is_due=is_incomplete_list)
+            await self._pauses.pause_for(organizer, provider_payment, event)
+        is_incomplete_list = provider_payment.refunded_minor is None or provider_payment.disputed
+        await self._store.add(organizer, provider_payment.id, item, now_ms, event, is_due=is_incomplete_list)
 
     async def _occurrences(self, registration: Registration) -> list[BookedOccurrence]:
         """Return the occurrences of the registration's booking, its own first."""
@@ -223,47 +240,57 @@ class PaymentTakeover:
         return sorted(occurrences, key=lambda occurrence: occurrence.registration.id != registration.id)
 
     async def _is_expected(
-        self, listed: KnownPayment, origin: Origin, occurrences: Sequence[BookedOccurrence]
+        self, provider_payment: KnownPayment, origin: Origin, occurrences: Sequence[BookedOccurrence]
     ) -> bool:
         """Whether the log knows the payment, or its registration awaits exactly this amount."""
-        if _logged_shares(listed.payment, occurrences):
+        if _logged_shares(provider_payment.payment, occurrences):
             return True
         own = occurrences[0].registration
-        if own.holder != origin.holder or listed.refunded_minor == listed.paid_minor:
+        if own.holder != origin.holder or provider_payment.refunded_minor == provider_payment.paid_minor:
             return False
         claims = [_claim_minor(occurrence) for occurrence in occurrences]
         transferred_minor = sum((await self._payments.purchases.transferred_due(own)).values())
         awaited = claims[0], sum(claims), sum(claims) + transferred_minor
-        return listed.currency == own.seats[0].currency and listed.paid_minor in awaited
+        return provider_payment.currency == own.seats[0].currency and provider_payment.paid_minor in awaited
 
     async def _new_record(
         self,
         organizer: str,
         account: StoredProviderAccount,
-        listed: KnownPayment,
+        provider_payment: KnownPayment,
         origin: Origin,
         occurrences: Sequence[BookedOccurrence],
     ) -> Record[PaymentRecord]:
         """Store the payment as an open checkout. It keeps its id, unless another checkout uses that."""
         own, records = occurrences[0].registration, self._payments.records
-        identity, earlier = listed.payment, await records.get(organizer, listed.payment)
+        identity, earlier = provider_payment.payment, await records.get(organizer, provider_payment.payment)
         is_recorded = any(_arrived_minor(identity, occurrence) for occurrence in occurrences)
         if earlier is not None and (
             earlier.value.registration != own.id
             or earlier.value.stage is Stage.PAID
             or (earlier.value.stage is Stage.OPEN and not is_recorded)
         ):
-            identity, earlier = derived_id(listed.id), None
+            identity, earlier = derived_id(provider_payment.id), None
         claims = [(occurrence.registration.id, _claim_minor(occurrence)) for occurrence in occurrences]
         shares = _logged_shares(identity, occurrences)  # the backup may have the checkout of only some
         unlogged = [claim for claim in claims if claim[0] not in shares]
-        shares |= dict(in_turn(max(0, listed.paid_minor - sum(shares.values())), unlogged))
+        shares |= dict(in_turn(max(0, provider_payment.paid_minor - sum(shares.values())), unlogged))
         language = origin.language or occurrences[0].event.spec.title.default
         value = PaymentRecord(
-            own.id, account.provider, language, 0, Stage.OPEN, listed.paid_minor, listed.currency
+            own.id,
+            account.provider,
+            language,
+            0,
+            Stage.OPEN,
+            provider_payment.paid_minor,
+            provider_payment.currency,
         )
         value.account = account.id
-        value.provider_id, value.at_door, value.on_page = listed.id, origin.at_door, bool(origin.language)
+        value.provider_id, value.at_door, value.on_page = (
+            provider_payment.id,
+            origin.at_door,
+            bool(origin.language),
+        )
         if own.holder == origin.holder:
             value.payer, value.person = own.box, own.person
         if own.booking is not UNSET and (shares.keys() - {own.id} or is_incomplete(own)):
@@ -272,9 +299,16 @@ class PaymentTakeover:
         value.orders = {booked.id: order_of(booked) for booked in paid_for}
         due_ms = self._clock.now_ms() + round(limits.WORK_LEASE_S * 1000)
         await records.put(
-            organizer, identity, earlier, value, listed.at_ms, event=own.event, due_ms=due_ms, expires_ms=0
+            organizer,
+            identity,
+            earlier,
+            value,
+            provider_payment.at_ms,
+            event=own.event,
+            due_ms=due_ms,
+            expires_ms=0,
         )
-        if (record := await find_payment_record(records, organizer, listed)) is None:
+        if (record := await find_payment_record(records, organizer, provider_payment)) is None:
             raise Problem("unavailable").retry_after(1)
         return record
 

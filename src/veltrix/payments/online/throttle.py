@@ -154,8 +154,11 @@ class ProviderThrottle:
             self._slowed_share, self._slowed_s = max(self._share * _SLOWDOWN, _SHARE_MIN), now_s
 
     async def acquire(self, endpoint: Endpoint) -> None:
-        """Wait until a request may leave. For the total limit, all status requests queue up, but only one of
-        each other kind: buyers who have paid come first, and no kind starves."""
+        """Wait until a request to the endpoint may be sent.
+
+        All status requests can queue for the account's total limit at once, but only one request of each
+        other kind. This gives priority to buyers who have paid, without starving the other kinds.
+        """
         window = self._endpoints[endpoint]
         self._queued += 1
         try:

@@ -1,7 +1,8 @@
-"""Stores unaccounted online payments and refunds: those that do not match the ledger, for example after a
-restore, and that the organizer must settle.
+"""Stores unaccounted online payments and refunds, which the organizer must settle.
 
-Also stores the progress of the comparisons with providers that detect them.
+They exist at the provider but do not match our registrations, for example after a backup was restored.
+
+Also stores the progress of the comparisons with providers that detect them (`takeover.py`).
 """
 
 from __future__ import annotations
@@ -59,13 +60,7 @@ class BookEntry(msgspec.Struct, frozen=True):
 
 
 class Unaccounted(msgspec.Struct):
-    """A payment or refund that does not match the ledger.
-
-    Of an unknown payment, `listed` is the provider's description, `registration` the one that it was begun
-    for if that is known, and `target` the one that it is being assigned to. `refund` and `attempt` are those
-    of the `RefundOrder`, and `detail` says why it failed. `reference` is the provider's id of the money, if
-    `provider_id` is that of a checkout.
-    """
+    """A payment or refund at the provider that does not match our registrations."""
 
     kind: UnaccountedKind
     payment: str
@@ -75,14 +70,20 @@ class Unaccounted(msgspec.Struct):
     currency: str
     at_ms: int
     registration: str = ""
+    """The id of the registration that the money was for, if known."""
     listed: KnownPayment | None = None
+    """The provider's description of an unknown payment."""
     state: UnaccountedState = UnaccountedState.OPEN
     entries: list[BookEntry] = []
     target: str = ""
+    """The id of the registration to which the organizer is assigning the payment."""
     refund: str = ""
+    """Our id of the refund that the organizer requested. `attempt` counts the requests for it."""
     attempt: int = 1
     detail: str = ""
+    """Why that refund failed."""
     reference: str = ""
+    """The provider's id of the charge, if `provider_id` identifies only the checkout."""
     account: str = ""
 
     @property
@@ -188,8 +189,10 @@ class UnaccountedStore:
         return view is not None and has_refunded_ticket(view.event, registration)
 
     async def unsettled(self, organizer: str | None) -> list[list[Record[Unaccounted]]]:
-        """The items of an organizer, or of all; the oldest first. The refunded tickets of one payment, such
-        as a course's, are one item."""
+        """Return the unsettled items of an organizer (None: of all organizers), oldest first.
+
+        Each item is a list of records, because the refunded tickets of one payment are settled together.
+        """
         if organizer is None:
             records = list(await self.current.due(_END_OF_TIME_MS, limits.UNACCOUNTED_LISTED_MAX))
         else:

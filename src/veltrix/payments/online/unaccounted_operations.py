@@ -1,4 +1,8 @@
-"""API operations on online money that is unaccounted for: list it, and settle it."""
+"""API operations that list and settle unaccounted online payments and refunds.
+
+These exist at the provider but do not match our registrations, for example after a backup was restored. The
+organizer refunds a payment, assigns it to a registration, or marks it as handled.
+"""
 
 from __future__ import annotations
 
@@ -195,8 +199,12 @@ class UnaccountedOperations:
 
     async def _check_assignment(self, record: Record[Unaccounted], body: SettleBody) -> None:
         registration = await self._ports.queries.registration(body.registration)
-        entry = None if registration is None else await self._event_cache.find(registration.event)
-        if registration is None or entry is None or entry.event.organizer != record.document.organizer:
+        cached_event = None if registration is None else await self._event_cache.find(registration.event)
+        if (
+            registration is None
+            or cached_event is None
+            or cached_event.event.organizer != record.document.organizer
+        ):
             raise Problem("unknown_registration")
         if not registration.has_price() or registration.seats[0].currency != record.value.currency:
             raise Problem(Refusal.PAYMENT_REFUSED.value)

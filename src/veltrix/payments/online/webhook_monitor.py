@@ -1,7 +1,8 @@
-"""Counts the webhooks of payment providers, and records which organizers have refused ones.
+"""Counts payment providers' webhooks, and records the organizers whose genuine webhooks fail verification.
 
-Anybody can post to a webhook's URL. A rejected request counts as refused only if it names one of the
-organizer's payments for which a webhook is really missing: buyers know their payment's id. The rest is junk.
+Anybody can post to a webhook URL, and buyers know their payment's id. So a rejected request counts as
+"refused" only if it names one of the organizer's payments for which a webhook is really missing. Any other
+rejected request counts as "junk".
 """
 
 from __future__ import annotations

@@ -54,45 +54,47 @@ _WORKBOOK_MEMBERS: Final = frozenset({"[Content_Types].xml", "content.xml"})
 
 
 class StatementParseParams(msgspec.Struct):
-    """How to read a file.
-
-    `events` has the currency of each of the organizer's events. A payment in a file without currencies has
-    that of the event that it refers to, or else `currency`. `columns` has the fields of columns by letter,
-    and `decimal` the decimal sign, if the organizer chose them. `own_ibans` are the accounts of the events.
-    """
+    """The options for parsing a statement."""
 
     rows_max: int
     charset: str = ""
     events: dict[str, str] = {}
+    """The currency of each of the organizer's events, by event id. Used for rows without a currency."""
     currency: str = "EUR"
+    """The currency for rows that have none and refer to no event."""
     columns: dict[str, str] = {}
+    """The field of each column by letter, if the organizer chose them."""
     decimal: str = ""
+    """The decimal separator, or empty to detect it."""
     own_ibans: frozenset[str] = frozenset()
+    """The organizer's own accounts."""
 
 
 class StatementPayment(msgspec.Struct, kw_only=True):
-    """An incoming payment that is booked.
-
-    `key` is its identity; equal rows of one file have different keys. `old_keys` are those of releases before
-    0.2. `day` is ISO 8601 or empty, and `text` what the payer wrote. `references` has the ticket numbers in
-    its payment references, by event. `sender` is the payer's name, or else the text, in a form that hardly
-    depends on the format. `files` are the numbers of the files of an archive that have this payment.
-    `account` is never the organizer's own. `unreadable_day` is what the row has instead of a day.
-    """
+    """An incoming payment that the bank has booked."""
 
     row: int
     amount_minor: int
     currency: str
     key: str
+    """The hash that identifies the payment. Identical rows of one file get different keys."""
     old_keys: list[str]
+    """The keys that releases before 0.2 computed for the row."""
     day: str
+    """The booking date in ISO 8601, or empty."""
     text: str
+    """The payer's message."""
     payer: str
     account: str
+    """The payer's account. Empty if the row names the organizer's own account."""
     references: dict[str, list[int]]
+    """The ticket numbers in the row's payment references, by event id."""
     sender: str
+    """The payer's name, or else the message, normalized for comparison across file formats."""
     files: list[int]
+    """The indexes of the archive's files that contain this payment."""
     unreadable_day: str = ""
+    """The raw text of a date that could not be parsed."""
 
 
 class ParsedStatement(msgspec.Struct):
@@ -177,7 +179,7 @@ class _ReferenceFinder:
 
 
 def _files(raw: bytes) -> Iterator[bytes]:
-    """The file, or those in an archive as banks deliver it."""
+    """Yield the files in a ZIP archive, or the upload itself if it is a single file or a workbook."""
     if not raw.startswith(_ZIP):
         yield raw
         return
@@ -204,7 +206,7 @@ def _files(raw: bytes) -> Iterator[bytes]:
 
 
 def _estimate_rows(raw: bytes) -> int:
-    """The entries of CAMT or MT940, or else the lines, without parsing."""
+    """Estimate the number of transactions without parsing: CAMT or MT940 entries, or else lines."""
     return raw.count(b"Ntry>") // 2 if _XML.match(raw) else raw.count(b"\n:61:") or raw.count(b"\n")
 
 

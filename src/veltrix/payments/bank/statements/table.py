@@ -285,6 +285,7 @@ _PENDING_BY_BOOKED_STATUS: Final = {
 
 
 def _was_balance(heading: str) -> bool:
+    """Whether releases before 0.2 treated a column with this heading as the balance."""
     return "".join(filter(str.isalnum, heading.casefold())) in _OLD_BALANCES
 
 

@@ -11,28 +11,30 @@ import msgspec
 
 @dataclass(slots=True)
 class BankTransaction:
-    """A booked incoming payment.
-
-    `currency` is empty if the file has none. `day` is the ISO 8601 booking date; if it cannot be parsed, it
-    is empty and `unreadable_day` has the raw text. `text` is the payer's message, `other` the rest of the
-    row, and `unrecognized` the part of `other` in unknown columns. `bank_id` is the bank's transaction id.
-    `old_keys` are the row's keys from releases before 0.2. `is_own_account` means that `account` is the
-    organizer's.
-    """
+    """An incoming payment that the bank has booked."""
 
     row: int
     amount: Decimal
     currency: str
+    """The currency code, or empty if the file has none."""
     day: str = ""
+    """The booking date in ISO 8601, or empty if it cannot be parsed."""
     text: str = ""
+    """The payer's message."""
     payer: str = ""
     account: str = ""
     bank_id: str = ""
+    """The bank's transaction id."""
     other: str = ""
+    """The rest of the row's text."""
     unrecognized: str = ""
+    """The part of `other` that is in unknown columns."""
     old_keys: tuple[str, ...] = ()
+    """The hashes by which releases before 0.2 identified the row."""
     is_own_account: bool = False
+    """Whether `account` belongs to the organizer rather than the payer."""
     unreadable_day: str = ""
+    """The raw text of a date that could not be parsed."""
 
 
 class IgnoreReason(StrEnum):

@@ -1,1 +1,1 @@
-"""Brings what happens at a payment provider into the journal: chargebacks, fees and payouts."""
+"""Records a payment provider's chargebacks, fees and payouts in the accounting journal."""

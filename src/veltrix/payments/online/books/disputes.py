@@ -1,7 +1,10 @@
-"""Records the dispute of an online payment in the registrations that hold its money, and queues webhooks.
+"""Records the dispute (chargeback) of an online payment in the registrations, and queues webhooks.
 
-The commands carry totals rather than differences, and each resulting fact triggers another check. So the
-registrations' accounts converge on the provider's state, even if commands are repeated or delayed.
+A `Holding` is one registration's share of the payment. The amount that the provider has withdrawn is "offset"
+against these shares, so that it is not refunded as well.
+
+The commands carry totals rather than differences, and each recorded change triggers another check. So the
+registrations converge on the provider's state, even if commands are repeated or delayed.
 """
 
 from __future__ import annotations
@@ -52,6 +55,7 @@ class Disputes:
         return payment
 
     async def _announce(self, draft: Record[PaymentRecord]) -> None:
+        """Queue a webhook if the dispute has changed since the last webhook."""
         payment, document, status = draft.value, draft.document, draft.value.dispute_status
         if payment.dispute != payment.announced_dispute or payment.announced_status not in (None, status):
             is_new = payment.disputed and not payment.announced_dispute[0]

@@ -19,9 +19,10 @@ async def reverse_test_payment(
     purchases: Purchases,
     statements: ProviderStatements,
 ) -> bool:
-    """Reverse the payment's entries, invoices and fees as of today.
+    """Reverse the payment's journal entries, invoices and fees as of today.
 
-    Returns False if the partition's rules version does not support this yet.
+    `holdings` are the shares of the payment, by registration id. Returns False if an event still runs a
+    version of the business rules that lacks the required command.
     """
     for registration_id, holding in holdings.items():
         command = SettleAccount(registration_id, record.id)

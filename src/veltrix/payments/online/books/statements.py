@@ -45,22 +45,23 @@ class _Reading(msgspec.Struct):
 
 
 class _Progress(msgspec.Struct):
-    """The stored progress of reading one account's statement.
-
-    The `current` reading continues at the cursor `after`, and `listed` has its totals so far. `zone` is the
-    time zone for money without an event. `is_balanced` means that the stored rows add up to the `previous`
-    balances, and `is_searched` that older payments were checked for test money.
-    """
+    """The stored progress of reading one account's statement."""
 
     since_ms: int = 0
     zone: str = "UTC"
+    """The time zone for transactions that belong to no event."""
     previous: _Reading = msgspec.field(default_factory=_Reading)
     current: _Reading = msgspec.field(default_factory=_Reading)
     after: str = ""
+    """The provider's cursor at which the current reading continues. Empty between readings."""
     listed: dict[str, int] = {}
+    """The net total of the current reading so far, by currency."""
     refused_ms: int = 0
+    """When the provider last refused to return the statement."""
     is_balanced: bool = False
+    """Whether the stored rows add up to the balances of the previous reading."""
     is_searched: bool = False
+    """Whether payments from older releases were checked for test payments."""
 
 
 class ProviderStatements:
@@ -165,6 +166,7 @@ class ProviderStatements:
                 )
 
     async def _step(self, record: Record[_Progress]) -> Record[_Progress] | None:
+        """Read one page and return the saved progress, or None if another process saved first."""
         organizer, progress, now_ms = record.document.organizer, deepcopy(record.value), self._clock.now_ms()
         if not progress.is_searched:
             await self._poll_suspected_tests(organizer)

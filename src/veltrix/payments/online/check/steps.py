@@ -56,15 +56,11 @@ class Step(msgspec.Struct):
 
 
 class Check(msgspec.Struct):
-    """The stored state of a check. `account_ms` is when the checked account was saved.
-
-    `checkouts` has the provider's ids of the test payments, and `webhooks` our ids of those for which a
-    webhook arrived. `balances` are the starting balances, as of the transaction `newest`. `waiting_ms` is
-    when each step began to wait for the provider.
-    """
+    """The stored state of an account check."""
 
     id: str
     account_ms: int
+    """When the checked account was saved."""
     started_ms: int
     currency: str
     notice_url: str
@@ -72,10 +68,15 @@ class Check(msgspec.Struct):
     steps: dict[str, Step] = {}
     transcript: list[ProviderExchange] = []
     checkouts: dict[str, str] = {}
+    """The provider's ids of the test payments, by name ("refunded" or "disputed")."""
     webhooks: set[str] = set()
+    """Our ids of the test payments for which a webhook has arrived."""
     balances: dict[str, int] = {}
+    """The balances at the start of the check, by currency."""
     newest: str = ""
+    """The id of the newest transaction included in `balances`."""
     waiting_ms: dict[str, int] = {}
+    """When each step began to wait for the provider, by the reason reported on a timeout."""
 
 
 class _NotPassed(Exception):
