@@ -153,7 +153,11 @@ class AnswerColumn:
         return None if day is None else day.isoformat()
 
     def _parse_number(self, text: str) -> str | None:
-        """A number without thousands separators. Raises `AmbiguousCell` if the separators are ambiguous."""
+        """Return the number without thousands separators, or None if the text is not a number.
+
+        `number.readings` holds the value for each possible decimal separator. Raises `AmbiguousCell` if
+        neither the column nor the cell determines the separator.
+        """
         number = parse_number(text)
         if number is None or number.words or not number.readings:
             return None
@@ -190,7 +194,7 @@ def unescape_cell(text: str) -> str:
 
 
 def comparison_key(text: str) -> str:
-    """A text for comparison, without differences in punctuation and spaces."""
+    """Normalize a text for comparison, ignoring case, punctuation and spaces."""
     return "".join(filter(str.isalnum, fold_name(text))) or "".join(text.split())
 
 

@@ -1,7 +1,9 @@
 """Maps the columns of an imported spreadsheet to registration fields: by well-known headings in several
 languages, by the labels of form questions, by the organizer's choice, or by guessing from the cells.
 
-The field `categories` holds ticket types. A layout describes another product's export format (`layouts.py`).
+The field `categories` holds ticket types, and "place fields" hold seats and time slots. A layout
+(`layouts.py`) describes the headings of another product's export; the "ordinary layout" covers hand-made
+lists.
 """
 
 from __future__ import annotations
@@ -174,8 +176,11 @@ class HeadingMatcher:
         return is_text and not self.is_ticket(cell) and layout_key(cell) not in self._meanings
 
     def fields(self, heading: list[str], samples: Sequence[list[str]] = ()) -> list[str | None]:
-        """The field of each column. A product's layout comes first, then `field`, then the ordinary layout,
-        then vague headings that the cells in `samples` confirm."""
+        """Return the field of each column, or None for an unrecognized column.
+
+        In order of precedence, a heading is matched by a known product's layout, by the `field` method, by
+        the ordinary layout, and by heuristics that the rows in `samples` must confirm.
+        """
         heading = heading[: limits.SPREADSHEET_COLUMNS_MAX]
         fields = [self.field(text) for text in heading]
         if exported_columns.is_export(heading):
@@ -206,7 +211,7 @@ class HeadingMatcher:
         return fields
 
     def _add_by_stem(
-        self, fields: list[str | None], heading: list[str], columns: Sequence[list[str]], rows: int
+        self, fields: list[str | None], heading: list[str], columns: Sequence[list[str]], row_count: int
     ) -> None:
         """Assign unmapped columns by the word stems of their headings, if the sample cells agree.
 
@@ -219,7 +224,7 @@ class HeadingMatcher:
             if name in ("cancelled", "paid"):
                 fits = not cells or mostly(lambda cell: is_entry(cell, self._meanings), cells)
             elif name == "email":
-                fits = not rows or mostly(lambda cell: "@" in cell, cells)
+                fits = not row_count or mostly(lambda cell: "@" in cell, cells)
             else:
                 name = "categories"
                 fits = bool(cells) and all(self.is_ticket(cell) and not cell.isdigit() for cell in cells)
@@ -250,7 +255,7 @@ class HeadingMatcher:
         return min(ranks, key=ranks.__getitem__, default=None)
 
     def _add_by_topic(
-        self, fields: list[str | None], heading: list[str], columns: Sequence[list[str]], rows: int
+        self, fields: list[str | None], heading: list[str], columns: Sequence[list[str]], row_count: int
     ) -> None:
         """Assign unmapped columns by topic: counts of people become quantities, and attendance answers the
         status.
@@ -272,7 +277,7 @@ class HeadingMatcher:
                 fields[counts[Topic.CHILDREN]] = "guests"
         elif Topic.GUESTS in counts and "guests" not in fields:
             cells = columns[counts[Topic.GUESTS]]  # never 0 or empty: it includes the respondent
-            fields[counts[Topic.GUESTS]] = "guests" if "0" in cells or len(cells) < rows else "quantity"
+            fields[counts[Topic.GUESTS]] = "guests" if "0" in cells or len(cells) < row_count else "quantity"
 
     def _is_status(self, cell: str) -> bool:
         return status_meaning(cell, self._meanings) is not None
@@ -325,7 +330,7 @@ class HeadingMatcher:
 
 
 def present_fields(fields: Iterable[str | None]) -> set[str | None]:
-    """The fields, with `name` and `email` if others stand in for them."""
+    """Return the set of fields, counting variants such as `first` and `buyer_email` as `name` and `email`."""
     return {"name" if name in NAME_FIELDS else "email" if name in EMAIL_FIELDS else name for name in fields}
 
 
@@ -358,8 +363,11 @@ def explicit_mapping(heading: list[str], fields: Mapping[str, str]) -> ColumnMap
 def guess_fields(
     headings: HeadingMatcher, heading: list[str], rows: list[list[str]], *, names_by_cells: bool = True
 ) -> list[str | None]:
-    """Guess the field of each column by its heading and its cells. `names_by_cells`: also take a column for
-    names whose heading does not say so."""
+    """Guess the field of each column from its heading and cells.
+
+    With `names_by_cells`, a column whose cells look like full names may become the name column whatever its
+    heading.
+    """
     heading, fields = heading[: limits.SPREADSHEET_COLUMNS_MAX], list[str | None]()
     is_free_form = not (exported_columns.is_export(heading) or recognize_layout(heading).name)
     if is_free_form:

@@ -36,8 +36,11 @@ COUNTED: Final = frozenset({Topic.PEOPLE, Topic.ADULTS, Topic.CHILDREN, Topic.GU
 
 
 def topic_of(heading: str) -> Topic | None:
-    """The topic of a heading that says nothing else: "How many people are coming?" is about people, and
-    "Will you attend the dinner?" has none."""
+    """Return a heading's topic if all its words are topic words or filler words, otherwise None.
+
+    "How many people are coming?" is about people. "Will you attend the dinner?" has no topic, because of
+    "dinner".
+    """
     words, topics = _words(heading) - set(ordinary_layout().filler_words), topics_in(heading)
     vocabulary = ordinary_layout().topics
     is_plain = all(any(word in vocabulary.get(topic.name.lower(), ()) for topic in topics) for word in words)
@@ -54,7 +57,9 @@ def topics_in(heading: str) -> list[Topic]:
 
 
 def field_by_stem(heading: str) -> str | None:
-    """The field that a heading names in any of its forms, if it says nothing else."""
+    """Return the field whose word stem occurs in the heading, provided that all other words are known
+    qualifiers.
+    """
     layout, words = ordinary_layout(), _words(heading)
     for name in layout.stems:
         matching = set(filter(_word_forms(name).fullmatch, words))
@@ -64,7 +69,7 @@ def field_by_stem(heading: str) -> str | None:
 
 
 def mentions_cancellation(cell: str) -> bool:
-    """Whether a note has a word such as "abgesagt", or is one such as "not coming"."""
+    """Return whether a cell contains a word for "cancelled", or consists of a phrase such as "not coming"."""
     text = fold_name(cell)
     is_ended = text.replace(" ", "") in ordinary_layout().words[Meaning.ENDED]
     return is_ended or _word_forms("cancelled").search(text) is not None
@@ -72,7 +77,7 @@ def mentions_cancellation(cell: str) -> bool:
 
 @cache
 def _word_forms(name: str) -> re.Pattern[str]:
-    """The stems of a field with their endings, also joined to a qualifier."""
+    """Compile a pattern that matches a field's word stems, with an optional ending and qualifier."""
     layout = ordinary_layout()
     stems, endings, qualifiers = map("|".join, (layout.stems[name], layout.endings, layout.qualifiers))
     return re.compile(rf"\b(?:{stems})(?:{endings})?s?(?:{qualifiers})?\b")
@@ -97,7 +102,9 @@ def are_counts(cells: Sequence[str]) -> bool:
 
 
 def is_noteworthy(topics: Sequence[Topic], cell: str, meaning: Meaning | None) -> bool:
-    """Whether a cell of an unused column may change who comes, with how many, or what they owe."""
+    """Return whether a cell of an unmapped column may affect attendance, party size or payment, and so
+    deserves a warning.
+    """
     if meaning is Meaning.BLANK or cell == "0":
         return False
     if meaning in (Meaning.NO, Meaning.ENDED):

@@ -144,10 +144,12 @@ _AFTER_QUOTE: Final = re.compile(r'(?<=")[ ]+(?=[,;\t|\r\n]|$)')
 def read_delimited(
     text: str, rows_max: int, score: Callable[[list[str]], int], *, damaged: bool = False
 ) -> tuple[list[list[str]], str, int]:
-    """The rows, their separator, and the number of lines skipped before them. Raises `UnreadableFile`.
+    """Return the rows, the separator, and the number of lines skipped before the rows.
 
-    `score` rates a row as the header row. With `damaged`, a file with unescaped quotation marks is read
-    leniently, one row per line.
+    Raises `UnreadableFile`.
+
+    `score` rates how likely a row is the header row. With `damaged`, a file with unescaped quotation marks is
+    read leniently, one row per line.
     """
     csv.field_size_limit(limits.SPREADSHEET_CELL_MAX_CHARS)
     hint = _SEPARATOR_HINT.match(text)
@@ -179,7 +181,7 @@ def _detect_separator(text: str, score: Callable[[list[str]], int]) -> str:
 
 
 def _parse_leniently(text: str, separator: str, rows_max: int) -> list[list[str]]:
-    """Each line as a row, with its quotation marks as far as they can be understood."""
+    """Parse each line as one row, tolerating unescaped quotation marks."""
     lines = text.splitlines()
     if len(lines) > rows_max + limits.SPREADSHEET_HEADER_ROWS_MAX:
         raise UnreadableFile(ReaderFault("", "too_many", {"most": rows_max}))

@@ -1,5 +1,9 @@
-"""Recognizes the columns of form tools, whose headings are freely worded questions. The cells decide what a
-column can be, and cues in its heading (`layouts.toml`) decide whether it is about this event."""
+"""Guesses the import field of columns exported by form tools such as Google Forms, whose headings are freely
+worded questions.
+
+The guess combines the cell values (counts, amounts, yes or no) with cues in the heading. A cue is a named
+list of keyword patterns in `layouts.toml`.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,8 @@
-"""The layouts of other products' exports and of ordinary lists (`layouts.toml`): which heading is which
-field, and what the words in a column of statuses mean."""
+"""Loads `layouts.toml`, the vocabulary for importing attendee lists.
+
+A layout maps column headings to import fields, and status words to a `Meaning`. Each known product's export
+has a layout; the unnamed "ordinary" layout applies to all other lists.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +42,7 @@ class Meaning(StrEnum):
 
 
 class Layout(msgspec.Struct, forbid_unknown_fields=True):
-    """A product's layout, or without a name that of any list. `layouts.toml` explains the fields."""
+    """The headings and vocabulary of one kind of list. `layouts.toml` documents the fields."""
 
     name: str = ""
     marks: list[list[str]] = []
@@ -65,7 +68,10 @@ class Layout(msgspec.Struct, forbid_unknown_fields=True):
 
 
 def layout_key(text: str) -> str:
-    """A heading or word for comparison. `Attendee #` is a number, and differs from `Attendee`."""
+    """Normalize a heading or word for comparison.
+
+    A trailing `#` becomes "number", so that `Attendee #` differs from `Attendee`.
+    """
     text = unicodedata.normalize("NFKC", text).strip()
     key = "".join(filter(str.isalnum, fold_name(text)))
     return key + "number" if key and text.endswith("#") else key or text
@@ -81,6 +87,9 @@ def status_meaning(text: str, meanings: Mapping[str, Meaning]) -> Meaning | None
 
 
 def has_cue(name: str, text: str) -> bool:
+    """Return whether the text matches one of the keyword patterns listed under `cues.<name>` in
+    `layouts.toml`.
+    """
     words = re.findall(r"[^\W_]+", fold_name(text[:_CUE_CHARS].replace("+", " plus ")))
     return _cue(name).search(" ".join(words)) is not None
 

@@ -99,7 +99,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
 
 
 def seen_column(heading: list[str], rows: list[list[str]], index: int, field: str | None) -> SeenColumn:
-    """A column with its first values, for the step in which the organizer chooses its field."""
+    """Describe a column with sample values, so that the organizer can choose its field."""
     cells = (row[index].strip()[:_SAMPLE_CHARS] for row in rows if index < len(row))
     samples = list(islice(filter(None, cells), _SAMPLES))
     return SeenColumn(column_letters(index), "".join(heading[index : index + 1]).strip(), samples, field)
@@ -204,7 +204,10 @@ def read_rows(
 
 
 def _find_header_row(rows: list[list[str]], headings: HeadingMatcher) -> int:
-    """The index of the heading row; if none is recognized, of the first row that is no title."""
+    """Return the index of the header row.
+
+    If no headings are recognized, use the first row that has too many cells to be a title.
+    """
     first = next((index for index, row in enumerate(rows) if any(map(str.strip, row))), None)
     if first is None:
         raise UnreadableFile(*(ReaderFault(f"/{name}", "no_column") for name in REQUIRED_COLUMNS))
@@ -237,7 +240,10 @@ def _unnamed_columns(rows: list[list[str]], heading: list[str]) -> list[str]:
 def _convert_rows(
     rows: list[tuple[int, list[str]]], file: FileReport, columns: ColumnMapping, converter: RowConverter
 ) -> Iterator[ParsedRow]:
-    """One result for each registration, and for each row that is too long. Erased people have none."""
+    """Yield a result for each registration, and an error for each row with too many cells.
+
+    Rows of erased people are skipped.
+    """
 
     def cell(row: list[str], name: str) -> str:
         index = columns.fields.get(name, len(row))

@@ -18,6 +18,8 @@ _ISO_DAY: Final = re.compile(r"(\d{4}-\d\d-\d\d)[Tt ]")
 
 
 class PlaceNames:
+    """Resolves seat names and times, as people write them, to the event's seat keys and slot keys."""
+
     def __init__(self, options: ReadOptions) -> None:
         self._slots = options.slots
         self._seats = defaultdict[tuple[str, ...], set[str]](set)
@@ -26,7 +28,10 @@ class PlaceNames:
                 self._seats[_words(name)].add(key)
 
     def find(self, type_key: str, cells: Mapping[str, str], warnings: list[ReaderFault]) -> dict[str, str]:
-        """The `spot` and the `slot` of one ticket or add-on. An unknown or ambiguous name adds a warning."""
+        """Return the seat key (`spot`) and slot key (`slot`) named in one ticket's cells.
+
+        An unknown or ambiguous name is omitted, and reported in `warnings`.
+        """
         candidates, place = {}, {}
         if cells["spot"]:
             name = " ".join(filter(None, map(cells.get, ("section", "row", "spot"))))
@@ -46,7 +51,11 @@ class PlaceNames:
 
 
 def ticket_cells(cells: Mapping[str, str], index: int, count: int) -> dict[str, str]:
-    """A row's cells for one of its `count` tickets and add-ons. A single time slot applies to all."""
+    """Return the cells for ticket `index` of a row with `count` tickets and add-ons, by splitting cells that
+    list one value per ticket.
+
+    A single time slot applies to all tickets.
+    """
     result = {"number": str(index + 1), **cells}
     for field in "spot", "slot", "addon_to":
         text = cells.get(field, "")

@@ -13,14 +13,15 @@ from veltrix.domain.orders.registration import Arrangement
 
 ORDER_KEY: Final = "order_elsewhere"
 AMOUNT_KEY: Final = "paid_elsewhere"
-"""The keys in a registration's metadata for the number of its order in another product, and what was paid
-there."""
+"""Metadata keys of an imported registration: its order number in the previous product, and the amount paid
+there.
+"""
 PLACE_FIELDS: Final = frozenset({"section", "row", "spot", "slot", "addon_to"})
 """The fields for a ticket's seat and time slot, and for an add-on's ticket."""
 
 
 ChosenStatus = Literal["attending", "paid", "unpaid", ""]
-"""What the organizer says that a status means. Empty leaves its rows out."""
+"""The meaning that the organizer assigns to a status value. "" skips the rows with that value."""
 
 
 class Guess(StrEnum):
@@ -51,46 +52,46 @@ class ImportQuestion(msgspec.Struct):
 
 
 class ReadOptions(msgspec.Struct):
-    """How to read a file. `categories` has the titles of the ticket types by key.
-
-    `charset` is the declared encoding. `unknown_columns` is `refuse`, `ignore`, or empty to decide by the
-    file. `columns` maps column letters to fields, if the organizer chose a mapping; `category` is then the
-    ticket of rows that name none.
-
-    `addons` has the tickets that each add-on is available for; an empty list means all. `starts` is the day
-    of the event. `dates` is `day_first` or `month_first`, if the organizer specified it.
-
-    `tickets` has the ticket type that the organizer chose for a ticket name; empty to leave its rows out.
-    `arrangement` is for rows that say nothing about payment. `again`: people who cancelled are not left out.
-    `seats_max`: an order with more tickets becomes several registrations. `prices` are those of the
-    ticket types, in major units.
-
-    `spots` are the keys of the seating plan. `slots` has the local start of each time slot, by type and
-    key. `place_fields` are those of `PLACE_FIELDS` that the event uses. `file_fields` are not read, because a
-    list has only the names of uploaded files.
-    """
+    """The event's data and the organizer's choices, which the reader process needs to parse a file."""
 
     categories: dict[str, list[str]]
+    """The titles of each ticket type, by key."""
     questions: list[ImportQuestion]
     rows_max: int
     charset: str = ""
+    """The declared encoding."""
     unknown_columns: str = ""
+    """`refuse`, `ignore`, or empty to refuse unknown columns only in the API's own CSV format."""
     columns: dict[str, str] = {}
+    """The field for each column letter, if the organizer chose a mapping."""
     category: str = ""
+    """The ticket type for rows that do not name one."""
     addons: dict[str, list[str]] = {}
+    """The ticket types for which each add-on is available; an empty list means all."""
     starts: str = ""
+    """The day of the event."""
     dates: str = ""
+    """`day_first` or `month_first`, if the organizer specified the date order."""
     tickets: dict[str, str] = {}
+    """The ticket type that the organizer chose for each ticket name in the file; "" skips its rows."""
     arrangement: Arrangement | None = None
+    """How orders are paid if their rows have no payment information."""
     again: bool = False
+    """Whether people who cancelled are imported too."""
     seats_max: int = 1
+    """The most tickets per registration. Larger orders are split."""
     prices: dict[str, Decimal] = {}
+    """The price of each ticket type, in major currency units."""
     statuses: dict[str, ChosenStatus] = {}
     guess: Guess = Guess.HEADINGS
     spots: list[str] = []
+    """The seat keys of the seating plan."""
     slots: dict[str, dict[str, str]] = {}
+    """The local start of each time slot, by ticket type and slot key."""
     place_fields: list[str] = []
+    """The members of `PLACE_FIELDS` that the event uses."""
     file_fields: list[str] = []
+    """The fields of file upload questions. They are ignored, because a list has only file names."""
 
 
 class FileReport(msgspec.Struct, omit_defaults=True):

@@ -147,8 +147,11 @@ class RowConverter:
         self._swap_names = not own and not self._exported and self._last_names_first(rows)
 
     def group_orders(self, rows: Iterable[tuple[int, list[str]]]) -> list[list[ListRow]]:
-        """The rows of each registration: those of one order that attend and are paid alike, as far as a
-        registration has room for them."""
+        """Group the rows into registrations.
+
+        Rows with the same order number and buyer form a group. A new group starts when the ticket limit would
+        be exceeded, or the rows change between paid and unpaid. A skipped row forms its own group.
+        """
         groups: list[list[ListRow]] = []
         orders: dict[object, tuple[list[ListRow], int]] = {}
         for number, row in rows:
@@ -164,15 +167,16 @@ class RowConverter:
                 groups.append([list_row])
                 continue
             key = (cells["order"], cells.get("buyer_email", "").casefold())
-            tickets = standing.tickets * sum(type_key not in self._addons for type_key in type_keys)
-            group, taken = orders.get(key, ([], 0))
+            ticket_count = standing.tickets * sum(type_key not in self._addons for type_key in type_keys)
+            group, group_tickets = orders.get(key, ([], 0))
             if not group or (
-                tickets and (taken + tickets > self._tickets_max or _owes(group[0]) != _owes(list_row))
+                ticket_count
+                and (group_tickets + ticket_count > self._tickets_max or _owes(group[0]) != _owes(list_row))
             ):
-                group, taken = [], 0
+                group, group_tickets = [], 0
                 groups.append(group)
             group.append(list_row)
-            orders[key] = group, taken + tickets
+            orders[key] = group, group_tickets + ticket_count
         self._warn_of_second_answers([group[0] for group in groups if not group[0].cells.get("order")])
         return groups
 
@@ -194,7 +198,9 @@ class RowConverter:
                 row.standing.warnings.append(ReaderFault("/status", "also_declined", params))
 
     def convert_order(self, rows: Sequence[ListRow], result: ParsedRow) -> dict[str, Any]:
-        """The request body for one of `group_orders`. All else that the rows say is added to `result`."""
+        """Build the request body for one group from `group_orders`, and store its errors, warnings and
+        payment in `result`.
+        """
         attendees = [self._person(row.cells, "") for row in rows]
         contact = _contact(self._person(rows[0].cells, "buyer_"), attendees)
         if rows[0].standing.left_out and attendees[0].name:
@@ -302,7 +308,10 @@ class RowConverter:
         return {name: row[index].strip() for name, index in self._columns.fields.items() if index < len(row)}
 
     def _person(self, cells: Mapping[str, str], prefix: str) -> _Person:
-        """The person in the fields with this prefix; what the row lacks is empty."""
+        """Parse the name and e-mail address in the fields with this prefix.
+
+        Missing values are empty strings.
+        """
         texts = (unescape_cell(cells.get(prefix + key, "")) for key in ("name", "first", "last", "email"))
         name, first, last, email = (
             "" if self._standings.meaning(text) is Meaning.BLANK else text for text in texts
@@ -382,7 +391,10 @@ class RowConverter:
 
 
 def addresses_in(cell: str) -> list[str]:
-    """The addresses of a contact that has several. Any other cell stays whole, with its mistakes."""
+    """Split a cell that lists several e-mail addresses.
+
+    Any other cell is returned unchanged as the only item.
+    """
     parts = list(filter(None, _BETWEEN_ADDRESSES.split(cell))) if cell.count("@") > 1 else []
     return parts if parts and all("@" in part for part in parts) else [cell]
 

@@ -1,7 +1,10 @@
-"""Reads the seats in a sheet, which is a list with a line for each seat, range or row, or a drawing.
+"""Parses a hall's seating plan from a spreadsheet.
 
-Each cell becomes part of the hall or is reported as unused. A sheet with more than one plausible meaning is
-refused, so that the organizer says what its columns mean.
+The sheet is either a list, with a line for each seat, range or row, or a drawing, whose cells are arranged
+like the seats. Here a "line" is a row of the sheet, and a "row" is a row of seats.
+
+Each cell becomes part of the hall or is reported as unused. An ambiguous sheet is rejected, so that the
+organizer maps its columns by hand.
 """
 
 from __future__ import annotations
@@ -83,12 +86,15 @@ class SeatSheet:
         return _listed_rows(entries)
 
     def _heading(self) -> tuple[int, list[str]]:
-        """The line number and the cells of the heading. A sheet that begins with numbers has none."""
+        """Return the line number and cells of the heading, or `(0, [])` if the best candidate contains
+        numbers.
+        """
         top = list(self._lines.items())[: limits.SPREADSHEET_HEADER_ROWS_MAX]
         number, cells = max(top, key=lambda line: (heading_score(line[1]), _filled(line[1]) > 1))
         return (0, []) if any(map(whole_number, cells)) else (number, cells)
 
     def _leave_out(self, number: int, used: range = range(0)) -> None:
+        """Record the non-empty cells of line `number` as unused, except in the columns `used`."""
         for index, cell in enumerate(self._lines[number]):
             if cell and index not in used:
                 self.unused[f"{column_letters(index)}{number}"] = cell[:SHOWN_CHARS]
@@ -245,8 +251,11 @@ def _prefix(entry: dict[str, str]) -> str:
 
 
 def _areas(entries: _Entries) -> list[str]:
-    """The price area of each line. Empty cells repeat the area above only if the column looks merged: it
-    begins with an area, and names the next only where that changes."""
+    """Return the price area of each line.
+
+    An empty cell inherits the area above only if the column appears to have merged cells: the first line
+    names an area, and no area is named twice in succession.
+    """
     areas = [entry["area"] for entry in entries.values()]
     named = list(filter(None, areas))
     is_merged = len(named) > 1 and areas[0] and all(above != below for above, below in pairwise(named))
@@ -257,7 +266,10 @@ def _areas(entries: _Entries) -> list[str]:
 
 
 def _from_the_stage(names: list[str]) -> list[str]:
-    """Sort rows that have only numbers or only single letters, unless they run backwards."""
+    """Sort row names that are all numbers or all single letters.
+
+    Names in exactly descending order are left as they are.
+    """
     ordered = sorted(names, key=lambda name: (len(name), name))
     is_sortable = len(ordered[-1]) == 1 or all(whole_number(name.removeprefix(TABLE_MARK)) for name in names)
     return ordered if is_sortable and names != ordered[::-1] else names

@@ -1,4 +1,8 @@
-"""Puts imported seats in the order in which they stand, by their positions or else by their numbers."""
+"""Sorts the seats of an imported seating plan into their physical order, by coordinates if the file has them
+and otherwise by number.
+
+Also detects aisles and tables.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +23,14 @@ _TABLE_ROUNDNESS_MIN: Final = 0.04
 
 
 class FileSeat(NamedTuple):
-    """A seat, a range or an aisle, in the notation of a hall's text. `line` is 0 if the file has no lines."""
+    """A seat, a range of seats or an aisle from an imported file."""
 
     text: str
+    """A number such as `7`, a range such as `1-12`, or `AISLE`."""
     area: str = ""
+    """The name of the price area."""
     line: int = 0
+    """The line number in the spreadsheet; 0 for a JSON file."""
     x: float = 0
     y: float = 0
 
@@ -43,8 +50,11 @@ def are_numbered_as_neighbours(left: FileSeat, right: FileSeat) -> bool:
 
 
 def in_order(seats: list[FileSeat]) -> list[FileSeat]:
-    """A row from left to right. Without positions, the file's order stays if a row can be numbered so, as in
-    `5 3 1 2 4`."""
+    """Return a row's seats from left to right.
+
+    With coordinates, the ordering with the shortest path wins. Without them, the file's order is kept if it
+    looks deliberate, as in `5 3 1 2 4`; otherwise seats are sorted by number.
+    """
     by_number = sorted(seats, key=lambda seat: (seat.numbers, seat.text))
     if any(seat.point != seats[0].point for seat in seats):
         paths = sorted(seats, key=lambda seat: seat.x), sorted(seats, key=lambda seat: seat.y), by_number

@@ -1,4 +1,7 @@
-"""The words of seat lists: headings, total lines, and the labels of rows and seats."""
+"""The multilingual vocabulary for importing seating plans from spreadsheets.
+
+Recognizes column headings, lines with totals, and the labels of rows and seats.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +42,10 @@ WHEELCHAIR: Final = re.compile(
 
 
 def fields_of(headings: list[str]) -> list[str]:
-    """The field of each column, or "" for none. Only sections can have several columns."""
+    """Return the field of each column, or "" if it is unrecognized.
+
+    Only `section` may be assigned to several columns.
+    """
     keys = [layout_key(heading) for heading in headings]
     stems = [_NUMBER.sub("", key) for key in keys]
     fields = [_FIELDS.get(stem) or _FIELDS.get(stem.removeprefix("seat"), "") for stem in stems]
@@ -50,7 +56,8 @@ def fields_of(headings: list[str]) -> list[str]:
     if "seat" in fields:
         fields = ["" if field == "count" else field for field in fields]
     return [
-        field if field == "section" or field not in fields[:at] else "" for at, field in enumerate(fields)
+        field if field == "section" or field not in fields[:index] else ""
+        for index, field in enumerate(fields)
     ]
 
 
@@ -67,8 +74,10 @@ def table_name(name: str) -> str:
 
 
 def split_label(text: str, row: str = "") -> tuple[str, str]:
-    """The row and the numbers in a cell such as `7`, `Seat 7`, `A7` or `A1 to A12`. A label of another row
-    than the given one stays whole, so that it is reported."""
+    """Split a cell such as `7`, `Seat 7`, `A7` or `A1 to A12` into the row name and the seat numbers.
+
+    If the cell names a row other than `row`, it is not split, so that validation reports it.
+    """
     text = _RANGE_SIGN.sub("-", _SEAT_WORD.sub("", text))
     label = _SEAT_LABEL.match(text)
     if label is None or row.casefold() not in ("", label["row"].casefold()):

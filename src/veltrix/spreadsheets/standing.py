@@ -1,7 +1,8 @@
-"""Reads the standing of a row in an imported list: whether the person attends, has paid, and needs how many
-tickets.
+"""Determines the "standing" of a row in an imported attendee list: whether the person attends, whether they
+have paid, and how many tickets they need.
 
-An `Arrangement` says how the imported order is paid.
+Free-text cells are first classified as a `Meaning` (`layouts.py`). The resulting `Arrangement` says how the
+imported order is paid: elsewhere, later, or not at all because it is free.
 """
 
 from __future__ import annotations
@@ -43,24 +44,27 @@ _UNPAID: Final = (Meaning.NO, Meaning.UNPAID, Meaning.UNDECIDED)
 
 @dataclass(slots=True)
 class Standing:
-    """The attendance and payment of one row.
-
-    `left_out` says why the row is not registered. `amount` is what was paid elsewhere, as written.
-    `full_amount` is its value, if that is certainly the row's whole payment.
-    """
+    """The attendance, ticket count and payment of one row."""
 
     tickets: int = 1
     arrangement: Arrangement | None = None
     amount: str = ""
+    """The amount paid elsewhere, as written in the file."""
     part_paid: Decimal = Decimal()
+    """The amount paid so far, if a remainder is still due."""
     full_amount: Decimal = Decimal()
+    """The amount paid, if it is known to be the row's whole payment."""
     left_out: ReaderFault | None = None
+    """The reason why the row is skipped; None if it is imported."""
     faults: list[ReaderFault] = field(default_factory=list)
     warnings: list[ReaderFault] = field(default_factory=list)
 
 
 class StandingReader:
-    """Reads the rows of one file, which has these `headings` by field and the cells `statuses`."""
+    """Reads the standing of each row in one file.
+
+    `headings` maps fields to column headings, and `statuses` holds all values of the status column.
+    """
 
     def __init__(
         self, layout: Layout, options: ReadOptions, headings: Mapping[str, str], statuses: Iterable[str]
@@ -84,7 +88,9 @@ class StandingReader:
         )
 
     def suggestion(self, status: str) -> ChosenStatus | None:
-        """What one of the file's statuses means unless the organizer maps it; None if it is unknown."""
+        """Return the suggested mapping of a status value: "" to skip its rows, or None if the value is not
+        recognized.
+        """
         meaning = self._statuses[status]
         if meaning is Meaning.BLANK and self._needs_yes:
             return ""
@@ -109,19 +115,19 @@ class StandingReader:
         payment; "unpaid" there overrides an inferred payment.
         """
         standing, status = Standing(), self._statuses[cells.get("status", "")]
-        ended = self._ended_by(cells, status)
-        if ended and not self._options.again:
-            standing.left_out = _fault(ended, "not_attending", cells)
+        cancelled_field = self._ended_by(cells, status)
+        if cancelled_field and not self._options.again:
+            standing.left_out = _fault(cancelled_field, "not_attending", cells)
         else:
             self._check_status(cells, status, standing)
         self._count_tickets(cells, standing)
-        payment = Meaning.UNPAID if ended else self._payment(cells, status, standing)
-        unpaid = next((name for name, text in unused.items() if self.says_unpaid(text)), "")
-        if unpaid and (payment is Meaning.FREE or (self._is_prepaid and payment is Meaning.PAID)):
+        payment = Meaning.UNPAID if cancelled_field else self._payment(cells, status, standing)
+        unpaid_field = next((name for name, text in unused.items() if self.says_unpaid(text)), "")
+        if unpaid_field and (payment is Meaning.FREE or (self._is_prepaid and payment is Meaning.PAID)):
             payment = Meaning.UNPAID
-            standing.warnings.append(_fault(unpaid, "not_paid", unused))
-        chosen = self._options.arrangement
-        if not ended and (part := self._part_paid(cells, status, standing.tickets, event_price)):
+            standing.warnings.append(_fault(unpaid_field, "not_paid", unused))
+        default_arrangement = self._options.arrangement
+        if not cancelled_field and (part := self._part_paid(cells, status, standing.tickets, event_price)):
             standing.arrangement, standing.part_paid, standing.amount = (
                 Arrangement.PAY_LATER,
                 part,
@@ -139,8 +145,8 @@ class StandingReader:
                 standing.warnings.append(_fault("paid", "part_payment", cells))
         elif payment is Meaning.FREE:
             standing.arrangement = Arrangement.FREE
-        elif payment is None or chosen is Arrangement.PAY_LATER:
-            standing.arrangement = chosen
+        elif payment is None or default_arrangement is Arrangement.PAY_LATER:
+            standing.arrangement = default_arrangement
         if (
             self._is_guessed
             and event_price
@@ -165,7 +171,10 @@ class StandingReader:
     def _part_paid(
         self, cells: Mapping[str, str], status: Meaning | None, tickets: int, event_price: Decimal
     ) -> Decimal | None:
-        """The amount paid, if more is due. A list's price above that of a ticket here is the row's total."""
+        """Return the amount paid if it is only a partial payment, otherwise None.
+
+        A price in the file that exceeds `event_price` is taken as the row's total.
+        """
         paid, price = _amount_paid(cells), amount_in(cells.get("price", ""))
         if not paid or paid < 0 or not event_price:
             return None
@@ -175,7 +184,7 @@ class StandingReader:
         return paid if not is_settled and _may_be_part_payment(cells, tickets, event_price) else None
 
     def _ended_by(self, cells: Mapping[str, str], status: Meaning | None) -> str:
-        """The field that says that the person cancelled or declined, if any."""
+        """Return the name of the field that shows a cancellation or refusal, or ""."""
         if status in (Meaning.ENDED, Meaning.NO):
             return "status"
         for name, text in cells.items():
@@ -244,7 +253,9 @@ def _is_dated(text: str, meanings: Mapping[str, Meaning]) -> bool:
 
 
 def _may_be_part_payment(cells: Mapping[str, str], tickets: int, event_price: Decimal) -> bool:
-    """Whether the amount paid covers neither the prices here nor the list's price for each ticket."""
+    """Return whether the amount paid is below the tickets' total at both the event's price and the file's
+    price.
+    """
     paid, price = _amount_paid(cells), amount_in(cells.get("price", ""))
     return paid is not None and paid < tickets * (min(price, event_price) if price else event_price)
 

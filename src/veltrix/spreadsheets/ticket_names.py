@@ -15,7 +15,7 @@ _COUNTED: Final = re.compile(r"([1-9][0-9]?) × (.+)")
 
 
 def ticket_name(cells: Mapping[str, str]) -> str:
-    """The name by which the organizer maps a row's ticket."""
+    """Return a row's ticket name and variation as one text, which the organizer can map to a ticket type."""
     return " – ".join(filter(None, (cells.get("categories"), cells.get("variation"))))
 
 
@@ -33,6 +33,7 @@ class TicketNames:
         self._default = options.category or (tickets[0] if len(tickets) == 1 else None)
 
     def is_left_out(self, cells: Mapping[str, str]) -> bool:
+        """Return whether the organizer chose to skip rows with this ticket name."""
         return bool(self._chosen) and self._chosen.get(comparison_key(ticket_name(cells))) == ""
 
     def parse(self, cells: Mapping[str, str]) -> tuple[list[str], list[str]]:

@@ -32,8 +32,10 @@ def is_workbook(raw: bytes) -> bool:
 
 
 def unzip_csv(raw: bytes) -> bytes:
-    """The content of an archive that has only a CSV file, as Google Forms exports it. Other files stay as
-    they are. Raises `UnreadableFile`."""
+    """Extract the CSV file from a ZIP archive that contains nothing else, as Google Forms exports it.
+
+    Return any other input unchanged. Raises `UnreadableFile`.
+    """
     if not raw.startswith(_ZIP):
         return raw
     try:

@@ -38,6 +38,7 @@ class Sheet(NamedTuple):
     """A sheet of a workbook: its columns, and its rows in pages."""
 
     order: SheetSpec
+    """The sheet's specification: columns, title and time zone."""
     pages: AsyncIterator[list[list[Any]]]
 
 

@@ -26,16 +26,20 @@ from veltrix.texts import CONSOLE_LANGUAGES
 
 
 class Subscriber(NamedTuple):
-    """A team member and their mail subscriptions. `language` is empty unless the member has chosen one."""
+    """A team member and their mail subscriptions."""
 
     member: Member
     key: ApiKey
+    """The member's permissions, which determine the events that they may see."""
     language: str
+    """The member's chosen language; empty if they have not chosen one."""
     tasks: bool
     summary: bool
 
 
 class Team(Protocol):
+    """Lists an organization's subscribers and sends them mail. `once` is a deduplication key."""
+
     async def subscribers(self, organizer: str) -> list[Subscriber]: ...
 
     async def tell(self, member: Member, mail: DirectMail, once: str) -> None: ...
@@ -44,7 +48,8 @@ class Team(Protocol):
 class News(msgspec.Struct):
     """One batch of notifications.
 
-    `at_ms` identifies it in its organization; `language` is the newest event's.
+    The creation time `at_ms` also serves as its id within the organization. `language` is the default
+    language, taken from the newest event.
     """
 
     at_ms: int

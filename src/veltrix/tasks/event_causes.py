@@ -1,6 +1,7 @@
-"""Finds the organizer's to-do items (tasks) that need queries for each event.
+"""Finds the organizer's to-do items (tasks) that need separate queries for each event.
 
-`TaskList` caches the results.
+`count` finds the tasks that change only when the event publishes a fact (the record of a committed change),
+so `TaskList` caches them until the next fact. `poll` finds the tasks that can change at any time.
 """
 
 from __future__ import annotations
@@ -48,10 +49,11 @@ class EventCauses:
     accounts: AccountStore
 
     async def count(self, event: Event) -> tuple[list[Task], int, int, list[int]] | None:
-        """Compute what changes only with a fact of the event, or return None while the index is loading.
+        """Compute the event's cacheable tasks and totals, or return None while the search index is loading.
 
-        The result has the tasks, the real money paid, the number of test tickets, and the hours in which bank
-        transfer holds expire without a grace period.
+        The result holds the tasks, the amount paid outside test mode (`practice`), the number of test
+        tickets, and the hours (as timestamps in ms) in which unpaid bank transfer orders expire without a
+        grace period.
         """
         async with self.indexes.open(event.id) as index:
             totals = await index.totals(event.id)
@@ -104,9 +106,10 @@ class EventCauses:
         )
 
     async def _refunds(self, event: Event, index: PeopleSearch) -> Task:
-        """Return the task for owed refunds.
+        """Return the task for refunds that the organizer owes.
 
-        Among the newest orders, automatic provider refunds are left out.
+        Refunds that the payment provider handles automatically are excluded, but only the newest
+        `TASK_CASES_MAX` orders are checked for that.
         """
         owed = await index.find(PeopleQuery(Filter(event.id, payments=frozenset({PaymentState.REFUND_OWED}))))
         cases = [
@@ -134,10 +137,12 @@ class EventCauses:
                 yield Task(TaskKind.TRANSFERS_DUE, event.id)
         if event.status is EventStatus.OPEN and spec.payment and spec.payment.online:
             latest = await self.payments.page(event.organizer, limits.TASK_PAYMENTS_READ, event=event.id)
-            tried = next((record for record in latest if record.value.stage is not Stage.WAITING), None)
-            if tried and tried.value.problem:
+            last_attempt = next(
+                (record for record in latest if record.value.stage is not Stage.WAITING), None
+            )
+            if last_attempt and last_attempt.value.problem:
                 account = await self.accounts.of(event.organizer)
-                if account is None or account.checked_ms <= tried.document.created_ms:
+                if account is None or account.checked_ms <= last_attempt.document.created_ms:
                     yield Task(TaskKind.NOT_OPENED, event.id)
         if event.status is EventStatus.OPEN:
             invitations = await self._undeliverable_invitations(event)
@@ -150,7 +155,9 @@ class EventCauses:
             yield Task(TaskKind.UNCONFIRMED_REFUNDS, event.id, restore.unconfirmed_refunds)
 
     async def _needs_statement(self, event: Event, expiries_ms: Sequence[int]) -> bool:
-        """Whether a reservation is about to expire, although its transfer may have arrived unnoticed."""
+        """Return whether a bank statement should be imported, because an unpaid order expires soon and its
+        transfer may have arrived since the last statement.
+        """
         checked_until_ms = await self.statement_times.last_ms(event) + limits.TASK_STATEMENT_VALID_MS
         soon_ms = self.ports.clock.now_ms() + limits.TASK_STATEMENT_MS
         return any(checked_until_ms < expiry_ms <= soon_ms for expiry_ms in expiries_ms)

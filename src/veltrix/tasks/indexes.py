@@ -1,4 +1,6 @@
-"""Chooses the search index for work that goes through all of an organizer's events."""
+"""Provides an event's attendee search index to code that visits all of an organizer's events: the task
+list and the search across events.
+"""
 
 from __future__ import annotations
 
@@ -24,11 +26,11 @@ class Indexes:
     async def open(self, event: str) -> AsyncIterator[PeopleSearch]:
         """Yield the event's search index.
 
-        A small event gets a temporary one, so that it evicts no large event from the shared index.
+        A small event gets a temporary index, so that it does not evict a large event from the shared index.
         """
-        first = await self.ports.queries.registrations(Filter(event), -1, limits.SHARED_INDEX_MIN_ROWS)
+        first_page = await self.ports.queries.registrations(Filter(event), -1, limits.SHARED_INDEX_MIN_ROWS)
         temporary = PeopleIndex(self.ports.queries, self.ports.vault, self.notes)
         try:
-            yield temporary if len(first) < limits.SHARED_INDEX_MIN_ROWS else self.shared
+            yield temporary if len(first_page) < limits.SHARED_INDEX_MIN_ROWS else self.shared
         finally:
             await temporary.close()

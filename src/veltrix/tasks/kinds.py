@@ -1,6 +1,7 @@
-"""The kinds of task on an organizer's to-do list.
+"""Defines the tasks on an organizer's to-do list, and how each kind is shown and announced.
 
-A task is derived from its cause and never closed by hand.
+Tasks are computed from the current state, such as owed refunds or bounced mails. A task disappears with its
+cause, and cannot be closed by hand.
 """
 
 from __future__ import annotations
@@ -153,22 +154,23 @@ class TaskKind(StrEnum):
 
 
 class Task(msgspec.Struct, frozen=True, omit_defaults=True):
-    """All `count` cases of one kind in an event, or in the organization. With 0 there is nothing to do.
-
-    `cases` are their ids, if each new case deserves a notification. `values` tell several tasks of a kind
-    apart; they and `amount_minor` are for the kind's `detail`. `path` replaces that of the kind.
-    `refunds_of` are the registrations whose refund this task asks for.
-    """
+    """A to-do item that groups all cases of one kind, such as all owed refunds of an event."""
 
     kind: TaskKind
     event: str = ""
+    """The event's id; empty if the task concerns the whole organization."""
     count: int = 1
+    """The number of cases. Tasks with a count of 0 are not listed."""
     cases: tuple[str, ...] = ()
+    """The ids of the cases, if each new case should trigger a notification."""
     deadline_ms: int = 0
     values: tuple[str, ...] = ()
+    """Arguments for `TaskSpec.detail`. They also distinguish several tasks of the same kind."""
     amount_minor: int = 0
     path: str = ""
+    """The page that resolves the task, if it differs from `TaskSpec.path`."""
     refunds_of: frozenset[str] = frozenset()
+    """The ids of the registrations whose refunds this task covers."""
 
     @classmethod
     def of(cls, kind: TaskKind, event: str, cases: Sequence[str], deadline_ms: int = 0) -> Self:

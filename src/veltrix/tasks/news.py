@@ -1,4 +1,8 @@
-"""Selects the notifications for an organization: new and long-open tasks, near deadlines, and daily sales."""
+"""Decides which notifications an organization is due: for to-do items (tasks) that are new, have been open
+for long or are near their deadline, and for the daily sales summary.
+
+`TaskNotifier` stores the state between calls.
+"""
 
 from __future__ import annotations
 
@@ -36,11 +40,13 @@ class Sale(msgspec.Struct):
 
 
 class NotificationState(msgspec.Struct):
-    """What an organization was notified of. `sold` has each event's tickets and payments at `summary_ms`."""
+    """The record of the notifications that an organization has received."""
 
     tasks: dict[str, Notified] = {}
     tasks_ms: int = 0
+    """The time of the last task notification."""
     sold: dict[str, tuple[int, int]] = {}
+    """Each event's ticket count and amount paid at `summary_ms`, the time of the last summary."""
     summary_ms: int = 0
 
     def take_tasks(self, listing: Listing, now_ms: int) -> list[Task]:
@@ -60,7 +66,10 @@ class NotificationState(msgspec.Struct):
         return news
 
     def take_sales(self, listing: Listing, zone: str, now_ms: int) -> list[Sale]:
-        """The sales since the last summary, once each morning. The first call only notes the totals."""
+        """Return the sales since the last summary and record the new totals, at most once each morning.
+
+        The first call only records the totals.
+        """
         is_counted = all(snapshot.counted_ms for snapshot in listing.snapshots.values())
         if not is_counted or (self.summary_ms and now_ms < _next_morning_ms(self.summary_ms, zone)):
             return []

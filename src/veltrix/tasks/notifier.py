@@ -1,8 +1,13 @@
-"""Reviews each organization's tasks soon after a fact, and otherwise every few minutes.
+"""The background loop that notifies organizers of their to-do items (tasks).
 
-Every registration process runs this. News is stored before it is sent, by the one process whose write wins,
-and stays stored until it is queued. So neither a crash nor a second process loses or repeats it.
-A periodic review takes no lease, and writes only what has changed, so that an idle server stays idle.
+It reviews (recomputes) an organization's tasks soon after one of its events changes, and otherwise every few
+minutes.
+
+Every process of the registration service runs this loop. A batch of notifications (`News`) is first stored
+with a conditional write, which only one process can win, and is removed after it has been queued. Therefore
+neither a crash nor a second process loses or duplicates notifications.
+
+A periodic review starts without a lease and writes only changes, so that an idle server does not write.
 """
 
 from __future__ import annotations
@@ -30,6 +35,7 @@ class _Review(msgspec.Struct):
     """An organization's stored review state. No process begins another review before `earliest_ms`."""
 
     heard: NotificationState
+    """The notifications that the organization has already received."""
     earliest_ms: int = 0
     unsent: News | None = None
 
@@ -65,9 +71,11 @@ class TaskNotifier:
                 _log.exception("task_review_failed")
 
     def _is_due(self, time_ms: int) -> bool:
-        return not 0 < time_ms - self._clock.now_ms() <= limits.TASK_PAUSE_MAX_MS  # or the clock was wrong
+        """Return whether the time has passed, or is so far ahead that the clock must have been wrong."""
+        return not 0 < time_ms - self._clock.now_ms() <= limits.TASK_PAUSE_MAX_MS
 
     async def _claim(self, organizer: str, *, is_periodic: bool) -> Record[_Review] | None:
+        """Return the review record if this process may review the organization now, otherwise None."""
         now_ms = self._clock.now_ms()
         record = await self._reviews.get(organizer, organizer)
         if record is None:
@@ -81,6 +89,10 @@ class TaskNotifier:
         return record if is_periodic else await self._lease(record)
 
     async def _lease(self, record: Record[_Review]) -> Record[_Review] | None:
+        """Block other processes' reviews for `TASK_IDLE_MS`.
+
+        Return None if the record was changed concurrently.
+        """
         record.value.earliest_ms = self._clock.now_ms() + limits.TASK_IDLE_MS
         return await self._reviews.change(record, record.value, due_ms=record.value.earliest_ms)
 
@@ -90,12 +102,12 @@ class TaskNotifier:
         if not has_audience and not await self._tasks.was_read(organizer):
             return
         listing = await self._tasks.review(organizer, self._jobs.create_throttle())
-        now_ms, heard_before = self._clock.now_ms(), deepcopy(review.heard)
+        now_ms, previous_state = self._clock.now_ms(), deepcopy(review.heard)
         if has_audience and listing.views and review.unsent is None:
-            newest = max(listing.views.values(), key=lambda view: view.event.created_ms).event.spec
+            newest_spec = max(listing.views.values(), key=lambda view: view.event.created_ms).event.spec
             tasks = review.heard.take_tasks(listing, now_ms)
-            sales = review.heard.take_sales(listing, newest.time_zone, now_ms)
-            review.unsent = News(now_ms, newest.title.default, tasks, sales) if tasks or sales else None
+            sales = review.heard.take_sales(listing, newest_spec.time_zone, now_ms)
+            review.unsent = News(now_ms, newest_spec.title.default, tasks, sales) if tasks or sales else None
         if review.unsent is not None:
             if (stored := await self._lease(record)) is None:
                 return
@@ -105,6 +117,6 @@ class TaskNotifier:
         earliest_ms = now_ms + min(pause_ms, limits.TASK_PAUSE_MAX_MS)
         idle_ms = 0 if listing.outdated else limits.TASK_IDLE_MS
         self._due_ms[organizer] = max(earliest_ms, now_ms + idle_ms)
-        if review.heard != heard_before or review.earliest_ms > now_ms:  # the latter is this review's lease
+        if review.heard != previous_state or review.earliest_ms > now_ms:  # the latter is this review's lease
             review.earliest_ms = earliest_ms
             await self._reviews.change(record, review, due_ms=self._due_ms[organizer])

@@ -174,6 +174,7 @@ class TaskOperations:
         ]
 
     async def _invited(self, event: Event, index: PeopleSearch, text: str) -> list[FoundInvitation]:
+        """Return the invitations that match the search text and have not been accepted."""
         guests, matches = None, []
         async for block in self.invitations.blocks(event.organizer, event.id):
             for invitation in reversed(block.invitations):

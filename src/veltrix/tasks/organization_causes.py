@@ -70,7 +70,7 @@ class OrganizationCauses:
 
     async def find(self, organizer: str, views: Sequence[EventView]) -> list[Task]:
         upcoming = [view for view in views if view.event.status in UPCOMING]
-        paid = [view.event for view in upcoming if costs_money(view.event)]
+        paid_events = [view.event for view in upcoming if costs_money(view.event)]
         finders = (
             self._mail(organizer),
             self._restore(organizer, views),
@@ -80,8 +80,8 @@ class OrganizationCauses:
             self._payments(organizer, upcoming),
             self._waiting_refunds(organizer),
             self._provider(organizer),
-            self._payment_account(organizer, paid),
-            self._vat(organizer, paid),
+            self._payment_account(organizer, paid_events),
+            self._vat(organizer, paid_events),
         )
         tasks = [task for finder in finders async for task in finder]
         return tasks + [task for view in upcoming for task in self._sale(view)]
@@ -99,6 +99,7 @@ class OrganizationCauses:
             yield Task(TaskKind.MAIL_FAILING if state is MailState.FAILING else TaskKind.MAIL_NOT_SET_UP)
 
     async def _restore(self, organizer: str, views: Sequence[EventView]) -> AsyncIterator[Task]:
+        """Yield the tasks that follow a restore from backup."""
         if (restore := await self.restores.last()) is None:
             return
         if await self.restores.is_announced(organizer):
@@ -112,7 +113,9 @@ class OrganizationCauses:
             yield Task(TaskKind[pause.upper()], event.id)
 
     async def _stalled_work(self, organizer: str) -> AsyncIterator[Task]:
-        """One task for each kind of work in an event, leading to the oldest."""
+        """Yield a task for each event and kind of stalled background work, linking to the oldest stalled
+        item.
+        """
         paths = defaultdict[tuple[str, str, str], list[str]](list)
         for stall in await self.stalls.of_organizer(organizer):
             if stall.kind is WorkKind.JOB and (job := await self.jobs.records.get(organizer, stall.id)):
@@ -155,10 +158,13 @@ class OrganizationCauses:
                         refund.registration for refund in payment.value.refunds if refund.id == problem
                     )
         specs = {view.event.id: view.event.spec for view in upcoming}
-        for question in one_for_each_payment(await self.unmatched.list_open(organizer)):
-            event, is_unknown = question.document.event, question.value.reason is Reason.NO_REFERENCE
+        for unmatched_payment in one_for_each_payment(await self.unmatched.list_open(organizer)):
+            event, is_unknown = (
+                unmatched_payment.document.event,
+                unmatched_payment.value.reason is Reason.NO_REFERENCE,
+            )
             kind = TaskKind.NO_REFERENCE if is_unknown else TaskKind.UNCLEAR_PAYMENTS
-            deadlines[kind, event][question.id] = specs[event].starts_ms() if event in specs else 0
+            deadlines[kind, event][unmatched_payment.id] = specs[event].starts_ms() if event in specs else 0
         for records in reversed(await self.unaccounted.unsettled(organizer)):
             deadlines[TaskKind.UNACCOUNTED, ""][records[0].id] = 0
         now_ms = self.ports.clock.now_ms()
@@ -168,9 +174,10 @@ class OrganizationCauses:
             yield msgspec.structs.replace(task, refunds_of=frozenset(refunds_of[kind, event]))
 
     async def _waiting_refunds(self, organizer: str) -> AsyncIterator[Task]:
-        """Yield the tasks for refunds that wait for the provider balance.
+        """Yield the tasks for refunds that are delayed because the balance at the payment provider is too
+        low.
 
-        All events share that balance, so a task links to the event of one of its payments.
+        All events share the balance, so a task links to the event of the first affected payment.
         """
         amounts = defaultdict[tuple[TaskKind, str, str], dict[str, int]](dict)
         for entry in await self.payments.problems.waiting.entries(organizer):
@@ -194,8 +201,8 @@ class OrganizationCauses:
         if account and account.is_balance_refused:
             yield Task(TaskKind.BALANCE_UNREADABLE)
 
-    async def _payment_account(self, organizer: str, paid: Sequence[Event]) -> AsyncIterator[Task]:
-        online = [event for event in paid if event.spec.payment and event.spec.payment.online]
+    async def _payment_account(self, organizer: str, paid_events: Sequence[Event]) -> AsyncIterator[Task]:
+        online = [event for event in paid_events if event.spec.payment and event.spec.payment.online]
         if not online:
             return
         account = await self.payments.accounts.of(organizer)
@@ -209,15 +216,20 @@ class OrganizationCauses:
                 values = account.provider, refusal.why, refusal.currency, str(refusal.limit_minor)
                 yield Task(TaskKind.REFUSED_PRICE, event.id, values=values, amount_minor=refusal.price_minor)
 
-    async def _vat(self, organizer: str, paid: Sequence[Event]) -> AsyncIterator[Task]:
+    async def _vat(self, organizer: str, paid_events: Sequence[Event]) -> AsyncIterator[Task]:
         if not await self.invoice_details.exist(organizer):
             return
         details = await self.invoice_details.of(organizer)
-        for event in () if details.exempt or details.receipts else paid:
+        for event in () if details.exempt or details.receipts else paid_events:
             if event.status is EventStatus.OPEN and not _has_vat(event):
                 yield Task(TaskKind.NO_VAT, event.id)
 
     def _sale(self, view: EventView) -> Iterator[Task]:
+        """Yield the tasks for problems with an event's ticket sale or draw.
+
+        An unsupported pair is two features that do not work together. The beacon is the public source of
+        randomness for a draw, and is fetched through relays.
+        """
         event, spec, now_ms = view.event, view.event.spec, self.ports.clock.now_ms()
         if event.status is EventStatus.OPEN:
             yield Task(TaskKind.TURNED_AWAY, event.id, view.counters.turned_away(now_ms))

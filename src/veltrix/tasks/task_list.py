@@ -1,7 +1,8 @@
 """Builds an organizer's to-do list of tasks.
 
-Tasks that need queries for each event are stored as a snapshot, and recounted after a fact of that event.
-Snapshots are only a cache: without them, as after an upgrade, all tasks are derived again.
+Tasks that need queries for each event are stored in a snapshot. They are recomputed ("counted") after the
+event publishes a fact, the record of a committed change. Tasks whose causes publish no fact are polled.
+Snapshots are only a cache: if they are missing, as after an upgrade, all tasks are computed again.
 """
 
 from __future__ import annotations
@@ -33,9 +34,10 @@ _ID: Final = str(zlib.crc32(" ".join(sorted(TaskKind)).encode()))
 
 
 class Snapshot(msgspec.Struct, frozen=True, omit_defaults=True):
-    """An event's cached tasks and totals.
+    """An event's cached results of `EventCauses.count` and `EventCauses.poll`.
 
-    All fields but `polled` reflect the decisions before `next_offset`.
+    All fields except `polled` were computed at `counted_ms`, and reflect the command log before
+    `next_offset`.
     """
 
     next_offset: int = -1
@@ -62,7 +64,8 @@ class Listing(NamedTuple):
 def _by_urgency(tasks: Iterable[Task]) -> list[Task]:
     """Sort by urgency and deadline.
 
-    Each kind appears once before any repeats, so that a series hides nothing.
+    Each kind appears once before any kind repeats, so that many similar tasks of a series do not push other
+    tasks out of view.
     """
     by_deadline = sorted(tasks, key=lambda task: task.deadline_ms or math.inf)
     first = {task.kind: task for task in reversed(by_deadline)}
@@ -95,7 +98,7 @@ class TaskList:
         """The offset and time of each event's last fact since `_following_ms`."""
         self._following_ms = self._clock.now_ms()
         self._deferred_ms: dict[str, int] = {}
-        """Since when reviews have waited for the end of an event's rush."""
+        """The time since which each busy event's recount has been postponed."""
         self.changed_organizers: set[str] = set()
 
     def apply_fact(self, numbered: NumberedFact) -> None:
@@ -106,9 +109,11 @@ class TaskList:
         self.changed_organizers.add(numbered.fact.organizer)
 
     def note_lost_facts(self) -> None:
+        """Record that facts may have been missed, so that older snapshots are checked again."""
         self._following_ms = self._clock.now_ms()
 
     async def was_read(self, organizer: str) -> bool:
+        """Return whether snapshots have been stored for the organizer."""
         return await self._store.get(organizer, _ID) is not None
 
     async def of_event(self, view: EventView) -> Listing:

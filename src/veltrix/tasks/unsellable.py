@@ -1,4 +1,8 @@
-"""Counts the places in time slots and the reserved seats for which an event has too few tickets."""
+"""Counts the reserved seats and time slot places that can never be sold, because the limits of the ticket
+types (`spec.categories`) are too low.
+
+The task list warns the organizer about them. A pool is a capacity that ticket types share.
+"""
 
 from __future__ import annotations
 
@@ -10,29 +14,32 @@ from veltrix.domain.slots.timetable import event_slots
 
 
 def unsellable_seats(spec: EventSpec) -> int:
-    """The seats of price areas that have no ticket type, or only ticket types with lower limits."""
+    """Count the seats in all price areas that exceed what the area's ticket types can sell."""
     hall = hall_of(spec)
     return sum(
-        seats - _ticket_limit(spec, [ticket for ticket in spec.categories if area in ticket.pools])
+        seats
+        - _ticket_limit(spec, [ticket_type for ticket_type in spec.categories if area in ticket_type.pools])
         for area, seats in (hall.capacities if hall else {}).items()
     )
 
 
 def unsellable_slot_places(spec: EventSpec) -> int:
-    """Count the slot places beyond the limits of their ticket types.
+    """Count the slot places that exceed the limits of their ticket types.
 
-    If people come only for their slots, each place may need a ticket too.
+    If admission tickets are valid only for booked slots (`valid_days == ()`), their limits apply too.
     """
-    keys = spec.timed_ticket_types
-    if not keys:
+    timed_keys = spec.timed_ticket_types
+    if not timed_keys:
         return 0
     places = sum(slot.capacity for slot in event_slots(spec))
-    limit = _ticket_limit(spec, [ticket_type for ticket_type in spec.categories if ticket_type.key in keys])
-    tickets = [
+    limit = _ticket_limit(
+        spec, [ticket_type for ticket_type in spec.categories if ticket_type.key in timed_keys]
+    )
+    admission_types = [
         ticket_type for ticket_type in spec.categories if ticket_type.addon_to is None and ticket_type.pools
     ]
-    if all(ticket.valid_days == () and ticket.key not in keys for ticket in tickets):
-        limit = min(limit, _ticket_limit(spec, tickets))
+    if all(ticket.valid_days == () and ticket.key not in timed_keys for ticket in admission_types):
+        limit = min(limit, _ticket_limit(spec, admission_types))
     return max(0, places - limit)
 
 

@@ -1,4 +1,7 @@
-"""Puts tasks into words, alike for the API, the console, mails and webhooks."""
+"""Converts the organizer's to-do items (tasks) to localized text with a link.
+
+The API, the console, mails and webhooks all use this representation.
+"""
 
 from __future__ import annotations
 
@@ -18,9 +21,9 @@ def event_label(event: Event, fmt: Formatter) -> str:
 
 
 def public_task(task: Task, view: EventView | None, fmt: Formatter, base_url: str) -> PublicTask:
-    """Translate a task for display.
+    """Build the localized form of a task.
 
-    `view` is its event, or the event whose page shows an organization's task.
+    `view` is the task's event. For an organization-wide task, it is the event being viewed, if any.
     """
     spec, words = task.kind.spec, texts(fmt.language, "console")["tasks"][task.kind]
     event = view.event if view else None

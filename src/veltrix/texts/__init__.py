@@ -1,7 +1,7 @@
-"""Translated texts, from the gettext catalogues for attendees and for organizers.
+"""Loads translated texts from the two gettext catalogues, one for attendees and one for organizers.
 
-A text's key is a path whose first name is its part: `console/audit/title` is
-`texts(language, "console")["audit"]["title"]`. Keys that end with 0, 1, 2 and so on make a list.
+A text's key is a path, whose first segment is called its "part": `console/audit/title` is read as
+`texts(language, "console")["audit"]["title"]`. Sibling keys that end in 0, 1, 2 and so on become a list.
 """
 
 from __future__ import annotations
@@ -69,7 +69,10 @@ def with_no_break_spaces(text: str) -> str:
 
 
 def as_message_template(text: str, **values: str) -> str:
-    """A text in the syntax of organizers' messages: placeholders without a value become variables."""
+    """Convert a text to the template syntax of organizers' messages.
+
+    Placeholders are filled from `values`, or else become `{{ name }}` variables.
+    """
     return _PLACEHOLDER.sub(lambda match: values.get(match[1], "{{ " + match[1] + " }}"), text)
 
 
@@ -120,6 +123,7 @@ def _read(catalogue: str, name: str) -> str:
 
 
 def _with_lists(branch: Any) -> Any:
+    """Recursively convert dictionaries with the keys "0", "1", … to lists."""
     if type(branch) is not dict:
         return branch
     children = {name: _with_lists(child) for name, child in branch.items()}

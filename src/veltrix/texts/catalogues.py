@@ -1,7 +1,10 @@
-"""Reads gettext catalogues. `source.pot` has the English texts, and a text's context is its key.
+"""A minimal parser for gettext PO files.
 
-Babel writes and checks the catalogues (`scripts/catalogues.py`). Its parser would delay every start, and
-compiled files could be outdated. So this module finds the entries of one part in the PO files themselves.
+`source.pot` holds the English texts, and each entry's `msgctxt` is its key, such as `console/audit/title`.
+
+Babel writes and checks the catalogues (`scripts/catalogues.py`), but its parser would slow down every start,
+and compiled files could be outdated. This module therefore extracts only the entries with a given key prefix
+(`part`), directly from the PO text.
 """
 
 from __future__ import annotations
@@ -31,7 +34,7 @@ class Entry(NamedTuple):
 
 
 def entries(catalogue: str, part: str) -> Iterator[Entry]:
-    """The entries whose keys begin with `part`, except those that are marked as needing work."""
+    """Yield the entries of the PO text `catalogue` whose keys begin with `part`, except fuzzy entries."""
     has_fuzzy = "fuzzy" in catalogue
     for match in re.finditer(rf'\nmsgctxt(?=[\s"]+{part}/)({_STRINGS}){_AFTER_CONTEXT}', catalogue):
         start, (key, singular, plural, forms) = match.start(), match.groups()

@@ -25,7 +25,7 @@ class PluralText(dict[str, str]):
         self._language = language
 
     def format(self, **values: Any) -> str:
-        """The form for the number among `values`, filled in."""
+        """Format the plural form that `values["count"]` selects."""
         return self.format_map(values)
 
     def format_map(self, values: Mapping[str, Any]) -> str:
@@ -48,7 +48,10 @@ def _category(number: str, language: str) -> str:
 
 @cache
 def form_indexes(language: str, formula: str, form_count: int) -> Mapping[str, int]:
-    """Which of a catalogue's numbered forms each category has. Empty if the formula does not fit."""
+    """Map each CLDR plural category to its `msgstr` index, using the catalogue's plural formula.
+
+    Return {} if the formula is invalid or yields an index out of range.
+    """
     try:
         index_of = c2py(formula)
         indexes = {babel_locale(language).plural_form(number): index_of(number) for number in _SAMPLE_NUMBERS}

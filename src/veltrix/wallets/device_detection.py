@@ -9,8 +9,9 @@ _WALLET_BY_USER_AGENT: Final = {b"iphone": "apple", b"android": "google"}
 
 
 def wallets_for_device(headers: Mapping[bytes, bytes], offered: Sequence[str]) -> list[str]:
-    """The offered wallets that suit the client: only its own on an iPhone or Android phone, all on other
-    devices."""
+    """Filter the offered wallets: Apple Wallet for an iPhone, Google Wallet for Android, and all wallets
+    for other devices.
+    """
     user_agent = headers.get(b"user-agent", b"").lower()
     native_wallet = next(
         (wallet for marker, wallet in _WALLET_BY_USER_AGENT.items() if marker in user_agent), None

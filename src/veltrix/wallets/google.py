@@ -66,8 +66,12 @@ class GooglePasses:
         return SAVE_URL + self._sign_token({"eventTicketObjects": [reference]}, now_s)
 
     def objects(self, content: WalletPassContent) -> dict[str, dict[str, Any]]:
-        """Google's ticket class (the event) and ticket object, with ids that stay the same when the content
-        changes. They are updated, so they can end with the next day without expiring."""
+        """Return Google's ticket class (the event) and ticket object, with ids that stay the same when the
+        content changes.
+
+        For a multi-day event, the end time is the end of the current or next day; later updates move it
+        forward.
+        """
         # Google takes a ticket's time from its class, so each schedule has a class of its own.
         schedule = content.schedule and f"-{hashlib.sha256(content.schedule.encode()).hexdigest()[:16]}"
         ticket_class = self._ticket_class(

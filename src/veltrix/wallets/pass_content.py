@@ -7,15 +7,13 @@ from typing import Any, NamedTuple, Protocol
 
 
 class WalletPassContent(NamedTuple):
-    """A ticket in the reader's language. `seat` is its number, and `category` its type as text.
-
-    `starts_at` and `ends_at` are in RFC 3339. `code` is the text of the QR code, `ticket` the ticket code
-    below it; both are empty once the ticket is not valid. `holder` increases with each ticket transfer.
-    """
+    """The content of one ticket's wallet pass, in the reader's language. Times are in RFC 3339."""
 
     registration: str
     seat: int
+    """The ticket number."""
     holder: int
+    """The holder version, which rises with each transfer of the ticket."""
     event: str
     title: str
     organizer: str
@@ -24,8 +22,11 @@ class WalletPassContent(NamedTuple):
     ends_at: str
     name: str
     category: str
+    """The title of the ticket type, preceded by the reserved seat if there is one."""
     code: str
+    """The URL in the QR code; empty if the ticket is not valid."""
     ticket: str
+    """The ticket code printed below the QR code; empty if the ticket is not valid."""
     colour: str
     language: str
     day_ends_at: str = ""

@@ -28,7 +28,7 @@ class Audience(Flag):
     GUEST = auto()
     """The link of a single ticket, until it is transferred. It shows and changes this ticket only."""
     HOLDER = CONTACT | GUEST
-    """Either of these two links."""
+    """A registration link or the link of a single ticket."""
     FORMER_HOLDER = auto()
     """The order link of somebody who transferred a whole registration, until their address is corrected. It
     shows their order, and neither tickets nor the new holder."""
@@ -58,8 +58,11 @@ class Audience(Flag):
     WALLET = auto()
     """The token of an Apple Wallet pass. It shows this wallet pass."""
     INVITEE = auto()
-    """The link of an invitation to an event, until it is revoked. It answers for the invited address. Mails
-    are forwarded, so it never shows an order or a ticket."""
+    """The link of an invitation to an event, until it is revoked.
+
+    It allows accepting or declining for the invited address. Mails may be forwarded, so it never shows an
+    order or a ticket.
+    """
 
 
 AUDIENCE_DESCRIPTIONS: Final = {

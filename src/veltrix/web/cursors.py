@@ -88,10 +88,10 @@ def paginate(
     query: dict[str, str],
     default_size: int | None = None,
 ) -> tuple[list[T], str | None]:
-    """The requested page of a list that is in memory, and the next cursor. Raises `Problem`.
+    """Return the requested page of an in-memory list, and the next cursor. Raises `Problem`.
 
-    The cursor names the first item of its page, so nothing is skipped if earlier items leave the list. If
-    that item has left too, the cursor is refused. Items with equal names are told apart by their order.
+    A cursor names the first item of its page, so nothing is skipped if earlier items are removed. If the
+    named item was removed, the cursor is rejected. Items with equal names are distinguished by their order.
     """
     owner = hashlib.sha256(request.scope["path"].encode()).hexdigest()[:16]  # a path may contain a link
     seen, positions = Counter[str](), list[str]()

@@ -45,8 +45,11 @@ class StreamSource(Protocol):
 
 
 class StreamClient:
-    """One connected client. `changed`: it was woken by more than a heartbeat since its source last checked.
-    `beats`: heartbeats since the last successful write."""
+    """One connected client.
+
+    `changed` is true if `wake` was called since the source last checked for news. `beats` counts the
+    heartbeats since the last successful write.
+    """
 
     __slots__ = ("_future", "_woken", "beats", "changed", "task")
 

@@ -1,6 +1,8 @@
 """Turns validation errors (faults) into sentences for HTML forms.
 
-The API reports each as two fragments without a grammatical subject: the error and its remedy.
+The catalogue stores each fault as two sentence fragments, the error and its remedy, which the API returns
+separately. This module adds a grammatical subject and joins them, unless `form_errors/own` has a complete
+sentence for the fault.
 """
 
 from __future__ import annotations
@@ -16,21 +18,21 @@ _BOUNDS: Final = {"given", "least", "most"}
 
 
 def form_error(fault: FieldFault, language: str) -> str:
-    """What is wrong with a field, and what to do about it."""
+    """Return a message that says what is wrong with a field and how to fix it."""
     words, params = texts(language, "form_errors"), format_params(fault, language)
     is_in_cents = _has_minor_units(fault)
     if fault.code in words["own"] and not is_in_cents:
         return str(words["own"][fault.code].format_map(params))
-    text, stop = fault_text(fault.code, language), words["full_stop"]
+    text, full_stop = fault_text(fault.code, language), words["full_stop"]
     message, remedy = text.fault.format_map(params), text.remedy.format_map(params)
     if is_in_cents:
         if set(remedy) & set("123456789"):
-            return f"{words['amount']}{stop}"
+            return f"{words['amount']}{full_stop}"
         message = words["amount"]
     else:
         message = _with_subject(message, fault.code, words)
     if ": " in message or ": " in remedy:
-        return f"{message}{stop} {_capitalized(remedy)}{stop}"
+        return f"{message}{full_stop} {_capitalized(remedy)}{full_stop}"
     return str(words["joined"].format(fault=message, remedy=remedy))
 
 

@@ -1,5 +1,7 @@
-"""Operations that were released accepting more than their description says. A request that succeeded must
-keep succeeding, so they stay lenient. Add no new operation here."""
+"""Lists the API operations that validate requests less strictly than the OpenAPI description says.
+
+They were released that way, and stay lenient for backward compatibility. Do not add new operations.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,7 @@ UNCHECKED_QUERIES: Final = frozenset({
     "settleUnaccountedPayment", "startExport", "stopJob", "suppress", "transferRegistration",
     "uploadBankStatement", "uploadList", "uploadPayments", "useCard", "withdraw", "writeInvoice",
     "writeInvoiceBooks",
-    # These refuse them in their method, after another check.
+    # These reject unknown query parameters in their handler, after another check.
     "changeEvent", "getDecision", "importBankStatement", "importPayments",
 })  # fmt: skip
 

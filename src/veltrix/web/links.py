@@ -24,6 +24,7 @@ OFFSET_UNKNOWN: Final = (1 << 63) - 1
 """The offset in the receipt of a command whose append had an unknown outcome."""
 
 HOLDERS_TRIED: Final = 256
+"""How many consecutive holder versions are tried when a signature is verified."""
 _TICKET_URL: Final = re.compile(r"/t/([a-z2-7]{26})/(t1[a-z2-7]{23})", re.ASCII | re.IGNORECASE)
 _FINGERPRINT_CHARS: Final = 16
 
@@ -137,7 +138,7 @@ class Links:
         return None
 
     def fingerprint(self, content: bytes) -> str:
-        """The fingerprint of a request that is not about an event."""
+        """Return the keyed hash of a request that concerns no event, to detect a reused Idempotency-Key."""
         return self._hashes.request(content)
 
     def receipt(self, command: str, partition: int, offset: int, fingerprint: str) -> str:

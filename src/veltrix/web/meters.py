@@ -1,4 +1,9 @@
-"""The metrics that the registration service reports, as a protocol; `observability` implements it."""
+"""The metrics that the registration service (the HTTP server) reports, as a protocol; `observability`
+implements it.
+
+A request that changes an order or an event appends a command to a partitioned log, and then waits for the
+command's decision. During an outage, browsers get a waiting page that retries.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,9 @@ class Meters(Protocol):
         ...
 
     def page_waited(self, seconds: float) -> None:
-        """A form was held for so long, or a waiting page will pause for so long."""
+        """Record how long a form submission was held during an outage, or how long a waiting page will
+        pause.
+        """
         ...
 
     def appended(self, kind: str, seconds: float, event: str = "") -> None:
@@ -30,8 +37,9 @@ class Meters(Protocol):
         ...
 
     def line(self, partition: int, undecided: int, oldest_s: float) -> None:
-        """The backlog of a partition as this process knows it: undecided commands and the age of the
-        oldest."""
+        """Record a partition's backlog as this process sees it: the number of undecided commands, and the
+        age of the oldest.
+        """
         ...
 
     def waited(self, outcome: str, seconds: float) -> None:

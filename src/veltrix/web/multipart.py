@@ -21,9 +21,9 @@ def is_multipart(request: HttpRequest) -> bool:
 
 
 async def read_multipart(request: HttpRequest, max_bytes: int) -> tuple[dict[str, str], dict[str, FormFile]]:
-    """The texts and the files by their fields. Raises `Problem`.
+    """Return the form's text fields and files, each by field name. Raises `Problem`.
 
-    The mail parser reads only the headers, because it would need seconds for a photo.
+    The `email` package parses only the headers of each part, because it would take seconds to parse a photo.
     """
     content_type = request.headers.get(b"content-type", b"")
     require_media_type(content_type, (_MULTIPART,))

@@ -95,7 +95,9 @@ class Idempotency(Enum):
     COMMAND = auto()
     """By the id of its command on the log, which is derived from the Idempotency-Key."""
     SCAN = auto()
-    """Likewise, but from the body's `scan_id`, which is the same on every device and with every API key."""
+    """By a command id derived from the body's `scan_id`, which is the same on every device and with every
+    API key.
+    """
     READ_ONLY = auto()
     """It changes nothing."""
 
@@ -109,30 +111,10 @@ _Method = TypeVar("_Method", bound=TypedHandler)
 
 
 class Operation(msgspec.Struct, frozen=True):
-    """One method on one path, used as a decorator on the method that handles it.
+    """The declaration of one HTTP method on one path, used as a decorator on its handler.
 
-    `server/api_rules.py` adds `consistency` to reads, paging to lists, and If-Match to edits and to changes
-    of a registration.
-
-    - `tag`: names the module of generated clients, so it never changes.
-    - `scope`, `open_to`: who may call it (see `authorization.py`).
-    - `by_event`: shows callers who are limited to single events only theirs. Without it, they may not call an
-      operation whose path names no event.
-    - `replay`: answers a repetition for `Idempotency.RECORD`, with the result's current state. It is a
-      function, or the name of a method; that of the handler itself only if this can have no second effect. By
-      default it is GET of the first response's `Location`, or else of the same path. A 204 needs none.
-    - `upload_max_bytes`: the limit of a body that is a file, if not that of imports, or a long list in JSON.
-    - `waits`: waits for a decision as `Prefer` says, or answers 202.
-    - `example`: a valid request body. `returns`: what the response is, in a few words.
-    - `body`, `answers`: the request bodies, and the body of each successful status. They follow from the
-      signature. Give them only for what a type cannot say, such as the media type of a file.
-    - `accepts`: the response type that clients may send back as the body (`read_only_fields.py`).
-    - `problems`: problem codes beside those that follow from the other fields.
-    - `masks_ibans`: the response has people's bank data, which callers who may only read get masked.
-    - `queued`: a registration for the event in its path, of which thousands may arrive at once (`Intake`).
-    - `page`: an HTML page, whose problems are pages too.
-    - `adapter`: makes the handler of a page whose method takes something else than the request.
-    - `always`: answered without rate limits, and while the process stops (probes and metrics).
+    `scope` and `open_to` say who may call it (see `authorization.py`). `server/api_rules.py` adds
+    `consistency` to reads, paging to lists, and If-Match to edits and to changes of a registration.
     """
 
     method: str
@@ -140,31 +122,65 @@ class Operation(msgspec.Struct, frozen=True):
     name: str
     summary: str
     tag: str = ""
+    """The OpenAPI tag. Generated clients name a module after it, so it must not change."""
     description: str = ""
     scope: Scope | None = None
     open_to: Audience | None = None
     by_event: bool = False
+    """Whether the handler filters its results for API keys that are limited to certain events.
+
+    Otherwise such keys may not call an operation whose path names no event.
+    """
     idempotency: Idempotency = Idempotency.RECORD
     replay: TypedHandler | str = ""
+    """The function or method name that responds to a repeated request under `Idempotency.RECORD`, with the
+    result's current state.
+
+    Name the handler itself only if it is idempotent. The default is a GET of the first response's `Location`,
+    or else of the same path. A 204 response needs no replay.
+    """
     upload_max_bytes: int = 0
+    """The size limit of a file or a long JSON list in the body. For files, 0 means the limit of imports."""
     waits: bool = False
+    """Whether the handler waits for its command's decision as long as `Prefer` allows, and otherwise
+    responds with 202.
+    """
     queued: bool = False
+    """Whether this registers for the event in the path, so that thousands of requests may arrive at once
+    (see `Intake`).
+    """
     etag: bool = False
     if_match: bool = False
     streams: bool = False
     masks_ibans: bool = False
+    """Whether the response contains bank data, which is masked for read-only callers."""
     body: tuple[BodySchema, ...] = ()
+    """The request body schemas.
+
+    They are derived from the handler's signature; set them only for what a type cannot express, such as a
+    file's media type.
+    """
     body_required: bool = True
     accepts: type | None = None
+    """The response type that clients may send back as the body (see `read_only_fields.py`)."""
     example: object = None
+    """A valid request body."""
     returns: str = ""
+    """A short description of the response."""
     query: tuple[QueryParam, ...] = ()
     answers: Mapping[int, BodySchema | None] = msgspec.field(default_factory=dict)
+    """The response schema for each successful status. Like `body`, it is normally derived."""
     problems: tuple[str, ...] = ()
+    """Error codes in addition to the codes implied by the other fields."""
     documented: bool = True
     page: bool = False
+    """Whether this is an HTML page, whose errors are rendered as pages too."""
     always: bool = False
+    """Whether the operation is exempt from rate limits and served during shutdown, as probes and metrics
+    are.
+    """
     adapter: Callable[[TypedHandler], Handler] | None = None
+    """Wraps a page method that takes other arguments than the request."""
     handler: Handler = _unbound
 
     def __post_init__(self) -> None:
@@ -177,12 +193,15 @@ class Operation(msgspec.Struct, frozen=True):
 
     @property
     def is_typed(self) -> bool:
-        """Whether its method declares it by its signature, unlike pages, streams and the hot path."""
+        """Whether arguments and response are derived from the handler's signature.
+
+        Pages, streams and queued registrations take the raw request instead.
+        """
         return self.documented and not self.streams and not self.queued
 
     @property
     def keyed(self) -> bool:
-        """Whether it takes an Idempotency-Key, as every operation of the API does that changes something."""
+        """Whether the operation accepts an Idempotency-Key header."""
         is_change = self.documented and self.method not in ("GET", "OPTIONS")
         return is_change and self.idempotency in (Idempotency.RECORD, Idempotency.COMMAND)
 

@@ -29,7 +29,10 @@ class Patience:
     async def retry(
         self, attempt: Callable[[], Awaitable[T]], is_pending: Callable[[T], bool] = lambda _: False
     ) -> T:
-        """The result or error of the last attempt. Repeating `attempt` must have no second effect."""
+        """Call `attempt` again after a brief outage or a pending result, for as long as `pause` allows.
+
+        Return the last result, or raise the last error. `attempt` must be idempotent.
+        """
         while True:
             try:
                 result = await attempt()

@@ -13,7 +13,10 @@ _encoder = msgspec.json.Encoder()
 
 
 def problem_response(problem: Problem, request: HttpRequest) -> HttpResponse:
-    """A problem as JSON, in the client's language. Attendees' problems have more translations."""
+    """Render a problem as JSON in the client's language.
+
+    Requests with an API key are limited to the console's languages.
+    """
     accepted = parse_accept_language(request.headers.get(b"accept-language", b""))
     language = request.language if request.key else language_of(*accepted)
     body = problem.body(language, request.trace_id)

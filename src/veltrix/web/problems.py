@@ -164,7 +164,7 @@ class Problem(Exception):
 
 
 def refusal_params(event: Event) -> dict[str, int]:
-    """The event's limits that the messages of refusals name."""
+    """Return the message parameters for a refused order: the event's limit on unpaid tickets per mailbox."""
     return {"most": mailbox_allowance(event.spec, event.spec.unpaid_limit or UnpaidLimit())}
 
 

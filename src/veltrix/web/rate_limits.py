@@ -113,10 +113,10 @@ class RateLimiter:
         return self._wait_s(self._times.get(self._key(address, about), now_s) - now_s)
 
     def take(self, address: str, about: str = "", once: str = "") -> int:
-        """Take a token. Returns 0, or the seconds until one is available.
+        """Take a token and return 0, or return the seconds until a token is available.
 
-        Each value of `about` has a bucket of its own. Repeats with the same `once` are free for as long as an
-        empty bucket takes to fill.
+        Each value of `about` has a separate bucket. `once` is a deduplication key: repeated calls with the
+        same key take no token, for as long as an empty bucket needs to refill.
         """
         now_s, key = self._clock.monotonic_s(), self._key(address, about)
         repeat_key = f"{key} {once}" if once else ""
@@ -158,7 +158,9 @@ def client_network(address: str) -> str:
 
 
 def site_network(address: str) -> str:
-    """The addresses that one visitor can easily have: the /24 network of IPv4, or the /48 of IPv6."""
+    """Return the network within which one visitor can easily switch addresses: the /24 for IPv4, or the
+    /48 for IPv6.
+    """
     if ":" not in address:
         return address.rpartition(".")[0]
     try:

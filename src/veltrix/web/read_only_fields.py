@@ -9,10 +9,11 @@ import msgspec
 
 
 def without_read_only(value: Any, request_type: Any, response_type: Any) -> Any:
-    """A JSON value without the fields that `response_type` has and `request_type` lacks, at any depth.
+    """Return a JSON value without the fields that `response_type` has and `request_type` lacks, at any depth.
 
-    An object that lacks its `id` was not read. It keeps such fields for validation to refuse, so that a patch
-    like `{"status": "open"}` does not seem to succeed.
+    If the response type has an `id` and the object does not, the object is not a copy of a response. Its
+    read-only fields are then kept for validation to reject, so that a patch like `{"status": "open"}` does
+    not appear to succeed.
     """
     writable, readable = _field_types(request_type), _field_types(response_type)
     if writable and isinstance(value, list):

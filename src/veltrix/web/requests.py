@@ -141,7 +141,7 @@ Handler = Callable[["HttpRequest"], Awaitable[Sendable]]
 
 
 class Invitee(NamedTuple):
-    """Somebody who orders through the link of their invitation, up to so many `tickets`."""
+    """A person who orders through an invitation link. `tickets` is the most that they may order."""
 
     link: str
     name: str
@@ -150,24 +150,37 @@ class Invitee(NamedTuple):
 
 
 class HttpRequest:
-    """An HTTP request as a handler sees it.
+    """An HTTP request, with the context that the router and handlers attach to it.
 
-    The router sets `operation`. `key` is the organizer's verified API key, if there is one. `still` re-checks
-    a member's access. `trace` is the `traceparent` of our own span. `series` is set when a series changes one
-    of its occurrences. `in_process`: the console or a job sent the request. `strong`: a read must
-    not use caches, because of `consistency=strong`. A handler sets `is_dry_run` if it only previews a change,
-    which keeps the request out of the audit log.
+    General attributes:
 
-    For `Idempotency.RECORD`, a handler may set `result` to the id of its result, which the operation's
-    `replay` gets back. `seed` is the source of `derive`. `is_resumed`: an earlier attempt was interrupted.
+    - `operation`: the access rule of the matched operation.
+    - `key`: the organizer's verified API key, if any.
+    - `still`: a callback that checks that a team member still has access.
+    - `trace`: the `traceparent` of this server's span.
+    - `series`: set when a series changes one of its occurrences.
+    - `in_process`: the console or a job sent the request.
+    - `strong`: reads must bypass caches (`consistency=strong`).
+    - `is_dry_run`: set by a handler that only previews a change, to skip the audit log.
+    - `patience`: the retry policy during an outage.
 
-    The rest is context for pages about an event. `event_language` is the fallback if none of the client's
-    languages is available, and `languages` restricts the offered ones. `branding` is the organizer's. `sites`
-    may embed the page in a frame. `caution` names the text that explains why no real money is paid online.
-    `invoices` is set if buyers can get invoices: the seller's country, and whether they are receipts.
-    `course` is set if the event is sold only as part of a course, and `few_dates` if it sells passes with
-    more visits than there are occurrences left. `series_path` is the page of its series. `last_order` is the
-    one with which this tab last went to the event's payment.
+    For `Idempotency.RECORD`:
+
+    - `result`: the id of the handler's result, which is passed to the operation's `replay`.
+    - `seed`: the key for `derive`.
+    - `is_resumed`: an earlier attempt was interrupted.
+
+    For pages about an event:
+
+    - `languages`, `event_language`: the offered languages, and the fallback language.
+    - `branding`: the organizer's branding.
+    - `sites`: the websites that may embed the page in a frame.
+    - `caution`: the key of the text that explains why no real money is paid online.
+    - `invoices`: the settings of the invoice form, if buyers can get invoices.
+    - `course`: set if the event is sold only as part of a whole series.
+    - `few_dates`: the number of remaining occurrences, if a pass on sale has more visits.
+    - `series_path`: the path of the series page.
+    - `last_order`: the order for which this browser tab last went to the payment page.
     """
 
     __slots__ = (
@@ -312,9 +325,10 @@ class HttpRequest:
         return body if body is not None else await self._wait_for_body(max_bytes, timeout_s)
 
     async def file(self, max_bytes: int) -> bytes:
-        """A body that is a file, or a form with one. Raises `Problem`.
+        """Read a body that is a file, or a form with a file. Raises `Problem`.
 
-        A file that is somewhat too large is received and dropped: browsers show no earlier answer.
+        A moderately oversized upload is read and discarded first, because browsers do not show a response
+        that arrives before the upload ends.
         """
         try:
             return await self.body(max_bytes, limits.UPLOAD_TIMEOUT_S)
@@ -340,7 +354,7 @@ class HttpRequest:
         return body
 
     def replay_body(self, body: bytes, receive: Receive) -> None:
-        """Make a body that was read the next message. Later messages come from `receive`."""
+        """Make an already consumed body readable again. Later ASGI messages come from `receive`."""
 
         async def receive_again() -> Message:
             self.receive = receive

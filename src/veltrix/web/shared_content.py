@@ -1,4 +1,7 @@
-"""Content that is the same for everybody: compressed once, and revalidated by its ETag."""
+"""Serves response bodies that are identical for all clients.
+
+Each body is compressed once per content coding, and clients revalidate it by its ETag.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,10 @@ REPEATABLE: Final = "veltrix.response.repeatable"
 """An ASGI extension. Its message precedes a response that depends only on method, URL, `Accept-Encoding` and
 `If-None-Match`. The server may send that response again, and calls the message's `repeat` each time."""
 Repeat = Callable[[Scope, Mapping[bytes, bytes]], bytes]
-"""Admits and counts a request, and returns its trace id; empty if the application must see it."""
+"""A callback that admits and counts a repeated request and returns its trace id.
+
+It returns b"" if the request must go to the application instead.
+"""
 
 
 class SharedResponse(HttpResponse):

@@ -55,7 +55,9 @@ _decoder: Callable[[Any], msgspec.json.Decoder[Any]] = cache(msgspec.json.Decode
 
 @dataclass(frozen=True, slots=True)
 class UnreadBody(Generic[T]):
-    """The body of a method that checks something else first, or does its own sanitizing."""
+    """A request body that is read on demand, for handlers that check something else first or do their own
+    sanitizing.
+    """
 
     _request: HttpRequest
     _decoder: msgspec.json.Decoder[T]

@@ -1,4 +1,7 @@
-"""Loads the event that a public page is about. Without the database, that is the last known event."""
+"""Loads the event that a public page shows, from the id or slug in the URL.
+
+While the database is unavailable, the last cached version of the event is used.
+"""
 
 from __future__ import annotations
 
@@ -30,6 +33,8 @@ _Address = str | tuple[str, str]
 
 
 class _PublicEvent(NamedTuple):
+    """A published event, and its course if it belongs to a series that is sold only as a whole."""
+
     view: EventView
     course: Course | None
 
@@ -56,7 +61,7 @@ class EventViews:
         self._accounts = accounts
 
     async def public_event(self, request: HttpRequest) -> EventView:
-        """The event in the path, by id or by slug. Raises `Problem` unknown_event, also for drafts."""
+        """Return the event named in the path. Raises `Problem` unknown_event, also for drafts."""
         return (await self._cache.latest(_address(request))).view
 
     async def view(self, request: HttpRequest) -> EventView:
@@ -64,7 +69,7 @@ class EventViews:
         return await self.prepare(request, *await self._cache.latest(_address(request)))
 
     async def recent(self, request: HttpRequest) -> EventView:
-        """Load the event like `view`, but from a cache that reads the ledger at most once a second."""
+        """Load the event like `view`, but from a cache that queries the database at most once a second."""
         return await self.prepare(request, *await self._cache.get(_address(request)))
 
     async def preload(self, event_id: str) -> EventView:
@@ -90,6 +95,7 @@ class EventViews:
         return _PublicEvent(view, None if first is None else Course.beginning_with(first.spec))
 
     async def prepare(self, request: HttpRequest, view: EventView, course: Course | None) -> EventView:
+        """Store the event's page settings on the request, and return the event as this visitor may see it."""
         request.use_event_languages(view.event.spec)
         await self._pages.load_branding(request, view.event.organizer, view.event.id)
         details = await self._details.offered(view.event.organizer)

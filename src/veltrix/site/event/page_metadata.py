@@ -60,7 +60,7 @@ def series_head(
     branding: Branding,
     links: Links,
 ) -> EventHead:
-    """An EventSeries with these occurrences. Its title, description and image are those of the first."""
+    """Return the metadata of a series page. Title, description and image come from the first occurrence."""
     events = [_json_ld(event, view, language, links.named_page(event)) for event, view in occurrences]
     data = {"@type": "EventSeries", "url": url, "subEvent": events}
     data |= {name: events[0][name] for name in ("name", "startDate", "location") if name in events[0]}
@@ -90,7 +90,7 @@ def _head(event: Event, data: dict[str, Any], language: str, branding: Branding,
 
 
 def _json_ld(event: Event, page_view: EventPageView, language: str, url: str) -> dict[str, Any]:
-    """The schema.org Event: time, location and ticket offers."""
+    """Return the schema.org Event, with time, location and ticket offers."""
     spec, venue = event.spec, event_venue(event.spec, language)
     attendance = attendance_of(spec)
     status = "Cancelled" if event.status is EventStatus.CANCELLED else "Scheduled"
@@ -112,23 +112,24 @@ def _json_ld(event: Event, page_view: EventPageView, language: str, url: str) ->
             Attendance.HYBRID: [place, online],
         }
         data["location"] = locations[attendance]
-    early = bool(page_view.opens)
-    if early or page_view.full or not page_view.closed:
+    opens_later = bool(page_view.opens)
+    if opens_later or page_view.full or not page_view.closed:
         data["offers"] = [
-            _schema_offer(ticket, url, early=early)
-            for ticket in page_view.tickets
-            if ticket.offer in _SCHEMA_AVAILABILITY
+            _schema_offer(ticket_type, url, early=opens_later)
+            for ticket_type in page_view.tickets
+            if ticket_type.offer in _SCHEMA_AVAILABILITY
         ]
     return data
 
 
-def _schema_offer(ticket: TicketTypeView, url: str, *, early: bool) -> dict[str, Any]:
-    digits = MINOR_DIGITS.get(ticket.currency, 2)
+def _schema_offer(ticket_type: TicketTypeView, url: str, *, early: bool) -> dict[str, Any]:
+    """Return the schema.org Offer of a ticket type. `early` means that sales have not opened yet."""
+    digits = MINOR_DIGITS.get(ticket_type.currency, 2)
     return {
         "@type": "Offer",
-        "name": ticket.title,
-        "price": str(Decimal(ticket.full_minor).scaleb(-digits)),
-        "priceCurrency": ticket.currency,
-        "availability": f"{_SCHEMA}/{'PreOrder' if early else _SCHEMA_AVAILABILITY[ticket.offer]}",
+        "name": ticket_type.title,
+        "price": str(Decimal(ticket_type.full_minor).scaleb(-digits)),
+        "priceCurrency": ticket_type.currency,
+        "availability": f"{_SCHEMA}/{'PreOrder' if early else _SCHEMA_AVAILABILITY[ticket_type.offer]}",
         "url": url,
     }

@@ -137,8 +137,10 @@ class PosterOperations:
 
     @html_page("GET", "/e/{event}/preview.png", "eventPreview", Audience.EVERYBODY)
     async def preview(self, request: HttpRequest) -> HttpResponse:
-        """The image that messengers show with a link to the event. It is stored per language, and rendered
-        again only when its content changes."""
+        """Serve the image that messengers show with a link to the event.
+
+        The image is stored per language, and rendered again only when its content changes.
+        """
         event_id = request.params["event"]
         view = await self._ports.queries.event(event_id) if is_id(EVENT, event_id) else None
         if view is None or view.event.status is EventStatus.DRAFT:
@@ -169,6 +171,10 @@ class PosterOperations:
         return HttpResponse(200, image.png, headers, _MEDIA_TYPES["png"].encode(), private=False)
 
     async def _poster(self, request: HttpRequest, event: Event, url: str, days: list[date]) -> HttpResponse:
+        """Render the PDF poster.
+
+        `days` lists the upcoming days of a series, and is empty for a single event.
+        """
         branding = await self._brandings.find(event.organizer, event.id)
         data = poster_data(event, branding, request.language)
         data |= {"people": [{"code": url}], "address": url.partition("://")[2]}

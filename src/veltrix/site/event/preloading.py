@@ -37,6 +37,7 @@ class EventPreloader:
         self._is_due = False
 
     def apply_fact(self, fact: NumberedFact) -> None:
+        """Schedule a reload if the fact (the record of a committed change) created or changed an event."""
         if fact.fact.event_after is not None:
             self._is_due = True
             if fact.fact.event in self._loaded:
@@ -44,10 +45,10 @@ class EventPreloader:
 
     async def run(self) -> None:
         backoff = _log.trouble("events_not_preloaded", limits.PRELOAD_PAUSE_S, limits.BACKOFF_MAX_S)
-        all_due_s = self._clock.monotonic_s()
+        next_full_reload_s = self._clock.monotonic_s()
         while True:
-            if self._clock.monotonic_s() >= all_due_s:
-                all_due_s = self._clock.monotonic_s() + limits.PRELOAD_ALL_S
+            if self._clock.monotonic_s() >= next_full_reload_s:
+                next_full_reload_s = self._clock.monotonic_s() + limits.PRELOAD_ALL_S
                 self._is_due, self._outdated = True, set(self._loaded)
             if self._is_due:
                 outdated, self._outdated, self._is_due = self._outdated, set(), False
@@ -55,7 +56,7 @@ class EventPreloader:
                     await self._load(outdated)
                     backoff.record_success()
                 except PortError as error:
-                    all_due_s = self._clock.monotonic_s() + backoff.record_failure(error)
+                    next_full_reload_s = self._clock.monotonic_s() + backoff.record_failure(error)
             await asyncio.sleep(limits.PRELOAD_PAUSE_S)
 
     async def _load(self, outdated: set[str]) -> None:

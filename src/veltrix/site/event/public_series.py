@@ -1,4 +1,7 @@
-"""API operations that show a series to everybody, with what its public page shows."""
+"""Unauthenticated API operations that return the data of a series' public page.
+
+A series is a recurring event; the API calls its occurrences "dates".
+"""
 
 from __future__ import annotations
 
@@ -120,7 +123,10 @@ class PublicSeriesOperations:
         return _public(page)
 
     async def _find(self, request: HttpRequest) -> tuple[Series, EventView]:
-        """The series with its next public occurrence, or else its last one. Raises `Problem`."""
+        """Return the series and its next public occurrence, or its last occurrence if none is upcoming.
+
+        Raises `Problem` unknown_series.
+        """
         organizer, series_id = request.params["organizer"], request.params["series"]
         if not organizer.isprintable() or not is_id(SERIES, series_id):
             raise Problem("unknown_series")

@@ -44,18 +44,19 @@ _encoder = msgspec.json.Encoder()
 
 
 class QueueStatus(msgspec.Struct):
-    """A queue position, the estimated wait, and roughly how many tickets of each type those ahead
-    request.
-
-    Once the registration is in the log, the page may be closed: its decision will be at `location`.
-    `writes_to` is the address that will be notified, if mail can be delivered to it.
-    """
+    """The progress of a queued registration, as it is streamed to the browser."""
 
     place_in_line: int
     estimated_wait_s: float | None
     wanted: dict[str, int]
+    """The estimated number of tickets, by ticket type, requested by the people ahead in the queue."""
     location: str | UnsetType = UNSET
+    """The path at which the decision will be available.
+
+    It is set once the registration is in the command log, after which the visitor may close the page.
+    """
     writes_to: str | UnsetType = UNSET
+    """The e-mail address that will be notified, if mail can be delivered to it."""
 
 
 class _PendingRegistrationSource:
@@ -100,7 +101,10 @@ class _PendingRegistrationSource:
             self._deliverability_task.cancel()
 
     async def news(self, seen: str) -> tuple[bytes, str, bool] | None:
-        """The next event: the decision, or the queue position if it differs from `seen`."""
+        """Return the next server-sent event as (bytes, event id, whether the stream ends).
+
+        The event is the decision or the queue status. Return None if the status still has the id `seen`.
+        """
         if self._task.done():
             return self._decision_event()
         status = self._queue_status()
@@ -130,9 +134,11 @@ class _PendingRegistrationSource:
     def _is_mail_deliverable(self, event: str) -> bool:
         """Whether mail can be delivered to the contact. Starts the lookup in the background, and is False
         until it finishes."""
-        entry, client = self._event_cache.get_cached(event), self._client
-        if self._deliverability_task is None and entry is not None and client is not None:
-            lookup = self._deliverability.is_deliverable(entry.event.organizer, self._queue_entry.email)
+        cached_event, client = self._event_cache.get_cached(event), self._client
+        if self._deliverability_task is None and cached_event is not None and client is not None:
+            lookup = self._deliverability.is_deliverable(
+                cached_event.event.organizer, self._queue_entry.email
+            )
             self._deliverability_task = asyncio.create_task(lookup, name="registration/mail reaches")
             self._deliverability_task.add_done_callback(lambda _: client.wake())
         return (
@@ -234,7 +240,7 @@ class QueuedRegistrationOperations:
         return self._hub.admit(source, "")
 
     async def _read_order(self, request: HttpRequest) -> RegisterBody:
-        """The order form, with the page's `language` and the `locale` of mails. Earlier pages send JSON."""
+        """Parse the submitted order form, or the JSON body that pages of earlier releases send."""
         if media_type(request.headers.get(b"content-type")) not in FORM_MEDIA_TYPES:
             return await self._register.parse_body(request)
         values = read_form(await request.body(self._settings.current.body_max_bytes))
@@ -269,7 +275,9 @@ class QueuedRegistrationOperations:
         return gateway.intake.waiting or gateway.progress[partition_of(event)].undecided > 0
 
     async def _free_seats_if_waitlisted(self, request: HttpRequest, body: RegisterBody) -> Seats | None:
-        """The free seats, if this registration is new and would join the waitlist."""
+        """Return the event's availability if this registration is new and would be waitlisted, otherwise
+        None.
+        """
         event = request.params["event"]
         view = await self._queries.event(event)
         if view is None or not would_be_waitlisted(view, [ticket.category for ticket in body.seats]):

@@ -1,9 +1,10 @@
-"""A cookie that remembers recent registrations, so that the event page can warn before the same address is
-registered twice by mistake.
+"""A cookie that remembers recent registrations, so that the event page can warn before the same e-mail
+address is registered twice by mistake.
 
-It holds the time and a keyed hash of event, address and time, so it reveals nothing without the address. The
-registration page sets it, and only the event page reads it. The booking page keeps one for each series.
-The entry of a queued order also names its command, because that order may still be refused.
+Each entry holds a timestamp and a keyed hash of event, address and timestamp, so the cookie does not reveal
+the address. The registration page sets the cookie, and the event page reads it. The booking page keeps a
+separate cookie for each series. The entry of a queued order also holds the order's command id, because the
+order may still be refused.
 """
 
 from __future__ import annotations
@@ -39,7 +40,10 @@ class RecentRegistrationCookie:
         secure: bool,
         command: str = "",
     ) -> tuple[bytes, bytes]:
-        """The header that sets the cookie. `person` is the keyed hash of the address."""
+        """Return the Set-Cookie header that adds a registration.
+
+        `person` is the keyed hash of the e-mail address.
+        """
         at_s = at_ms // 1000
         entry = (str(at_s), self._tag(event, person + command, at_s), command)
         entries = [entry, *(other for other in _entries(headers, event) if other != entry)]
@@ -55,7 +59,10 @@ class RecentRegistrationCookie:
     def find_all(
         self, headers: Mapping[bytes, bytes], event: str, person: str, now_ms: int
     ) -> Iterator[tuple[int, str]]:
-        """The time of each recent order with the address, newest first, and its command if it was queued."""
+        """Yield (time in ms, command id) for each recent order of this person, newest first.
+
+        The command id is empty unless the order was queued.
+        """
         for timestamp, tag, command in _entries(headers, event):
             at_s = int(timestamp)
             fresh = 0 <= now_ms // 1000 - at_s < limits.RECENT_REGISTRATION_S
@@ -73,7 +80,7 @@ def cookie_name(event: str) -> str:
 
 
 def _entries(headers: Mapping[bytes, bytes], event: str) -> list[tuple[str, str, str]]:
-    """Times, hashes and commands in the request's cookie."""
+    """Parse the request's cookie into (timestamp, hash, command id) entries."""
     for pair in headers.get(b"cookie", b"").decode("latin-1").split(";"):
         name, _, value = pair.strip().partition("=")
         if name == cookie_name(event):

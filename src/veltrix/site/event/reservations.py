@@ -89,7 +89,10 @@ class Reservations:
         return b"set-cookie", f"{cookie}; HttpOnly; SameSite=Lax{'; Secure' if secure else ''}".encode()
 
     async def browser_order(self, request: HttpRequest, event: str) -> Registration | None:
-        """The order with which this browser last went to the payment, whatever has become of it."""
+        """Return the order for which this browser last went to the payment page, in any status.
+
+        Return None if the order's holder version has changed since, which happens with a ticket transfer.
+        """
         order_id, holder = self._read_cookie(request, event)
         order = await self._queries.registration(order_id) if order_id else None
         return order if order is not None and order.holder == holder else None
@@ -97,7 +100,9 @@ class Reservations:
     async def own_order(
         self, request: HttpRequest, event: str, values: Mapping[str, str]
     ) -> Registration | None:
-        """The browser's order, if these values come from its tab and do not name another person."""
+        """Return the browser's order if the form `values` come from the tab that placed it and do not name
+        another person.
+        """
         order = await self.browser_order(request, event)
         if order is None:
             return None
@@ -106,9 +111,9 @@ class Reservations:
             return None
         return None if await self._names_another_person(values, order) else order
 
-    async def is_key_spent(self, entry: CachedEvent, values: Mapping[str, str]) -> bool:
+    async def is_key_spent(self, cached_event: CachedEvent, values: Mapping[str, str]) -> bool:
         """Whether the form's key belongs to an order that has ended unpaid or is another person's."""
-        prior = await self._queries.decision(entry.public_ids.of(values["key"][:256]))
+        prior = await self._queries.decision(cached_event.public_ids.of(values["key"][:256]))
         if prior is None or prior[0].outcome is not Outcome.ACCEPTED:
             return False
         order = await self._queries.registration(prior[0].subject)
@@ -123,7 +128,9 @@ class Reservations:
         return ReservationNotice(self._token(order), link, len(order.tickets()), selection)
 
     async def transfer_path(self, request: HttpRequest, access: RegistrationAccess) -> str:
-        """Where this browser can order the same by bank transfer instead; empty if it cannot."""
+        """Return the path at which this browser can reorder the same tickets by bank transfer, or "" if
+        that is not possible.
+        """
         order, event = access.registration, access.entry.event
         if not offers_transfer(event.spec, self._clock.now_ms()):
             return ""
@@ -139,11 +146,14 @@ class Reservations:
         query = f"step=details&{selection}&payment={PaymentMethod.TRANSFER}"
         return f"/e/{event.organizer}/{event.spec.slug}?{query}"
 
-    async def release(self, request: HttpRequest, order: Registration, entry: CachedEvent) -> bool:
-        """End the order unless it is paid, and return whether it ended. The provider is asked first, and the
-        decider refuses if the order has changed since it was read."""
+    async def release(self, request: HttpRequest, order: Registration, cached_event: CachedEvent) -> bool:
+        """Release the order's seats unless it is paid, and return whether they were released.
+
+        The payment status is fetched from the provider first. The release command is refused if the order has
+        changed since it was read.
+        """
         asked_ms = self._clock.now_ms()
-        if (record := await self._payments.opened(entry.event.organizer, order)) is not None:
+        if (record := await self._payments.opened(cached_event.event.organizer, order)) is not None:
             was_open = record.value.stage is Stage.OPEN
             payment = (await self._payments.advance(record)).value
             is_unknown = was_open and payment.stage is Stage.OPEN and payment.looked_ms < asked_ms
@@ -152,16 +162,16 @@ class Reservations:
         key = f"{order.id} version {order.version}"
         link = self._signer.link(order.id, order.holder)
         identity = RequestIdentity("POST /e/{event} replace", link, key, False, Actor.REGISTRANT)
-        envelope = self._submitter.envelope(identity, entry, ReleaseHold(order.id), key.encode())
+        envelope = self._submitter.envelope(identity, cached_event, ReleaseHold(order.id), key.encode())
         envelope.holder, envelope.version = order.holder, order.version
-        outcome = await self._submitter.submit_form(request, envelope, entry.partition)
+        outcome = await self._submitter.submit_form(request, envelope, cached_event.partition)
         return isinstance(outcome, DecidedCommand) and outcome.decision.outcome is Outcome.ACCEPTED
 
     async def _was_made_with(self, order: Registration, key: str) -> bool:
         """Return whether the order was placed with this idempotency key or one derived from it."""
-        entry = await self._event_cache.find(order.event)
+        cached_event = await self._event_cache.find(order.event)
         for _ in range(KEY_ATTEMPTS_MAX):
-            prior = await self._queries.decision(entry.public_ids.of(key[:256])) if key else None
+            prior = await self._queries.decision(cached_event.public_ids.of(key[:256])) if key else None
             if prior is None:
                 return False
             if prior[0].outcome is Outcome.ACCEPTED and prior[0].subject == order.id:
@@ -170,7 +180,10 @@ class Reservations:
         return False
 
     async def _names_another_person(self, values: Mapping[str, str], order: Registration) -> bool:
-        """Whether both name and address differ from the order's. One of them may be a correction."""
+        """Return whether both name and e-mail address differ from the order's.
+
+        A single difference may be a correction.
+        """
         name, email = values.get("name", "").casefold().split(), values.get("email", "").strip()
         if not (name and email):
             return False
@@ -180,6 +193,7 @@ class Reservations:
         )
 
     def _selection(self, order: Registration, spec: EventSpec, code: str) -> str:
+        """Build the query string for `ReservationNotice.selection`."""
         if has_code(order) and not code:
             return ""
         counts = Counter(
@@ -208,7 +222,10 @@ class Reservations:
 
 
 def is_reservation(order: Registration) -> bool:
-    """Whether a new order may replace this one. Never a bank transfer, which may be on its way."""
+    """Return whether this is an unpaid order that a new order may replace.
+
+    Orders by bank transfer never qualify, because the money may already have been sent.
+    """
     is_untouched = order.payment is not UNSET and not order.payment.paid_minor and not order.former_holders
     return is_untouched and awaits_payment(order) and order.booking is UNSET and not order.approved
 

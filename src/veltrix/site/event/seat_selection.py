@@ -18,15 +18,22 @@ from veltrix.site.event.reservations import is_reservation
 
 
 class SeatWishes(NamedTuple):
+    """The seats that a buyer has chosen: seat keys by form field name, and a label that lists them."""
+
     fields: dict[str, str]
     label: str
 
 
 def seat_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> SeatWishes | None:
     """Return the seats chosen so far, or None if these tickets have no reserved seating."""
-    hall, tickets = hall_of(spec), (key for name, key in values.items() if name.endswith(".category"))
+    hall, ticket_type_keys = (
+        hall_of(spec),
+        (key for name, key in values.items() if name.endswith(".category")),
+    )
     if hall is None or not any(
-        map(hall.pool_of, map(spec.category, tickets) if "s0.category" in values else spec.categories)
+        map(
+            hall.pool_of, map(spec.category, ticket_type_keys) if "s0.category" in values else spec.categories
+        )
     ):
         return None
     fields = {name: key for name, key in values.items() if name.endswith(".spot") and key in hall.spots}
@@ -38,14 +45,14 @@ def keep_reserved_seats(values: dict[str, str], spec: EventSpec, last_order: Reg
     reserved, hall = _reserved_seats(last_order), hall_of(spec)
     if not (reserved and hall and spec.choose_spots) or any(name.endswith(".spot") for name in values):
         return
-    kept = {}
+    preselected = {}
     for field, _, pool in _seated_tickets(spec, hall, values):
         seat = next((key for key in reserved if hall.offers(key, pool)), None)
         if seat is None:
             return
         reserved.remove(seat)
-        kept[field] = seat
-    values |= kept
+        preselected[field] = seat
+    values |= preselected
 
 
 def checkout_map(
@@ -79,7 +86,7 @@ def _reserved_seats(order: Registration | None) -> list[str]:
 def _seated_tickets(
     spec: EventSpec, hall: Hall, values: Mapping[str, str]
 ) -> Iterator[tuple[str, TicketType, str]]:
-    """The field, the ticket type and the price area of each ticket that gets a seat."""
+    """Yield the form field name, ticket type and pool (price area) of each ticket that gets a seat."""
     for index in range(requested_ticket_count(dict(values), limits.SEATS_PER_REGISTRATION_MAX)):
         ticket_type = spec.category(values.get(f"s{index}.category", ""))
         if ticket_type and (pool := hall.pool_of(ticket_type)):

@@ -61,29 +61,33 @@ _SEARCHED_MAX: Final = 40
 
 
 class OccurrenceView(NamedTuple):
-    """An occurrence in the reader's language. `note` describes its availability, and `free` says whether it
-    can be booked. `venue` may be empty. `short` is its day, abbreviated."""
+    """An occurrence of a series, formatted in the reader's language."""
 
     event: str
+    """The id of the occurrence's event."""
     month: str
     day: int
     short: str
+    """The abbreviated date, with the weekday."""
     time: str
     when: str
     note: str
+    """A text about availability, such as the number of free seats."""
     free: bool
+    """Whether the occurrence can be booked."""
     title: str
     venue: str
     remote: RemoteTimes | None
 
 
 class CourseView(NamedTuple):
-    """The occurrences of a course, and each ticket's title with its price for them all. `irregular`: their
-    times or venues differ."""
+    """The occurrences and prices of a course, formatted for the series page."""
 
     dates: list[OccurrenceView]
     irregular: bool
+    """Whether the occurrences differ in time or venue."""
     prices: list[tuple[str, str]]
+    """The title of each ticket type, with its price for the whole course."""
 
 
 class SeriesPages:
@@ -127,8 +131,11 @@ class SeriesPages:
             if series.only_together
             else None
         )
-        here = series_path(organizer, series_id, series.slug)
-        url, feed_url = self._links.file(here), self._links.file(f"/e/{organizer}/{series_id}/calendar.ics")
+        page_path = series_path(organizer, series_id, series.slug)
+        url, feed_url = (
+            self._links.file(page_path),
+            self._links.file(f"/e/{organizer}/{series_id}/calendar.ics"),
+        )
         course_state = await self._course_state(series, course)
         next_rows = [
             self._occurrence_view(request, event_state, course_state)
@@ -159,18 +166,20 @@ class SeriesPages:
             course=self._course_view(request, course) if course else None,
             **await self._pass_context(request, series, now_ms),
             **await self._calendar_context(request, series, upcoming, next_free, course_state, now_ms),
-            here=here,
+            here=page_path,
             cover=Markup(cover_svg(series_id, request.branding.colour)),  # noqa: S704 - contains no user input
             feed=feed_url,
             subscribe=f"webcal://{feed_url.partition('://')[2]}",
         )
-        sale = await self._pass_sale_event(series)
-        return RenderedPage(response, [view.event.spec for view in (*candidates, sale) if view is not None])
+        pass_sale = await self._pass_sale_event(series)
+        return RenderedPage(
+            response, [view.event.spec for view in (*candidates, pass_sale) if view is not None]
+        )
 
     async def _short_list(
         self, request: HttpRequest, upcoming: Sequence[Occurrence], course_state: str
     ) -> list[OccurrenceView]:
-        """All upcoming occurrences, if they are too few for a calendar; otherwise none."""
+        """Return all upcoming occurrences if they are too few for a calendar, otherwise an empty list."""
         if len(upcoming) > limits.SERIES_LISTED_DATES_MAX:
             return []
         views = [await self.published(occurrence) for occurrence in upcoming]
@@ -242,8 +251,9 @@ class SeriesPages:
         return "" if series is None else series_path(event.organizer, event.spec.series.id, series.slug)
 
     async def replaces_event_page(self, event: Event, *, has_choices: bool) -> bool:
-        """Return whether the event's slug URL redirects to the series: the slug is the series', or the event
-        is over.
+        """Return whether the event's slug URL should redirect to the series page.
+
+        It should if the event has the same slug as the series, or is over.
 
         `has_choices` means that the URL carries a code or tickets, which only the event's own page can use.
         """
@@ -260,8 +270,9 @@ class SeriesPages:
         return last is not None and last.event.status is not EventStatus.DRAFT
 
     async def remaining_if_too_few(self, sale: Event) -> int | None:
-        """The number of remaining occurrences, if this event sells passes with more visits than that;
-        otherwise None."""
+        """Return the number of remaining occurrences if the event `sale` sells a pass with more visits
+        than remain, otherwise None.
+        """
         spec = sale.spec
         if spec.series is None or not spec.sells_passes:
             return None
@@ -406,12 +417,15 @@ class SeriesPages:
         return available or full
 
     async def _pass_sale_event(self, series: Series) -> EventView | None:
-        """The event that sells the series' passes, if it is open."""
+        """Return the event that sells the series' passes (its id is `series.card`), if it is open."""
         view = await self._load_event(Occurrence(0, "", series.card)) if series.card else None
         return view if view is not None and view.event.status is EventStatus.OPEN else None
 
     async def published(self, occurrence: Occurrence, *, fresh: bool = False) -> EventView | None:
-        """The event of an occurrence, unless that is a draft or was left out."""
+        """Return the event of an occurrence, or None if it is a draft or was excluded from the series.
+
+        `fresh` bypasses the cache.
+        """
         if fresh:
             self._event_cache.invalidate(occurrence.event)
         view = None if occurrence.left_out else await self._load_event(occurrence)
@@ -428,7 +442,7 @@ class SeriesPages:
         return await self._event_cache.get(occurrence.event) if occurrence.event else None
 
     def preload(self, view: EventView) -> None:
-        """Keep an occurrence for an outage."""
+        """Cache an occurrence's event as the fallback for a database outage."""
         self._event_cache.set_fallback(view.event.id, view)
 
     def _occurrence_view(self, request: HttpRequest, view: EventView, course_state: str) -> OccurrenceView:

@@ -26,8 +26,9 @@ def counted_seats(spec: EventSpec) -> int:
 
 
 def shown_state(view: EventView, now_ms: int, counted: int | None, *, with_seats: bool) -> str:
-    """Serialize the displayed state as a prefix of the string that `isOutdated` in checkout_base.js
-    builds.
+    """Serialize the displayed state as a prefix of the string that `isOutdated` in checkout_base.js builds.
+
+    `with_seats` includes the waitlist length and each pool's free seats, capped at `counted`.
     """
     free = (pool.free if counted is None else min(pool.free, counted) for pool in seats_out(view).pools)
     parts = (

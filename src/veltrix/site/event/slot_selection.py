@@ -1,4 +1,8 @@
-"""The time slots of an order form, compared with what is free now."""
+"""Validates the time slots chosen in an order form.
+
+A slot is a bookable time within an event: either a ticket's entry time, or the time of an add-on such as a
+workshop.
+"""
 
 from __future__ import annotations
 
@@ -15,10 +19,15 @@ from veltrix.texts import texts
 
 
 class SlotSelection:
-    """Validates the chosen slots against the current availability.
+    """The result of checking the chosen slots against the current availability.
 
-    `entry_fault` is the error about the entry time, and `faults` are the errors about add-ons. `granted` has
-    the keys of each ticket's timed add-ons that get a place. `lines` counts slots by (label, is waitlisted).
+    `entry_fault` is the error message about the entry time, or "". `waits` is true if the entry time is full
+    and the order would be waitlisted. `fields` maps form field names to the chosen entry slots.
+
+    `faults` lists the error messages about add-ons. `granted` lists, for each ticket, the ticket type keys of
+    the add-ons whose slot has room.
+
+    `lines` is the order summary: a count for each pair of slot label and waitlisted flag.
     """
 
     def __init__(
@@ -32,17 +41,18 @@ class SlotSelection:
         self.granted: list[list[str]] = [[] for _ in tickets]
         self.lines = Counter[tuple[str, bool]]()
         timed = self._spec.timed_ticket_types
-        for index, ticket in enumerate(tickets if timed else ()):
-            if ticket in timed:
-                self._add_entry(ticket)
-            self._add_addons(index, ticket, needs_one=ticket not in timed)
+        for index, type_key in enumerate(tickets if timed else ()):
+            if type_key in timed:
+                self._add_entry(type_key)
+            self._add_addons(index, type_key, needs_one=type_key not in timed)
 
     def _take(self, slot: Slot) -> bool:
+        """Count one more use of the slot by this order, and return whether the slot has room for it."""
         self._taken[slot.key] += 1
         return self._taken[slot.key] <= self._view.free_in(slot)
 
-    def _add_entry(self, ticket: str) -> None:
-        slot = entry_slot(self._values, ticket, self._spec)
+    def _add_entry(self, type_key: str) -> None:
+        slot = entry_slot(self._values, type_key, self._spec)
         if slot is None or not slot.is_on_sale(self._fmt.now_ms):
             self.entry_fault = self._text["choose_time"]
             return
@@ -52,9 +62,11 @@ class SlotSelection:
             self.waits = self._spec.waitlist is not None and self._taken[slot.key] <= slot.capacity
             self.entry_fault = self.entry_fault if self.waits else self._text["too_few"]
 
-    def _add_addons(self, index: int, ticket: str, *, needs_one: bool) -> None:
-        spec, text, ticket_type = self._spec, self._text, self._spec.category(ticket)
-        slots = [slot for slot in addon_slots(self._values, index, spec) if is_on_days_of(spec, ticket, slot)]
+    def _add_addons(self, index: int, type_key: str, *, needs_one: bool) -> None:
+        spec, text, ticket_type = self._spec, self._text, self._spec.category(type_key)
+        slots = [
+            slot for slot in addon_slots(self._values, index, spec) if is_on_days_of(spec, type_key, slot)
+        ]
         if needs_one and not slots and ticket_type and ticket_type.valid_days == ():
             self.faults.append(text["choose_time"])
         if len(slots) > limits.TIMED_ADDONS_PER_TICKET_MAX:
@@ -65,7 +77,7 @@ class SlotSelection:
             if other := clashing_slot(slot, slots[:position]):
                 self.faults.append(text["clash"].format(slot=label, other=slot_label(spec, other, self._fmt)))
             has_place, may_wait = is_on_sale and self._take(slot), is_on_sale and spec.waitlist is not None
-            # A party that is larger than the rest of a slot sees in the summary who waits.
+            # If the slot has room for only part of the group, the summary shows who is waitlisted.
             was_warned = slot.key + WAITS in self._values.values() or self._view.free_in(slot) > 0
             if has_place:
                 self.granted[index].append(slot.row.categories[0])

@@ -1,7 +1,8 @@
-"""Asks the questions that come with an added ticket, an added extra or a swap, before the change is made.
+"""Asks the form questions that become necessary when a buyer adds a ticket or an add-on to an order, or
+changes a ticket's type (`category` in commands).
 
-The answers are validated against the resulting order, and stored once the change is accepted. If storing them
-fails, the order shows them as missing.
+The answers are validated before the change is submitted, and stored by a second command once the change is
+accepted. If the second command fails, the order shows the answers as missing.
 """
 
 from __future__ import annotations
@@ -63,8 +64,10 @@ class AddedQuestions:
         command: Command,
         content: str,
     ) -> HttpResponse:
-        """Submit the command of the form `name`, or respond with the questions that it raises. Raises
-        `Problem` if the command is refused."""
+        """Submit the command of the form `name`, or first show a dialog if the change requires answers.
+
+        Raises `Problem` if the command is refused.
+        """
         pages, identity = self._pages, self._pages.request(access, name, values)
         if not isinstance(command, _Addition):
             return await pages.submit_and_redirect(request, access, identity, command, content)
@@ -85,24 +88,25 @@ class AddedQuestions:
             None,
             None,
         )
-        if change.answers and decided and (changed := decided.fact.registration):
-            ticket = ticket or changed.tickets()[-1]
+        if change.answers and decided and (changed_order := decided.fact.registration):
+            ticket = ticket or changed_order.tickets()[-1]
             access, change.number = await self._registrations.resolve_for_page(request), ticket.number
             body = ChangeBody(seats=[change], form_version=form.version)
-            if ticket.box is not None:  # as in the checkout, the contact answers for a guest
+            if ticket.box is not None:  # a guest with separate personal data; the contact answers for them
                 access, body = (
                     replace(access, holder=ticket.holder, seat=ticket.number),
                     ChangeBody(answers=change.answers),
                 )
-            answering = await self._corrections.build_command(body, access, answers_identity)
-            await pages.submit_and_redirect(request, access, answers_identity, answering, content)
+            answers_command = await self._corrections.build_command(body, access, answers_identity)
+            await pages.submit_and_redirect(request, access, answers_identity, answers_command, content)
         return response
 
     async def _open_questions(
         self, access: RegistrationAccess, command: _Addition
     ) -> tuple[Ticket | None, Form]:
-        """The ticket that a command changes, or None for a new one, and a form with the unanswered questions
-        that the command's ticket type brings."""
+        """Return the ticket that the command changes (None if it adds a ticket), and a form with the
+        unanswered questions of the new ticket type.
+        """
         order, form = access.registration, access.entry.event.spec.form
         if isinstance(command, AddTicket):
             return None, replace(form, questions=tuple(ticket_questions(form, [command.category])))

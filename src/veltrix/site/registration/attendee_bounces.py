@@ -43,7 +43,11 @@ class BouncedAttendeesSection:
         self._mail_reach = mail_reach
 
     async def unreached(self, _: HttpRequest, access: RegistrationAccess) -> list[BouncedAttendee]:
-        """List the attendees whose ticket mail bounced."""
+        """List the attendees whose ticket mail bounced.
+
+        Only tickets with their own encrypted personal data (`box`) are checked. The list is empty for a link
+        to a single ticket (`access.seat`).
+        """
         registration, event = access.registration, access.entry.event
         guest_numbers = {
             ticket.number for ticket in registration.tickets() if ticket.active and ticket.box is not None

@@ -1,4 +1,4 @@
-"""Leads from a new order straight to its online payment."""
+"""Redirects a buyer who has just placed an order to the payment provider's checkout page."""
 
 from __future__ import annotations
 
@@ -38,8 +38,11 @@ class CheckoutRedirect:
 
     @html_page("GET", "/r/{link}/checkout", "checkoutRedirect", Audience.CONTACT)
     async def redirect(self, request: HttpRequest) -> HttpResponse:
-        """Open the order's first payment and go there, or else to the order. Unlike other GET requests it
-        changes something, so no mail may link to it."""
+        """Start the order's first payment and redirect to it, or to the order page if no online payment is
+        due.
+
+        This GET request has side effects, so mails must not link to it.
+        """
         access = await self._registrations.resolve_for_page(request)
         order = access.registration
         if not awaits_online_payment(order):
@@ -66,7 +69,7 @@ class CheckoutRedirect:
                 raise
             # The order's page has a button to try again.
             return self._pages.redirect(request, order_path, "&done=register")
-        # The CSP lets no submitted form be redirected to another site.
+        # The Content Security Policy forbids redirecting a form submission to another site.
         if (
             record.value.url
             and record.value.stage is Stage.OPEN

@@ -17,6 +17,8 @@ from veltrix.web.requests import HttpRequest
 
 
 class CompanionSection:
+    """The part of an invited guest's registration page that offers tickets for companions."""
+
     def __init__(
         self, queries: Queries, pages: Pages, invitations: InvitationLinks, gateway: CommandGateway
     ) -> None:
@@ -26,6 +28,11 @@ class CompanionSection:
         self._invitations = invitations
 
     async def tickets(self, request: HttpRequest, access: RegistrationAccess) -> list[TicketTypeView]:
+        """Return the ticket types on sale that fit the invitation's remaining number of companions.
+
+        Prices follow the rules version that is active for the event, so they match what will be charged. The
+        list is empty for a link to a single ticket (`access.seat`).
+        """
         registration, event = access.registration, access.entry.event
         if access.seat is not None or registration.status not in ACTIVE:
             return []
@@ -37,15 +44,15 @@ class CompanionSection:
         page = event_view(self._pages.translated(request, event), fmt.language, fmt.now_ms, pools)
         as_checkout = await self._gateway.has_rules(access.entry.partition, Fix.ONE_ADMISSION.since)
         return [
-            ticket._replace(
+            type_view._replace(
                 price=fmt.price(
                     added_ticket_minor(event, registration, ticket_type, fmt.now_ms, as_checkout=as_checkout),
-                    ticket.currency,
+                    type_view.currency,
                 )
             )
-            for ticket in page.on_sale
-            if 0 < ticket.admits <= 1 + allowance.companions - party_size(registration)
+            for type_view in page.on_sale
+            if 0 < type_view.admits <= 1 + allowance.companions - party_size(registration)
             if not page.closed
-            and ticket.offer in ON_SALE
-            and (ticket_type := event.spec.category(ticket.key))
+            and type_view.offer in ON_SALE
+            and (ticket_type := event.spec.category(type_view.key))
         ]

@@ -66,7 +66,7 @@ class DoorPayPages:
 
     @html_page("GET", "/pay/{payer}/paid", "doorPayBack", Audience.PAYER)
     async def return_from_provider(self, request: HttpRequest) -> HttpResponse:
-        """The payer returns from the provider: check the payment's status."""
+        """Check the payment's status when the payer returns from the provider."""
         access = await self._resolve_access(request)
         record = await self._payments.opened(access.entry.event.organizer, access.registration)
         if record is not None:
@@ -93,24 +93,26 @@ class DoorPayPages:
     ) -> HttpResponse:
         event, registration = self._pages.translated(request, access.entry.event), access.registration
         language = self._pages.language(request)
-        due = statement_of(access.entry.event, access.registration).due_minor
-        online, open_payment = (
+        due_minor = statement_of(access.entry.event, access.registration).due_minor
+        can_pay_online, open_payment = (
             await self._online_sales.accepts_real_payments(event),
             await self._payments.opened(event.organizer, registration),
         )
         if (
-            online and open_payment is not None and open_payment.value.one_mail
+            can_pay_online and open_payment is not None and open_payment.value.one_mail
         ):  # the button continues this payment
-            due = open_payment.value.amount_minor or due
+            due_minor = open_payment.value.amount_minor or due_minor
         response = self._pages.page(
             request,
             "door_pay.html",
             title=event.spec.title.best(language),
             here=_page_path(request),
             key=self._pages.new_idempotency_key(),
-            due=self._pages.formatter(request).money(due, registration.seats[0].currency) if due else "",
+            due=self._pages.formatter(request).money(due_minor, registration.seats[0].currency)
+            if due_minor
+            else "",
             valid=registration.status is RegistrationStatus.CONFIRMED,
-            online=online,
+            online=can_pay_online,
             problem=None if problem is None else problem.body(language, request.trace_id),
         )
         if problem is not None:

@@ -163,7 +163,7 @@ class EditRegistrationPages:
         event = _with_selected_choices(pages.translated(request, access.entry.event), values)
         language = pages.language(request)
         errors = faults_by_field(problem, language)
-        if access.seat is not None:  # the API has these answers for the ticket alone
+        if access.seat is not None:  # errors of a single ticket lack the form's ticket prefix
             errors = {
                 f"s0.{field}" if field.startswith("q.") else field: text for field, text in errors.items()
             }
@@ -188,8 +188,10 @@ class EditRegistrationPages:
 
 
 def _editable_tickets(access: RegistrationAccess) -> list[TicketFields]:
-    """The tickets that this link may edit. Attendees with their own personal data edit it through their own
-    link."""
+    """Return the tickets that this link may edit.
+
+    An attendee whose ticket has its own encrypted personal data (`box`) edits it through a separate link.
+    """
     registration, form = access.registration, access.entry.event.spec.form
     return [
         TicketFields(
@@ -207,7 +209,9 @@ def _editable_tickets(access: RegistrationAccess) -> list[TicketFields]:
 
 
 def _with_selected_choices(event: Event, fields: Mapping[str, str]) -> Event:
-    """The event with the choices selected in these fields, even if its form no longer offers them."""
+    """Return a copy of the event whose form includes the choices selected in `fields`, even if they are no
+    longer offered.
+    """
     selected = {*fields.values(), *(name.rpartition(".")[2] for name in fields)}
     return replace(event, spec=replace(event.spec, form=event.spec.form.with_choices(selected)))
 

@@ -93,15 +93,19 @@ class AddressChangedMail(DirectMail):
 
 
 class _ConfirmationToken(NamedTuple):
-    """The content of a confirmation link: the new address for the registration or, if `seat` is set, for that
-    ticket's attendee. It is valid while the holder version is `holder`, and until `until_h` (hours since the
-    epoch)."""
+    """The content of a confirmation link."""
 
     registration: str
     holder: int
+    """The holder version when the link was created.
+
+    The version rises with each address change or ticket transfer, which invalidates older links.
+    """
     email: str
     until_h: int
+    """The expiry time, in hours since the epoch."""
     seat: int = 0
+    """The number of the ticket whose attendee changes address; 0 for the order's contact."""
 
 
 class _SentMail(NamedTuple):
@@ -110,6 +114,7 @@ class _SentMail(NamedTuple):
 
     email: str
     letter: int | None
+    """The mail's id, as returned by `DirectMailer.send`."""
 
 
 _token_decoder: Final = msgspec.msgpack.Decoder(_ConfirmationToken)
@@ -160,15 +165,18 @@ class AddressProofs:
         expired = self._clock.now_ms() >= token.until_h * _HOUR_MS
         if registration is None or expired:
             raise Problem("address_link_over")
-        entry = await self._event_cache.find(registration.event)
+        cached_event = await self._event_cache.find(registration.event)
         target = _change_target(token, registration)
         if target is None:
             raise Problem("address_link_over")
-        following = version_after(token.holder, target.holder_skips)
-        confirmed = (following, entry.hashes.person(canonical_email(token.email) or ""))
-        if target.holder != token.holder and (target.holder, target.person) != confirmed:
+        next_version = version_after(token.holder, target.holder_skips)
+        state_after_confirmation = (
+            next_version,
+            cached_event.hashes.person(canonical_email(token.email) or ""),
+        )
+        if target.holder != token.holder and (target.holder, target.person) != state_after_confirmation:
             raise Problem("address_link_over")
-        return token, registration, entry
+        return token, registration, cached_event
 
 
 class EmailChangeOperations:
@@ -258,22 +266,22 @@ class EmailChangeOperations:
     @html_page("GET", "/a/{proof}", "newAddressPage", Audience.ADDRESSEE, "address_link_over")
     async def show(self, request: HttpRequest) -> HttpResponse:
         """Show the page behind the confirmation link, with a button to confirm."""
-        token, registration, entry = await self._proofs.resolve(request)
+        token, registration, cached_event = await self._proofs.resolve(request)
         new_link = self._link_if_confirmed(token, registration)
         if new_link is not None:
             return self._pages.redirect(request, f"/r/{new_link}")
-        return await self._render_confirmation(request, token, registration, entry)
+        return await self._render_confirmation(request, token, registration, cached_event)
 
     @html_page("POST", "/a/{proof}", "newAddressForm", Audience.ADDRESSEE, "address_link_over")
     async def confirm_from_page(self, request: HttpRequest) -> HttpResponse:
         """Change the address, and redirect to the registration's new link."""
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         await request.body(self._settings.current.body_max_bytes)
-        token, registration, entry = await self._proofs.resolve(request)
+        token, registration, cached_event = await self._proofs.resolve(request)
         try:
-            link = await self._confirm(request, token, registration, entry)
+            link = await self._confirm(request, token, registration, cached_event)
         except Problem as problem:
-            return await self._render_confirmation(request, token, registration, entry, problem)
+            return await self._render_confirmation(request, token, registration, cached_event, problem)
         return self._pages.redirect(request, f"/r/{link}", "&done=address")
 
     @Operation(
@@ -304,7 +312,10 @@ class EmailChangeOperations:
     async def _send_confirmation_link(
         self, request: HttpRequest, access: RegistrationAccess, email: str, once: str = ""
     ) -> _SentMail:
-        """Validate the new address, and mail a confirmation link to it. Raises `Problem`."""
+        """Validate the new address, and mail a confirmation link to it. Raises `Problem`.
+
+        `once` is an optional deduplication key for the mail.
+        """
         registration, event = access.registration, access.entry.event
         faults = [*check_email("/email", email, self._settings.current.private_domains)]
         if faults:
@@ -347,7 +358,11 @@ class EmailChangeOperations:
         return self._links.signer.link(token.registration, holder)
 
     async def _confirm(
-        self, request: HttpRequest, token: _ConfirmationToken, registration: Registration, entry: CachedEvent
+        self,
+        request: HttpRequest,
+        token: _ConfirmationToken,
+        registration: Registration,
+        cached_event: CachedEvent,
     ) -> str:
         """Change the address, and notify the old one. Returns the new link. Raises `Problem`."""
         new_link = self._link_if_confirmed(token, registration)
@@ -359,7 +374,7 @@ class EmailChangeOperations:
         request_identity = RequestIdentity(
             "POST /a/{proof}", token.registration, request.params["proof"][:256], False, Actor.REGISTRANT
         )
-        access = RegistrationAccess(registration, entry, token.holder)
+        access = RegistrationAccess(registration, cached_event, token.holder)
         body = ChangeBody(contact=ContactChange(email=token.email))
         command: Transfer | ChangeAnswers
         if token.seat:
@@ -370,17 +385,17 @@ class EmailChangeOperations:
             command = await self._corrections.build_command(body, access, request_identity)
         envelope = self._submitter.envelope(
             request_identity,
-            entry,
+            cached_event,
             command,
             fingerprint_content((request_identity.route, registration.id), body),
         )
         access.add_preconditions(envelope)
         async with self._corrections.following.propagating(None, registration, command):
-            outcome = await self._submitter.submit_form(request, envelope, entry.partition)
+            outcome = await self._submitter.submit_form(request, envelope, cached_event.partition)
         if isinstance(outcome, DecidedCommand) and outcome.decision.outcome is not Outcome.ACCEPTED:
             raise self._submitter.refused(request, outcome)
         await self._notify_old_address(
-            entry.event, old_contact, for_all=await self._applies_to_booking(registration, token.seat)
+            cached_event.event, old_contact, for_all=await self._applies_to_booking(registration, token.seat)
         )
         holder = await following_holder(
             self._ports.queries, registration.event, registration.id, token.seat, token.holder
@@ -439,10 +454,14 @@ class EmailChangeOperations:
         )
 
     async def _render_confirmation(
-        self, request: HttpRequest, token: _ConfirmationToken, registration: Registration, entry: CachedEvent,
+        self,
+        request: HttpRequest,
+        token: _ConfirmationToken,
+        registration: Registration,
+        cached_event: CachedEvent,
         problem: Problem | None = None,
-    ) -> HttpResponse:  # fmt: skip
-        pages, event = self._pages, entry.event
+    ) -> HttpResponse:
+        pages, event = self._pages, cached_event.event
         await pages.load_branding(request, event.organizer, event.id)
         language = pages.language(request)
         response = pages.page(

@@ -1,7 +1,8 @@
-"""The pages behind the link of an invitation: the RSVP page, and the checkout for its invitee.
+"""The pages behind the link of an invitation: the RSVP page, and the checkout for the invitee.
 
-Opening them changes nothing, because mail scanners open all links. Mails are forwarded, so they never show an
-order or a ticket: only the browser that has just ordered, and the invited mailbox, get the order's link.
+GET requests change nothing, because mail scanners open all links. An invitation may be forwarded, so these
+pages never show an order or a ticket. The order's link goes only to the browser that placed the order and to
+the invited address.
 """
 
 from __future__ import annotations
@@ -65,15 +66,17 @@ class InvitationPages:
         return await self._in_checkout(request, self._events.register)
 
     async def _open(self, request: HttpRequest) -> OpenedInvitation:
+        """Load the invitation named in the path, and store the invitee on the request."""
         opened = await self._answers.open(request.params["invitation"])
         event, invitation = opened.view.event, opened.invitation
-        tickets = 1 + companions_allowed(event, invitation)
-        request.invitee = Invitee(opened.link, invitation.name, invitation.email, tickets)
+        max_tickets = 1 + companions_allowed(event, invitation)
+        request.invitee = Invitee(opened.link, invitation.name, invitation.email, max_tickets)
         return opened
 
     async def _in_checkout(
         self, request: HttpRequest, handler: Callable[[HttpRequest], Awaitable[HttpResponse]]
     ) -> HttpResponse:
+        """Run a handler of the ordinary checkout for the invitation's event."""
         request.params = {"event": (await self._open(request)).view.event.id}
         return _private(await handler(request))
 
@@ -85,7 +88,7 @@ class InvitationPages:
         event, fmt = pages.translated(request, view.event), pages.formatter(request)
         page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting, may_wait=True)
         cancellable = opened.cancellable if event.spec.may_return(fmt.now_ms) else None
-        prices = [ticket for ticket in page_view.on_sale if ticket.price_minor]
+        paid_types = [ticket for ticket in page_view.on_sale if ticket.price_minor]
         cheapest = min(
             page_view.on_sale, key=lambda ticket: (not ticket.admits, ticket.price_minor), default=None
         )
@@ -108,7 +111,7 @@ class InvitationPages:
                 for order in opened.registrations
             ),
             cancels=0 if cancellable is None else len(cancellable.tickets()),
-            price=cheapest.price if cheapest and prices else "",
+            price=cheapest.price if cheapest and paid_types else "",
             has_several_prices=len({ticket.price_minor for ticket in page_view.on_sale}) > 1,
             is_one_button=_is_one_button(page_view, event.spec),
             key=pages.new_idempotency_key(),
@@ -118,7 +121,7 @@ class InvitationPages:
 
 
 def _state(opened: OpenedInvitation) -> str:
-    """The name of the page's heading."""
+    """Return the RSVP state, which selects the page's heading."""
     if opened.registrations:
         order = opened.registrations[0]
         is_unpaid = order.status is RegistrationStatus.HELD and order.payment_state() is PaymentState.DUE
@@ -129,7 +132,7 @@ def _state(opened: OpenedInvitation) -> str:
 
 
 def _is_one_button(event: EventPageView, spec: EventSpec) -> bool:
-    """Whether there is nothing to choose, to answer or to pay."""
+    """Return whether one click accepts the invitation, because there is nothing to choose, answer or pay."""
     has_choice = len(event.on_sale) != 1 or event.addons or event.needs_code
     has_costs = any(ticket.price_minor or ticket.choice or ticket.admits != 1 for ticket in event.orderable)
     return not (has_choice or has_costs or spec.form.questions or event.opens)

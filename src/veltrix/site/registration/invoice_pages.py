@@ -76,8 +76,12 @@ class InvoicePart:
         self._invoices = invoices
 
     async def part(self, request: HttpRequest, access: RegistrationAccess) -> dict[str, Any] | None:
-        """The template data: the invoices, and a form if there is something to pay for. None without the
-        organizer's invoice details, or if there is nothing to show."""
+        """Return the template data of the invoice dialog: the issued documents, and the form to request an
+        invoice.
+
+        Return None if the link is for a single ticket (`access.seat`), the organizer has not set up
+        invoicing, or there is nothing to show.
+        """
         registration, invoices, language = access.registration, self._invoices, self._pages.language(request)
         if access.seat is not None or not (
             registration.has_price() or registration.invoices or registration.booking
@@ -129,6 +133,10 @@ class InvoicePart:
 
 
 def _text_fields(form: BuyerForm, invoice_texts: InvoiceTexts | None) -> list[str]:
+    """Return the names of the buyer's text fields.
+
+    `leitweg_id` is the routing id of a German public authority in the XRechnung e-invoice format.
+    """
     fields = ["name", *ADDRESS_FIELDS, "region", *(() if form.receipts else ("vat_id", "order"))]
     return (
         [*fields, "leitweg_id"]
@@ -139,11 +147,11 @@ def _text_fields(form: BuyerForm, invoice_texts: InvoiceTexts | None) -> list[st
 
 def _fully_credited(documents: Iterable[Invoice]) -> set[str]:
     """Return the numbers of the invoices that credit notes have cancelled in full."""
-    left_minor, credited = Counter[str](), set[str]()
+    remaining_minor, credited = Counter[str](), set[str]()
     for document in documents:
         if document.cancels and document.about is not UNSET:
-            left_minor[document.about] -= document.total_minor()
+            remaining_minor[document.about] -= document.total_minor()
             credited.add(document.about)
         else:
-            left_minor[document.name] += document.total_minor()
-    return {name for name in credited if left_minor[name] <= 0}
+            remaining_minor[document.name] += document.total_minor()
+    return {name for name in credited if remaining_minor[name] <= 0}

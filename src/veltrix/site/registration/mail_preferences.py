@@ -174,7 +174,10 @@ class MailPreferencePages:
         return organizer, [address]
 
     async def _recipient_from_link(self, access: RegistrationAccess) -> tuple[str, list[str]]:
-        """The organizer, and the hashes of the address of the link's holder, older spellings last."""
+        """Return the organizer and the keyed hashes of the link holder's e-mail address.
+
+        Hashes of older normalized forms of the address come last.
+        """
         organizer, email = access.entry.event.organizer, await self._email_of_link(access)
         return organizer, address_hashes(self._hashes, organizer, stored_email_forms(email))
 

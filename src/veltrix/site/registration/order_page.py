@@ -54,17 +54,19 @@ class TicketLine(NamedTuple):
 
 
 class PaymentRequest(NamedTuple):
-    """What the reader has to pay. `online` labels the button, which posts to the link `pays_by`."""
+    """The request to pay that the order page shows."""
 
     amount: str
     sentence: str
     transfer: BankTransferView | None
     online: str
+    """The label of the online payment button; empty if there is no button."""
     pays_by: str
+    """The secret link of the registration to which the button posts."""
 
 
 class GiveBackOption(NamedTuple):
-    """Something that can be cancelled by posting `seat` to the form `path`."""
+    """A choice in the cancellation dialog: a ticket, an add-on, the order or the whole booking."""
 
     label: str
     detail: str
@@ -72,7 +74,9 @@ class GiveBackOption(NamedTuple):
     consequence: str
     button: str
     seat: int | None = None
+    """The number of the ticket or add-on to cancel; None to cancel everything."""
     path: str = "cancel"
+    """The form's target, relative to the order's link."""
 
 
 class MenuItem(NamedTuple):
@@ -136,7 +140,10 @@ PERSONAL_FIELDS: Final = field_indexes(
         MenuItem: "hint post",
     }
 )
-"""What differs between orders that look alike. The order's page gets placeholders for these."""
+"""The view model fields that hold personal values.
+
+They are replaced with placeholders, so that similar orders can share a cached page (see `order_skeletons`).
+"""
 
 
 class OrderPageBuilder:
@@ -240,12 +247,17 @@ class OrderPageBuilder:
                     yield TicketLine(addon.title, _joined(attendee, addon.price), addon.state)
 
     def _payment_request(self) -> PaymentRequest | None:
-        """One payment for all occurrences of a booking, unless only this one can be paid here."""
+        """Return the payment request, or None if nothing is due.
+
+        For a booking (orders for several occurrences), the request covers all occurrences, unless only this
+        occurrence can be paid online or by bank transfer.
+        """
         payment, booking, text = self._view.payment, self._booking, self._text
         link, own_request = self._access.link or "", None
         at_door = payment is not None and payment.at_door
         if payment is not None and needs_mail_code(self._access.registration):
-            # In the minutes that a new provisional order has, a transfer would arrive too late.
+            # An order with an unconfirmed address is at first held for minutes, too short for a bank
+            # transfer.
             transfer = payment.transfer if was_asked_to_confirm(self._access.registration) else None
             online = text["pay_online"] if payment.online else ""
             return PaymentRequest(payment.due, "", transfer, online, link)

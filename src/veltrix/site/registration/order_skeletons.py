@@ -1,8 +1,11 @@
-"""Caches the order page's view model as a skeleton: a model with placeholders instead of personal values.
+"""Caches the order page's view model, so that similar orders do not each have to build it.
 
-The cache key is the order's shape: all its current fields except the personal ones, so new fields count by
-default. A skeleton is reused only after two different orders have produced it (`is_proven`), so a personal
-value that lacks a placeholder prevents sharing instead of leaking.
+A cached model is a "skeleton": it has placeholders instead of personal values. The cache key is the order's
+"shape": every field except the ones listed here as personal, so a newly added field becomes part of the key
+automatically.
+
+A skeleton is reused only after two different orders have produced identical copies (`is_proven`). If a
+personal value lacks a placeholder, the copies differ, and the value cannot leak to another buyer.
 """
 
 from __future__ import annotations
@@ -103,7 +106,12 @@ class OrderSkeletons:
         placeholders: Placeholders,
         now_ms: int,
     ) -> OrderModel:
-        """The model, whose personal values are in `placeholders`. `inputs` is what else `arrange` reads."""
+        """Return the order's model with placeholders, and store the order's personal values in
+        `placeholders`.
+
+        `arrange` builds the model from a view. `inputs` must hold all other data that `arrange` reads,
+        because it becomes part of the cache key.
+        """
         order, shape = access.registration, self._shape(access, builder, inputs)
         placeholders.known[access.link] = placeholders.name("link", access.link)
         for index, ticket in enumerate(order.seats):
@@ -153,7 +161,9 @@ class OrderSkeletons:
         model: OrderModel,
         placeholders: Placeholders,
     ) -> None:
-        """Compute the values that `_with_placeholders` would take from this order's own model."""
+        """Store this order's personal values for a cached model, as `_with_placeholders` does for a new
+        model.
+        """
         view, person = model.view, builder.reader
         assert person is not None, "the order has a shape"
         placeholders.named.update(name=person.name, email=person.email, lead=view.lead and builder.lead())
@@ -210,32 +220,33 @@ def _name_transfer(transfer: BankTransferView, placeholders: Placeholders) -> Ba
 
 def _blank_order(order: Registration, event: Event) -> object:
     """Return the order without personal fields, and with ticket numbers relative to the first."""
-    first, account = order.seats[0].number, order.account
+    first_number, account = order.seats[0].number, order.account
     return (
         _ORDER(order),
-        [_blank_ticket(ticket, first) for ticket in order.seats],
+        [_blank_ticket(ticket, first_number) for ticket in order.seats],
         _rounded(order.decided_ms, event),
         _rounded(order.changed_ms, event),
-        None if account is UNSET else _blank_account(account, first, event),
+        None if account is UNSET else _blank_account(account, first_number, event),
         None if order.origin is UNSET else _ORIGIN(order.origin),
     )
 
 
-def _blank_ticket(ticket: Ticket, first: int) -> object:
-    addon = None if ticket.addon is UNSET else (_ADDON(ticket.addon), ticket.addon.ticket - first)
-    return _TICKET(ticket), ticket.number - first, addon, bool(ticket.spot)
+def _blank_ticket(ticket: Ticket, first_number: int) -> object:
+    addon = None if ticket.addon is UNSET else (_ADDON(ticket.addon), ticket.addon.ticket - first_number)
+    return _TICKET(ticket), ticket.number - first_number, addon, bool(ticket.spot)
 
 
-def _blank_account(account: Account, first: int, event: Event) -> object:
+def _blank_account(account: Account, first_number: int, event: Event) -> object:
     charges = [
-        (_CHARGE(charge), charge.seat - first, charge.order == account.order) for charge in account.charges
+        (_CHARGE(charge), charge.seat - first_number, charge.order == account.order)
+        for charge in account.charges
     ]
     numbers = {payment.id: number for number, payment in enumerate(account.payments)}
     funds = [
         (
             _FUNDS(part),
             numbers.get(part.payment),
-            part.seat - first if part.seat else None,
+            part.seat - first_number if part.seat else None,
             part.order == account.order,
         )
         for part in account.funds

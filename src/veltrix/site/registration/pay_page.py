@@ -96,17 +96,20 @@ class PayPages:
 
     @html_page("GET", "/r/{link}/paid", "paidPage", Audience.CONTACT)
     async def return_from_provider(self, request: HttpRequest) -> HttpResponse:
-        """The payer returns from the provider: check the payment's status. If the provider does not report it
-        now, the page does not ask for payment, because the payer may have paid."""
+        """Check the payment's status when the payer returns from the provider, and redirect.
+
+        If the provider does not respond, the order page shows the payment as pending, because the payer may
+        have paid.
+        """
         access, now_ms = await self._registrations.resolve_for_page(request), self._clock.now_ms()
         record = await self._payments.opened(access.entry.event.organizer, access.registration)
         if record is not None:
             record = await self._payments.check_on_return(record)
-        named = await self._named_payment(request, access)
-        if named is not None and named.value.return_url:
-            if record is None and named.value.stage is Stage.OPEN:  # the log is ahead of the record
-                named = await self._payments.check_on_return(named)
-            return _redirect_to_shop(named.value.return_url, _result(named.value, now_ms))
+        url_payment = await self._named_payment(request, access)
+        if url_payment is not None and url_payment.value.return_url:
+            if record is None and url_payment.value.stage is Stage.OPEN:  # the log is ahead of the record
+                url_payment = await self._payments.check_on_return(url_payment)
+            return _redirect_to_shop(url_payment.value.return_url, _result(url_payment.value, now_ms))
         result = "paid" if record is None else _result(record.value, now_ms)
         done = "paying" if result == "pending" else result
         return self._pages.redirect(request, f"/r/{access.link}", f"&done={done}")
@@ -146,6 +149,9 @@ class PayPages:
 
 
 def _result(payment: PaymentRecord, asked_ms: int) -> str:
+    """Return "paid", "unpaid", or "pending" if the payment is open and its status has not been fetched
+    since `asked_ms`.
+    """
     if payment.stage is Stage.PAID:
         return "paid"
     return "pending" if payment.stage is Stage.OPEN and payment.looked_ms < asked_ms else "unpaid"

@@ -1,5 +1,7 @@
-"""Loads the form in which a payer enters the account for refunds by bank transfer. An order has one account,
-for the reader's own tickets and for those that they transferred."""
+"""Loads the form in which a payer enters the bank account for refunds by bank transfer.
+
+One account covers the whole order, including tickets that the payer has transferred to other people.
+"""
 
 from __future__ import annotations
 
@@ -43,6 +45,7 @@ class RefundForm(NamedTuple):
         return ", ".join(self.amounts_minor)
 
     def parts(self, fmt: Formatter) -> str:
+        """Format each masked IBAN with the amount that is refunded to it."""
         return ", ".join(
             f"{iban} ({fmt.money(minor, SEPA_CURRENCY)})" for iban, minor in self.amounts_minor.items()
         )
@@ -54,11 +57,15 @@ class RefundFormLoader:
         self._booked_occurrences = booked_occurrences
 
     async def load(self, access: RegistrationAccess, transferred: Sequence[OrderPart]) -> RefundForm | None:
-        """The form for the most urgent refund; None if none would be a bank transfer to the reader."""
+        """Return the form for the refund that most urgently needs an account, or None if the visitor would
+        get no refund by bank transfer.
+        """
         registrations = [(part.registration, False) for part in transferred if _needs_account(part)]
         is_contact = access.seat is None and access.former_holder is None
-        own = await self._booked_occurrences.cancelled_with(access.registration) if is_contact else []
-        if any(map(transfer_lines, own)):
+        own_occurrences = (
+            await self._booked_occurrences.cancelled_with(access.registration) if is_contact else []
+        )
+        if any(map(transfer_lines, own_occurrences)):
             registrations.insert(0, (access.registration, True))
         forms = []
         for registration, is_own in registrations:

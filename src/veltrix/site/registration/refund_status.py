@@ -1,4 +1,4 @@
-"""What a registration's page says about online refunds that failed, and about chargebacks."""
+"""Looks up failed online refunds and chargebacks, for display on a registration's page."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class RefundStatus:
         self._booked_occurrences = booked_occurrences
 
     async def refund_failed(self, _: HttpRequest, access: RegistrationAccess) -> str:
-        """The key of the text that explains why an online refund failed; empty if none did."""
+        """Return the key of the text that explains why an online refund failed, or "" if no refund failed."""
         for registration, event in await self._booked_occurrences.cancelled_with(access.registration):
             if not has_payments(event, registration):
                 continue

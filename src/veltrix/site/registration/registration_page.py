@@ -1,6 +1,9 @@
-"""The page behind the secret link of a registration or a single ticket, its dialogs, and its forms to
-confirm, cancel and add add-ons. Other features, such as invoices and passes, add their sections as
-`parts`. The order link of somebody who transferred the registration leads to a page with only their order.
+"""The page behind the secret link of a registration (an order) or of a single ticket, with its dialogs and
+its forms to confirm, cancel and add add-ons.
+
+Other features, such as invoices and passes, contribute sections as `parts`. A former holder, who has
+transferred the registration to somebody else, sees a reduced page without tickets. `access.seat` is the
+ticket number if the link is for a single ticket, and `registration.entry` is the order's entry in a draw.
 
 After an action, the redirect carries `done=…`, which selects the confirmation message.
 """
@@ -92,7 +95,7 @@ SectionLoader = Callable[[HttpRequest, RegistrationAccess], Awaitable[object]]
 
 
 class _TranslatedEvent(NamedTuple):
-    """What the pages of all orders for the `original` event have in common."""
+    """A translation of the event `original`, with the derived data that all of its order pages share."""
 
     original: Event
     event: Event
@@ -216,8 +219,10 @@ class RegistrationRenderer:
         problem: Problem | None = None,
         typed: dict[str, str] | None = None,
     ) -> HttpResponse:
-        """Render the dialog at `/r/{link}/name`, with the form values `typed`. If the page does not offer it
-        now, the reader gets the page."""
+        """Render the dialog at `/r/{link}/name`, prefilled with the form values `typed`.
+
+        Fall back to the registration's page if the dialog is not available.
+        """
         values = await self._values(request, access)
         if name in values["dialogs"]:
             template = f"order_{name.replace('-', '_')}.html"
@@ -506,7 +511,7 @@ class RegistrationPages:
             if is_decided(problem):
                 access = await self._registrations.resolve_for_page(request)
             if access.registration.entry and access.registration.entry.refusal == problem.code:
-                return await self._renderer.page(request, access)  # its lead says why
+                return await self._renderer.page(request, access)  # the page explains the refusal
             return await self._renderer.page(request, access, problem=problem)
 
     def _confirmation(self, request: HttpRequest, access: RegistrationAccess) -> str:
@@ -518,7 +523,7 @@ class RegistrationPages:
             (candidate for candidate in registration.seats if str(candidate.number) == number), None
         )
         if done == "cancel" and status is not RegistrationStatus.CANCELLED:
-            if ticket is None or ticket.active or ticket.number == access.seat:  # the heading says that
+            if ticket is None or ticket.active or ticket.number == access.seat:  # shown in the heading
                 return ""
             return self._cancellation_message(request, access, ticket)
         if done == "addons" and (ticket is None or not ticket.active):
@@ -547,7 +552,7 @@ class RegistrationPages:
 
 
 def _invoice_summary(part: Mapping[str, Any] | None) -> dict[str, Any] | None:
-    """What the order's page says about invoices. The documents themselves are in its dialog."""
+    """Reduce the invoice section to the fields that the order page shows outside the invoice dialog."""
     if not part:
         return None
     return {"t": part["t"], "receipt": part["receipt"], "incomplete": part["incomplete"] is not None}

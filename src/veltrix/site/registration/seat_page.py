@@ -78,9 +78,11 @@ class SeatChoicePages:
 
 
 def _chosen_seats(access: RegistrationAccess, values: dict[str, str]) -> dict[int, str]:
-    """Each ticket's seat in the form, or else its present one."""
+    """Return the seat key for each ticket number: the seat chosen in the form, or else the current seat."""
     hall = hall_of(access.entry.event.spec)
     return {
-        number: wish if hall and (wish := values.get(f"spot.{number}", "")) in hall.spots else present
-        for number, present in access.registration.spots().items()
+        number: requested
+        if hall and (requested := values.get(f"spot.{number}", "")) in hall.spots
+        else current
+        for number, current in access.registration.spots().items()
     }

@@ -1,4 +1,8 @@
-"""The schedule on an order's page, and the dialog that adds a time slot, or swaps a slot or an add-on."""
+"""The schedule on an order's page, and the dialog that adds a time slot or swaps a slot or an add-on.
+
+A slot is a bookable time within an event: a ticket's entry time, or the time of an add-on such as a workshop.
+`order.seats` holds both tickets and add-ons, and `category` is the key of their ticket type.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +73,10 @@ class TicketSchedule(NamedTuple):
 def order_schedule(
     access: RegistrationAccess, event: Event, view: RegistrationPageView, fmt: Formatter
 ) -> list[TicketSchedule]:
-    """The slots of each ticket, and its add-ons with alternatives. A shared entry time is listed once."""
+    """Return each ticket's schedule: its slots, and the add-ons that can be swapped.
+
+    An entry time that several tickets share is listed once.
+    """
     spec, order, text = event.spec, access.registration, texts(fmt.language, "pages")
     if not (spec.slot_rows or any(ticket_type.group for ticket_type in spec.categories)) or not can_change(
         order, event
@@ -89,8 +96,12 @@ def order_schedule(
 
     tickets, missed = [ticket for ticket in view.seats if ticket.active], missed_slots(order)
     cancelled = closed_slots(spec, order)
-    entries = {by_number[ticket.number].slot: by_number[ticket.number] for ticket in reversed(tickets)}
-    schedules = [TicketSchedule("", [line(ticket) for ticket in entries.values() if ticket.slot], "")]
+    ticket_by_entry_slot = {
+        by_number[ticket.number].slot: by_number[ticket.number] for ticket in reversed(tickets)
+    }
+    schedules = [
+        TicketSchedule("", [line(ticket) for ticket in ticket_by_entry_slot.values() if ticket.slot], "")
+    ]
     for ticket in tickets:
         addons = [(by_number[addon.number], addon.state) for addon in ticket.addons]
         lines = [
@@ -173,25 +184,27 @@ class SlotChoicePages:
         if view is None or item is None or not can_change(order, view.event):
             return pages.redirect(request, f"/r/{access.link}", "&all=1")
         await pages.load_branding(request, view.event.organizer, order.event)
-        spec, fmt, adds = (
+        spec, fmt, is_adding = (
             pages.translated(request, view.event).spec,
             pages.formatter(request),
             "add" in values,
         )
         ticket = (active_ticket(order, item.addon.ticket) if item.addon else None) or item
-        others = [] if adds or item.slot else _alternatives(spec, item)
+        alternative_keys = [] if is_adding or item.slot else _alternatives(spec, item)
         may_remove = item.addon and not item.price_minor and may_return(spec, order, fmt.now_ms)
         response = pages.page(
             request,
             "order_slots.html",
             link=access.link,
-            sent={"key": pages.new_idempotency_key(), "add" if adds else "seat": item.number},
-            current="" if adds else ticket_kind_label(spec, item.kind, fmt),
+            sent={"key": pages.new_idempotency_key(), "add" if is_adding else "seat": item.number},
+            current="" if is_adding else ticket_kind_label(spec, item.kind, fmt),
             price=fmt.money(item.price_minor, item.currency) if item.addon and item.price_minor else "",
-            groups=_slot_groups(view, order, ticket, None if adds else item, fmt),
-            extras=[addon for addon in _addons(spec, ticket, fmt, view.pools) if addon.key in others],
+            groups=_slot_groups(view, order, ticket, None if is_adding else item, fmt),
+            extras=[
+                addon for addon in _addons(spec, ticket, fmt, view.pools) if addon.key in alternative_keys
+            ],
             party=[]
-            if adds
+            if is_adding
             else [(member.number, order.place_of(member.number)) for member in _party(order, item)],
             may_remove=may_remove,
             values={},
@@ -208,7 +221,7 @@ def _requested_item(order: Registration, values: Mapping[str, str]) -> Ticket | 
 
 
 def _party(order: Registration, item: Ticket) -> list[Ticket]:
-    """The unused tickets with the same entry time."""
+    """Return the order's tickets that have the same entry time as `item` and are not checked in."""
     return [
         ticket
         for ticket in order.tickets()
@@ -219,9 +232,10 @@ def _party(order: Registration, item: Ticket) -> list[Ticket]:
 def _slot_groups(
     view: EventView, order: Registration, ticket: Ticket, swapped: Ticket | None, fmt: Formatter
 ) -> list[SlotGroup]:
-    """Return the slots on offer, the swapped slot's group first.
+    """Return the slots on offer, starting with the group of the current slot.
 
-    A held place cannot be swapped for a waitlist.
+    `swapped` is the ticket or add-on whose slot changes, or None when a slot is added. If it already has a
+    place in its slot, waitlists of full slots are not offered.
     """
     spec, has_place = view.event.spec, swapped is not None and swapped.has_place and order.status in SEATED
     current_slots = [swapped.slot] if swapped and swapped.slot else []
@@ -231,16 +245,19 @@ def _slot_groups(
     picker = SlotPicker(replace(view, slots_taken=taken), fmt, may_wait=not has_place)
     if swapped is ticket:
         return picker.entry_groups([ticket.category], current_slots)
-    kept = (
+    other_slots = (
         find_slot(spec, addon.slot) for addon in active_addons(order, ticket.number) if addon is not swapped
     )
     groups = picker.addon_groups(
-        "", ticket.category, _timed_addons(spec, ticket, fmt), current_slots, list(filter(None, kept))
+        "", ticket.category, _timed_addons(spec, ticket, fmt), current_slots, list(filter(None, other_slots))
     )
     return sorted(groups, key=lambda group: not any(option.is_chosen for option in group.options))
 
 
 def _command(access: RegistrationAccess, values: Mapping[str, str]) -> Move | ChooseAddOn:
+    """Build the command for the submitted dialog: `ChooseAddOn` adds a slot, and `Move` changes a slot or
+    ticket type.
+    """
     order, spec = access.registration, access.entry.event.spec
     ticket, slot = _requested_item(order, values), find_slot(spec, values.get("slot", "").removesuffix(WAITS))
     if ticket is not None and values.get("category") in (ticket.category, *_alternatives(spec, ticket)):

@@ -1,9 +1,14 @@
-"""The checkout of several dates: one order form, which each date prices like its own checkout.
+"""The checkout for several dates (occurrences) of a series.
 
-Beside the fields of `site.common.forms`, the form says what it showed for each date. `d.EVENT` selects the
-date, and has its terms and the price step of each ticket. `total.EVENT` is its price. `without.EVENT` names
-the fields that do not apply to it, such as a code that is used up. The request follows from the form alone,
-so sending the form again repeats the booking, even if that has taken the last seat.
+The visitor fills in one order form, and a separate `Checkout` prices it for each date. A price step is one of
+the successive prices of a ticket type, such as early bird and regular.
+
+In addition to the fields of `site.common.forms`, the form records what was displayed for each date. `d.EVENT`
+selects the date, and holds its start, its prices and each ticket's price step. `total.EVENT` is the date's
+total. `without.EVENT` lists the fields that do not apply to the date, such as a used-up code.
+
+The API request is built from the form alone, so a resubmitted form produces the same request, even if the
+first submission took the last seat.
 """
 
 from __future__ import annotations
@@ -49,7 +54,7 @@ _ADDON_FIELD: Final = re.compile(r"s[0-9]+\.[ag]\..+")
 
 
 class DateOffer(NamedTuple):
-    """A date as its own page offers it to this visitor."""
+    """One date's availability, prices and applied access code for this visitor."""
 
     view: EventView
     page: EventPageView
@@ -68,8 +73,11 @@ class DateRow(NamedTuple):
 
 
 def combined_view(offers: Sequence[DateOffer], now_ms: int) -> EventView:
-    """The event that stands for all dates in the form. It offers the tickets and add-ons that any date has
-    left, and the times that all chosen dates have left. A booking cannot join a waitlist."""
+    """Merge the dates into one event view for rendering the form.
+
+    The view offers the tickets and add-ons available on any date, and the time slots available on all chosen
+    dates. It has no waitlist, because a booking cannot join one.
+    """
     chosen = [offer for offer in offers if offer.is_chosen]
     first = min(
         chosen or offers,
@@ -137,6 +145,7 @@ class Basket(Checkout):
         return super().obstacle or " ".join(filter(None, map(self._obstacle_of, self.dates)))
 
     def _obstacle_of(self, date: Checkout) -> str:
+        """Return the message that explains why this date cannot be booked, or "" if it can."""
         for key, count in Counter(
             price_steps(self._spec, step, self._code)[-1].key for step in self.steps
         ).items():
@@ -179,6 +188,7 @@ class Basket(Checkout):
 
     @property
     def drawn(self) -> dict[str, str]:
+        """The hidden form fields that record what was displayed."""
         fields = super().drawn
         for date in self.dates:
             fields[DATE_PREFIX + date.page.id] = _STEP_MARK.join((_terms(date.view.event.spec), *date.steps))
@@ -190,7 +200,9 @@ class Basket(Checkout):
         return fields | {"same_spots": "1"} if self._spec.hall else fields
 
     def _missing_on(self, date: Checkout) -> dict[str, str]:
-        """The field and the name of each chosen add-on that the date lacks, and likewise of the code."""
+        """Return the chosen add-ons and access code that do not apply to this date, as display names by
+        form field.
+        """
         quoted = {(line.ticket, line.category.key) for line in date.quote.lines}
         missing = {
             addon_field(index, addon.key, addon.group): addon.title
@@ -210,7 +222,7 @@ class Basket(Checkout):
 
     @cached_property
     def lines(self) -> list[SummaryLine]:
-        """Each attendee's ticket and add-on counts once, with its price for all dates."""
+        """The order summary, in which each ticket and add-on counts once, with its total for all dates."""
         groups = defaultdict[tuple[str, int, bool], list[QuoteLine]](list)
         titles = {key: title for date in reversed(self.dates) for key, title in date.titles.items()}
         for line in (
@@ -258,7 +270,7 @@ class Basket(Checkout):
 
     @property
     def chosen_rows(self) -> list[DateRow]:
-        """The chosen dates, each with its total if that is not the usual one, and with what it lacks."""
+        """The rows of the chosen dates, with notes on unusual totals and unavailable add-ons."""
         (usual_minor, _), rows = Counter(date.total_minor for date in self.dates).most_common()[0], []
         for date in self.dates:
             waiting = (line.title for line in date.lines if line.waits)
@@ -319,7 +331,10 @@ def booking_body(
 
 
 def _with_tickets(values: Mapping[str, str], tickets: Sequence[str], spec: EventSpec) -> dict[str, str]:
-    """The form with these tickets. A price that the buyer has chosen applies to each step that allows one."""
+    """Return a copy of the form values with the ticket type keys `tickets`.
+
+    A price chosen by the buyer is copied to every price step that allows a chosen price.
+    """
     fields = dict(values)
     for index, key in enumerate(tickets):
         steps = price_steps(spec, first_step(spec, key))
@@ -331,7 +346,9 @@ def _with_tickets(values: Mapping[str, str], tickets: Sequence[str], spec: Event
 
 
 def _with_terms_of(page_view: EventPageView, dates: Sequence[EventPageView]) -> EventPageView:
-    """The page with the questions of any of these dates, and with the terms that all of them share."""
+    """Return the page view with the questions of all `dates`, and only the payment methods and
+    cancellation terms that the dates share.
+    """
     methods = [{way.value for way in date.ways_to_pay} for date in dates if date.ways_to_pay]
     ways = next((date.ways_to_pay for date in dates if date.ways_to_pay), [])
     return page_view._replace(

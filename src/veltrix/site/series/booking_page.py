@@ -1,5 +1,8 @@
-"""The pages of the checkout for several dates of a series. The visitor chooses dates and tickets, and
-then gets the details of the ordinary checkout. A course is a series that is sold only as a whole.
+"""The checkout pages for a booking: orders for several dates (occurrences) of a series, placed and paid
+together.
+
+The visitor first chooses dates and tickets, and then fills in the details form of the ordinary checkout. A
+course is a series that is sold only as a whole.
 """
 
 from __future__ import annotations
@@ -114,7 +117,7 @@ class BookingPages:
         query, organizer = lenient_query(request.scope), request.params["organizer"]
         series = await self._series_pages.id_in_path(request)
         if not await self._series_pages.bookable_occurrences(organizer, series):
-            # That page explains why.
+            # The series page explains why nothing can be booked.
             return self._pages.redirect(request, quote(_series_path(request)))
         has_tickets = any(name in ("ticket", "step") or name.startswith(QUANTITY_PREFIX) for name in query)
         return await self._render(request, query if has_tickets else query | {_CHANGE_FIELD: "1"}, Feedback())
@@ -166,7 +169,7 @@ class BookingPages:
         return Feedback(409, obstacle=" ".join(reasons))
 
     async def _objection(self, request: HttpRequest, values: dict[str, str]) -> Feedback | None:
-        """Why the visitor must see the form again before anything is booked."""
+        """Return feedback if the visitor must review the form before booking, otherwise None."""
         basket, code = await self._basket(request, values)
         if code.fault or basket.obstacle:
             return Feedback(409)
@@ -253,7 +256,7 @@ class BookingPages:
         return course or bookable, course is not None
 
     async def _basket(self, request: HttpRequest, values: dict[str, str]) -> tuple[Basket, AccessCodeCheck]:
-        """The selection, and its access code, which is valid if any chosen date accepts it."""
+        """Build the basket and check the access code, which is valid if any chosen date accepts it."""
         bookable, is_course = await self._bookable_occurrences(request)
         await self._views.prepare(request, bookable[0], None)
         fmt, offers = self._pages.formatter(request), []
@@ -286,7 +289,9 @@ class BookingPages:
         ), code
 
     async def _render(self, request: HttpRequest, values: dict[str, str], feedback: Feedback) -> HttpResponse:
-        """Render the details if they are asked for and can be ordered, and otherwise the selection."""
+        """Render the details form if the visitor proceeds with a bookable selection, otherwise the date
+        selection.
+        """
         basket, code = await self._basket(request, values)
         spec, seat_map = basket.view.event.spec, None
         proceeds = not (_stays_in_selection(values) or code.is_new or code.fault or basket.page.closed)
@@ -312,7 +317,9 @@ class BookingPages:
 def _with_course_terms(
     page: EventPageView, spec: EventSpec, first: EventSpec, fmt: Formatter
 ) -> EventPageView:
-    """The refund deadlines of a course count from its first date, and a bank transfer needs no hold."""
+    """Return the page view with the refund and bank transfer deadlines of a course, which count from its
+    first date.
+    """
     ways = page.ways_to_pay
     if first.payment and first.payment.transfer:
         day = fmt.day(first.payment.transfer.due_ms(fmt.now_ms, first.starts_ms()), first.time_zone)

@@ -54,7 +54,10 @@ class CancelledOccurrencesView(NamedTuple):
 
 
 class ActiveOccurrencesView(NamedTuple):
-    """How many occurrences and tickets a booking has now. `paid` has the phrases of the line about money."""
+    """The number of active occurrences and tickets of a booking.
+
+    `paid` holds the phrases of the payment summary.
+    """
 
     date_count: int
     ticket_count: int
@@ -62,32 +65,33 @@ class ActiveOccurrencesView(NamedTuple):
 
 
 class BookingSectionView(NamedTuple):
-    """The other occurrences of a booking, and the total price.
-
-    `due` is the amount due. `online` labels the button for one online payment, if there is one, and `pays_by`
-    is the link that starts it. `transfer` has the details for one bank transfer, if the booking is paid that
-    way.
-
-    `returns` are the occurrences that can be cancelled together, `back` is their refund and `kept` the fee.
-    `whole`: none can be cancelled alone, and `terms` says until when all can be. `others_stay`: all other
-    registrations are still valid. `expired` are the occurrences whose hold expired with this one. `gone` and
-    `active` are shown only on an active registration.
-    """
+    """The booking section of the order page. Amounts are formatted, and empty if zero."""
 
     dates: list[OccurrenceLink]
+    """The booking's other occurrences."""
     total: str
     due: str
     online: str
+    """The label of the online payment button; empty if there is no button."""
     returns: list[str]
+    """The start times of the occurrences that can be cancelled together."""
     back: str
+    """The refund for cancelling the occurrences in `returns`."""
     kept: str
+    """The fee for cancelling the occurrences in `returns`."""
     whole: bool
+    """Whether the booking can be cancelled only as a whole."""
     terms: str
+    """The cancellation terms of a course (a series that is sold only as a whole)."""
     transfer: BankTransferView | None
     others_stay: bool
+    """Whether all other registrations of the booking are still valid."""
     pays_by: str
+    """The secret link of the registration that starts the online payment."""
     expired: list[str]
+    """The start times of the occurrences whose hold expired, if this order's hold did too."""
     gone: CancelledOccurrencesView | None
+    """The cancelled occurrences. Like `active`, shown only on an active registration."""
     active: ActiveOccurrencesView | None
 
 
@@ -132,7 +136,10 @@ class BookingPart:
         self._booked_occurrences = booked_occurrences
 
     async def together(self, request: HttpRequest, access: RegistrationAccess) -> BookingSectionView | None:
-        """The booking's other occurrences that the same person still holds, or that were cancelled."""
+        """Build the booking section.
+
+        Return None for a link to a single ticket, or if there are no other occurrences to show.
+        """
         registration = access.registration
         if access.seat is not None:
             return None
@@ -156,11 +163,11 @@ class BookingPart:
         cancellable_times = [_ticket_start(occurrence, self._fmt(language)) for occurrence in cancellable]
         current, terms = BookedOccurrence(registration, access.entry.event), ""
         if is_course and current.is_active:
-            this, first = (
+            current_spec, first_spec = (
                 BookedSpec(occurrence.registration, occurrence.event.spec)
                 for occurrence in (current, active[0])
             )
-            terms = occurrence_refund_terms(this, first, now_ms, language)
+            terms = occurrence_refund_terms(current_spec, first_spec, now_ms, language)
         cancellable_times = cancellable_times if len(cancellable_times) > 1 else []
         payer = registration if current.is_active or not active else active[0].registration
         online = await self._pay_button(payer, order, language)

@@ -76,8 +76,9 @@ class BookableOccurrence(NamedTuple):
 
 
 class BookedVisit(NamedTuple):
-    """A booked visit: its start time, and the link to its registration if the pass holder still holds
-    that."""
+    """A booked visit. `link` leads to its registration, and is empty if the pass holder no longer holds
+    the ticket.
+    """
 
     when: str
     link: str
@@ -236,10 +237,14 @@ class PassPart:
         return sorted(visits, key=lambda visit: visit.value.starts_ms, reverse=True)
 
     async def _bookable_occurrences(
-        self, series: Series, ticket: str, begins_ms: int, until_ms: int, taken: set[str], after: str
+        self, series: Series, type_key: str, begins_ms: int, until_ms: int, taken: set[str], after: str
     ) -> list[EventView]:
-        """The next occurrences bookable with a pass for this ticket type: at most `_OFFERED_MAX`, plus
-        one to show that there are more. Only those that begin after the local time `after` count."""
+        """Return the next occurrences that a pass for this ticket type can book, starting after the local
+        time `after`.
+
+        `taken` holds the ids of the events already booked. At most `_OFFERED_MAX + 1` occurrences are
+        returned; the extra occurrence signals another page.
+        """
         now_ms = self._clock.now_ms()
         offers: list[EventView] = []
         upcoming = [
@@ -252,7 +257,7 @@ class PassPart:
             spec = view.event.spec
             in_validity = max(now_ms, begins_ms) <= spec.starts_ms() < until_ms
             on_sale = not spec.windows or any(window.contains(now_ms) for window in spec.windows)
-            if in_validity and on_sale and free_seats_for(view, ticket):
+            if in_validity and on_sale and free_seats_for(view, type_key):
                 offers.append(view)
             if len(offers) > _OFFERED_MAX:
                 break
@@ -260,10 +265,12 @@ class PassPart:
 
     async def _visit(self, record: Record[Visit], visit_pass: Registration, fmt: Formatter) -> BookedVisit:
         spec = (await self._event_cache.find(record.value.date)).event.spec
-        ticket = await self._passes.visits.holder_ticket(record.value, visit_pass)
-        link = "" if ticket is None else self._signer.link(ticket.id, ticket.holder)
-        entry = find_slot(spec, ticket.seats[0].slot) if ticket else None
-        return BookedVisit(fmt.when(entry.starts_ms if entry else spec.starts_ms(), spec.time_zone), link)
+        registration = await self._passes.visits.holder_ticket(record.value, visit_pass)
+        link = "" if registration is None else self._signer.link(registration.id, registration.holder)
+        entry_slot = find_slot(spec, registration.seats[0].slot) if registration else None
+        return BookedVisit(
+            fmt.when(entry_slot.starts_ms if entry_slot else spec.starts_ms(), spec.time_zone), link
+        )
 
 
 class PassPages:

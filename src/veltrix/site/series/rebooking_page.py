@@ -55,11 +55,11 @@ class RebookingPart:
         self._refunds = refunds
 
     async def part(self, request: HttpRequest, access: RegistrationAccess) -> dict[str, Any] | None:
-        """The template data for rebooking; None if there is nothing to show.
+        """Return the template data for rebooking, or None if there is nothing to show.
 
         `dates` lists the alternative occurrences (event id, start, free seats), and `due` is the amount due
-        again after rebooking. `instead` is the occurrence already rebooked to, and `reason` the reason that
-        rebooking is impossible. `series` links to the series page, for holders without an alternative.
+        again after rebooking. `instead` is the start and link of the replacement if the order was already
+        rebooked. `why` explains why rebooking is impossible. `series` is the path of the series page.
         """
         if access.seat is not None or access.entry.event.spec.series is None:
             return None
@@ -108,7 +108,11 @@ class RebookingPart:
         }
 
     async def _refusal_reason(self, request: HttpRequest, access: RegistrationAccess) -> str:
-        """Why this registration cannot be rebooked although the series allows it; otherwise empty."""
+        """Return a message if the series allows rebooking but this order was made in test mode or with a
+        pass, otherwise "".
+
+        Text keys call test mode `practice` and a pass `card`.
+        """
         registration, words = access.registration, texts(self._pages.language(request), "pages")
         is_visit = registration.visit is not UNSET
         if not (registration.is_test_mode or is_visit) or not await self._rebookings.series_if_allowed(

@@ -1,4 +1,8 @@
-"""Books a date with a pass, after a choice of time and seat if the date has one."""
+"""The form with which the holder of a pass (a ticket for several visits to a series) books one occurrence.
+
+If the occurrence has time slots or reserved seating, a dialog asks for them first. The form fields
+`s0.category` and `s0.spot` hold the ticket type and the seat.
+"""
 
 from __future__ import annotations
 
@@ -42,8 +46,11 @@ class VisitPages:
 
     @html_page("POST", "/r/{link}/visits", "visitForm", Audience.CONTACT, "card_too_early")
     async def book(self, request: HttpRequest) -> HttpResponse:
-        """Book an occurrence, and redirect to the pass's page. A form with `redraw` first gets the date's
-        choices, if it has any."""
+        """Book an occurrence, and redirect to the pass's page.
+
+        If the form has the field `redraw`, show the dialog for time and seat instead, provided there is a
+        choice.
+        """
         values, access = await self._pages.read_registration_form(request)
         view = None
         try:
@@ -89,21 +96,21 @@ class VisitPages:
         pages, event = self._pages, view.event
         await pages.load_branding(request, event.organizer, event.id)
         spec, fmt = pages.translated(request, event).spec, pages.formatter(request)
-        ticket = pass_terms_of(access.entry.event.spec, access.registration)[0].ticket
-        (ticket,) = ticket_types_at(view, [ticket])
-        hidden_fields = {"key": pages.new_idempotency_key(), "event": event.id, "s0.category": ticket}
+        type_key = pass_terms_of(access.entry.event.spec, access.registration)[0].ticket
+        (type_key,) = ticket_types_at(view, [type_key])
+        hidden_fields = {"key": pages.new_idempotency_key(), "event": event.id, "s0.category": type_key}
         free_addons = [
             addon
             for addon in TicketTypeViewBuilder(spec, fmt.language, fmt.now_ms, view.pools, 0, None).views()
-            if addon.fits(ticket) and addon.offer in ON_SALE and not addon.full_minor
+            if addon.fits(type_key) and addon.offer in ON_SALE and not addon.full_minor
         ]
         picker, seat_map = SlotPicker(view, fmt, may_wait=False), None
-        entries = picker.entry_groups([ticket], values.values())
-        appointments = picker.addon_groups("s0.t.", ticket, free_addons, values.values())
+        entry_times = picker.entry_groups([type_key], values.values())
+        appointments = picker.addon_groups("s0.t.", type_key, free_addons, values.values())
         if spec.choose_spots and spec.hall:
             occupancy = await self._availability.occupancy(event)
             seat_map = checkout_map(spec, occupancy, values | hidden_fields, fmt.language, None)
-        if not (entries or appointments or seat_map):
+        if not (entry_times or appointments or seat_map):
             return None
         return pages.render_form(
             request,
@@ -113,7 +120,7 @@ class VisitPages:
             link=access.link,
             when=fmt.day(spec.starts_ms(), spec.time_zone, weekday=True),
             sent=hidden_fields,
-            entries=entries,
+            entries=entry_times,
             appointments=appointments,
             seat_map=seat_map,
             redrawing={},

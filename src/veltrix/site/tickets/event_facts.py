@@ -1,4 +1,4 @@
-"""Says when and where an event is, for the pages of people who have or get a ticket."""
+"""Formats an event's time and place for the order, ticket and invitation pages."""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
-"""Lists a mailbox's current tickets with one organizer, and lets its owner lift the mail limit.
+"""Lists the current tickets that an e-mail address has with one organizer, and lets its owner lift the mail
+limit.
 
-A mailbox over that limit gets one combined mail, which links here, instead of a mail per order.
+The limit caps the order mails sent to one mailbox. Above it, the mailbox gets one combined mail that links to
+this page. The token in that link (`proof`) shows that the visitor owns the mailbox.
 """
 
 from __future__ import annotations

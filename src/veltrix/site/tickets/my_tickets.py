@@ -50,17 +50,22 @@ _PENDING_LOOKUPS_MAX: Final = 100
 
 
 class ListedRegistration(NamedTuple):
-    """A registration in the mail. If it is `one_of_several` for its event, `tickets` (counts and names of
-    ticket types) and `registered_at` distinguish it from the others. `transferred`: it is only an order."""
+    """A registration as it is listed in the mail."""
 
     url: str
     title: str
     when: str
     refund_owed: bool
     one_of_several: bool
+    """Whether the person has several registrations for the event.
+
+    The mail then tells them apart by `tickets` and `registered_at`.
+    """
     tickets: Sequence[tuple[int, str]]
+    """The count and title of each ticket type."""
     registered_at: str
     transferred: bool = False
+    """Whether the person has transferred the tickets, so that the link shows only the order."""
 
 
 @dataclass(frozen=True)
@@ -172,8 +177,8 @@ class MyTicketsOperations:
         language: str | None,
     ) -> None:
         first = matches[0]
-        box = first.registration.box if first.buyer is None else first.buyer.box
-        (person,) = await decrypt_payloads(self._vault, first.registration.event, [box])
+        encrypted_contact = first.registration.box if first.buyer is None else first.buyer.box
+        (person,) = await decrypt_payloads(self._vault, first.registration.event, [encrypted_contact])
         default_locale = first.event.spec.title.default if person is None else person.locale
         locale = language or default_locale
         branding = await self._brandings.find(organizer)

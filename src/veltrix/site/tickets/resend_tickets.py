@@ -43,11 +43,11 @@ class TicketsBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 async def queue_ticket_resend(
-    clock: Clock, store: AdminActions, entry: CachedEvent, requests: Mapping[str, str]
+    clock: Clock, store: AdminActions, cached_event: CachedEvent, requests: Mapping[str, str]
 ) -> None:
     """Queue admin actions that resend tickets. `requests` maps each person (a keyed hash) to an idempotency
     key; repeating a key does nothing."""
-    event, now_ms = entry.event, clock.now_ms()
+    event, now_ms = cached_event.event, clock.now_ms()
     notice_filter = Wanted(event=event.id)
     await store.add_actions(
         [
@@ -103,14 +103,14 @@ class ResendTicketsOperations:
     async def send_from_page(self, request: HttpRequest) -> HttpResponse:
         require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
         values = read_form(await request.body(self._settings.current.body_max_bytes))
-        entry = await self._load_event(request)
+        cached_event = await self._load_event(request)
         if RERENDER_FIELD in values:
-            return self._render(request, entry, values)
+            return self._render(request, cached_event, values)
         try:
-            await self._send(request, entry, values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1])
+            await self._send(request, cached_event, values.get("email", "")[: limits.EMAIL_MAX_CHARS + 1])
         except Problem as problem:
-            return self._render(request, entry, values, problem)
-        return self._pages.redirect(request, f"/tickets/{entry.event.id}", "&done=sent")
+            return self._render(request, cached_event, values, problem)
+        return self._pages.redirect(request, f"/tickets/{cached_event.event.id}", "&done=sent")
 
     @Operation(
         "POST",
@@ -149,46 +149,48 @@ class ResendTicketsOperations:
         await queue_ticket_resend(self._clock, self._settings_store, subject.entry, {person: idempotency_key})
 
     async def _load_event(self, request: HttpRequest) -> CachedEvent:
-        entry = await self._event_cache.find(request.params["event"])
-        if entry.event.status is EventStatus.DRAFT:
+        cached_event = await self._event_cache.find(request.params["event"])
+        if cached_event.event.status is EventStatus.DRAFT:
             raise Problem("unknown_event")
-        await self._pages.load_branding(request, entry.event.organizer, entry.event.id)
-        return entry
+        await self._pages.load_branding(request, cached_event.event.organizer, cached_event.event.id)
+        return cached_event
 
-    async def _send(self, request: HttpRequest, entry: CachedEvent, email: str) -> None:
+    async def _send(self, request: HttpRequest, cached_event: CachedEvent, email: str) -> None:
         """Resend the tickets of an address. Raises `Problem` if it is invalid or the rate limit is
         exceeded."""
-        person = entry.hashes.person(email_spellings("/email", email)[0])
+        person = cached_event.hashes.person(email_spellings("/email", email)[0])
         client = self._rate_limits.address(request.scope, request.headers)
-        wait_s = self._rate_limits.take(client, entry.event.id, once=person)
+        wait_s = self._rate_limits.take(client, cached_event.event.id, once=person)
         if wait_s:
             raise Problem("too_many_requests").retry_after(wait_s)
-        await self.send_to(entry, person, email)
+        await self.send_to(cached_event, person, email)
 
-    async def send_to(self, entry: CachedEvent, person: str, email: str) -> None:
+    async def send_to(self, cached_event: CachedEvent, person: str, email: str) -> None:
         """Resend a person's tickets, at most once per period of `TICKETS_AGAIN_S`. `person` is the keyed hash
         of the address."""
-        event, period = entry.event.id, self._clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
+        event, period = cached_event.event.id, self._clock.now_ms() // 1000 // limits.TICKETS_AGAIN_S
         registrations = {
             registration.id
             for query in (Filter(event, ACTIVE, person=person), Filter(event, ACTIVE, guest=person))
             for registration in await self._queries.registrations(query, -1, limits.TICKETS_AGAIN_MAX)
         }
-        mails, request_id = len(registrations), f"{person} {period}"
-        if not mails or await self._mail_limit.admit(Allowance.LINKS, email, request_id, mails):
+        mail_count, request_id = len(registrations), f"{person} {period}"
+        if not mail_count or await self._mail_limit.admit(Allowance.LINKS, email, request_id, mail_count):
             idempotency_key = f"tickets {event} {person} {period}"
-            await queue_ticket_resend(self._clock, self._settings_store, entry, {person: idempotency_key})
+            await queue_ticket_resend(
+                self._clock, self._settings_store, cached_event, {person: idempotency_key}
+            )
 
     def _render(
         self,
         request: HttpRequest,
-        entry: CachedEvent,
+        cached_event: CachedEvent,
         values: dict[str, str],
         problem: Problem | None = None,
         *,
         sent: bool = False,
     ) -> HttpResponse:
-        pages, event = self._pages, self._pages.translated(request, entry.event)
+        pages, event = self._pages, self._pages.translated(request, cached_event.event)
         language = pages.language(request)
         return pages.render_form(
             request,

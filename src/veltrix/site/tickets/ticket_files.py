@@ -68,9 +68,12 @@ class TicketDownloads:
 
     @html_page("GET", "/r/{link}/calendar.ics", "ticketCalendar", Audience.HOLDER)
     async def calendar(self, request: HttpRequest) -> HttpResponse:
-        """The event as an iCalendar file. It has the same UID as the entry in the mails, and a SEQUENCE (a
-        fact's number) at least as high. It has neither the order's link nor a ticket code, because
-        calendars are often shared."""
+        """Serve the event as an iCalendar file.
+
+        The UID equals the UID sent in mails, and the SEQUENCE is at least as high, so calendars update their
+        existing entry. The file has neither the order's link nor a ticket code, because calendars are often
+        shared.
+        """
         tickets = await self._tickets.load_valid_tickets(request)
         spec, access, language = tickets.event.spec, tickets.subject, self._pages.language(request)
         latest = await latest_sequence(self._queries, access.entry)

@@ -1,5 +1,7 @@
-"""Finds a person's registrations across an organizer's events. Addresses are hashed with a key per event, so
-a lookup must query every current event. Only one lookup runs at a time, so that registrations have priority.
+"""Finds a person's registrations across an organizer's events, by e-mail address.
+
+Registrations are indexed by `person`, a hash of the address with a different key for each event, so a lookup
+must query every current event. Only one lookup runs at a time, to leave database capacity for ticket sales.
 """
 
 from __future__ import annotations
@@ -39,7 +41,10 @@ class _CurrentEvent(NamedTuple):
 
 
 class TicketMatch(NamedTuple):
-    """A link of the person. `buyer` is set if it leads to an order whose tickets they have transferred."""
+    """A registration that was found, with the person's secret link.
+
+    `buyer` is set if the person has transferred the tickets, and the link shows only the order.
+    """
 
     event: Event
     registration: Registration
@@ -77,12 +82,15 @@ class TicketFinder:
     async def find(
         self, organizer: str, emails: Sequence[str], others: Sequence[tuple[str, str]] = ()
     ) -> list[TicketMatch]:
-        """The registrations of these canonical addresses, and of `others`: pairs of an event and a person."""
+        """Return the registrations of the canonical addresses `emails`.
+
+        `others` lists further (event id, address hash) pairs to look up.
+        """
         async with self._lock:
             await self._refresh_current_events()
             events = self._current_events.get(organizer, ())
-            own = [(event, hashes.person(email)) for event, hashes in events for email in emails]
-            people, matches = list(dict.fromkeys([*own, *others])), list[TicketMatch]()
+            email_hashes = [(event, hashes.person(email)) for event, hashes in events for email in emails]
+            people, matches = list(dict.fromkeys([*email_hashes, *others])), list[TicketMatch]()
             for start in range(0, len(people), _CONCURRENT_QUERIES):
                 lookups = [
                     self._find_for_event(*pair) for pair in people[start : start + _CONCURRENT_QUERIES]
@@ -119,7 +127,9 @@ class TicketFinder:
         return list(matches.values())
 
     async def _previous_holdings(self, event: str, person: str) -> list[BuyerContact]:
-        """Where this person has transferred a registration, or the last of its tickets."""
+        """Return the person's buyer records in registrations that they no longer actively hold, such as
+        after a ticket transfer.
+        """
         registration_ids = []
         for decision, numbered in await self._queries.history(event, person, -1, limits.PAGE_MAX_ROWS):
             fact = None if numbered is None else numbered.fact
@@ -138,7 +148,9 @@ class TicketFinder:
         ]
 
     async def _order_with_money(self, event: Event, buyer: BuyerContact) -> TicketMatch | None:
-        """The buyer's order, if its transferred tickets have money, a charge or an invoice."""
+        """Return a match for the buyer's order if its transferred tickets have a payment, a charge or an
+        invoice.
+        """
         parts = await self._transferred.of_order(OrderPart(event, buyer.registration, buyer.order))
         statement = orders_statement({part.order for part in parts}, [part[:2] for part in parts])
         if not parts or not (

@@ -132,8 +132,10 @@ def should_show_tickets_first(access: RegistrationAccess, now_ms: int) -> bool:
 
 
 def is_today(event: Event, now_ms: int) -> bool:
-    """Whether the event's first day has begun in its time zone, or it starts within a few hours, and it has
-    not ended. With `days`, the same for one of them."""
+    """Return whether the event is under way, starts today in its time zone, or starts within `_LEAD_TIME_MS`.
+
+    For an event with `days`, the current or next day is checked.
+    """
     spec = event.spec
     today = format_iso_local(now_ms, spec.time_zone)[:10]
     day = spec.current_day(now_ms) or Day("", spec.starts_local, spec.ends_local)

@@ -1,4 +1,4 @@
-"""Says on which day a ticket is valid."""
+"""Computes and formats the day and time at which a ticket is valid, for display on the ticket."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from veltrix.texts import texts
 
 
 class TicketValidity(NamedTuple):
-    """When a ticket is valid.
-
-    `words` is the display text. `day` is empty for several days, `clock` for a whole day.
-    """
+    """The day and time at which a ticket is valid."""
 
     day: str
+    """The ISO date; empty unless the ticket is valid on one particular day."""
     clock: str
+    """The formatted start time; empty if there is no particular time."""
     words: str
+    """The complete display text."""
 
 
 def scheduled_validity(

@@ -25,9 +25,11 @@ class ValidTickets(NamedTuple):
     is the contact; None after erasure."""
 
     subject: RegistrationAccess
+    """The registration that the link grants access to."""
     event: Event
     view: RegistrationPageView
     seats: list[TicketView]
+    """The tickets that have a ticket code (`TicketView.ticket`)."""
     person: Person | None
 
     @property

@@ -62,9 +62,9 @@ def pass_content(
 
 
 def _last_change(event: Event, schedule: Sequence[ScheduleEntry], language: str) -> str:
-    """Describe the last change as of its own time.
+    """Describe the event's last change, with dates formatted relative to the time of the change.
 
-    The text must be stable, because phones announce every edit.
+    The text must not vary with the current time, because phones notify the user whenever it changes.
     """
     if not event.changes or not (last := event.changes[-1]).had_registrations:
         return ""

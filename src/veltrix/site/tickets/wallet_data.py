@@ -1,4 +1,7 @@
-"""Exports and erases the phones on which a person has their tickets as wallet passes."""
+"""Handles data export and erasure requests for the phones on which a person has installed wallet passes.
+
+A `Presence` holds the person's registrations in one event.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +40,10 @@ class WalletData(PersonalDataStore):
 
 
 def _tickets(presence: Presence) -> set[WalletPassSerial]:
-    """The tickets that the person has or had: a guest's own, and the contact's without those of guests."""
+    """Return the wallet pass serials of the tickets that the person holds or held.
+
+    A ticket with its own encrypted personal data (`box`) belongs to that guest, not to the order's contact.
+    """
     versions = presence.versions()
     as_contact = {
         WalletPassSerial(version.id, ticket.number, ticket.holder)

@@ -60,7 +60,9 @@ class WalletPassSerial(NamedTuple):
 
     registration: str
     seat: int
+    """The ticket number."""
     holder: int
+    """The holder version, which rises with each transfer of the ticket."""
 
 
 class WalletPassRecord(msgspec.Struct, omit_defaults=True):
@@ -205,8 +207,10 @@ class WalletUpdates:
         return {serial: record.value.phones for record in records if (serial := parse_serial(record.id))}
 
     async def forget_phones(self, registration: str, devices: Set[str]) -> None:
-        """Unregister an erased person's iPhones from the wallet passes of a registration. Those at Google are
-        updated as soon as the name is unreadable."""
+        """Unregister an erased person's iPhones from the wallet passes of a registration.
+
+        Google Wallet passes are scheduled for an update once the erasure has made the name unreadable.
+        """
         for record in await self.passes.page(_NO_ORGANIZER, limits.PAGE_MAX_ROWS, about=registration):
             if record.id.startswith(_GOOGLE_ID_PREFIX):
                 await self.passes.change(
@@ -232,7 +236,9 @@ class WalletUpdates:
         return links.short_link(content, now_s)
 
     def apply_fact(self, numbered: NumberedFact) -> None:
-        """Note the event or registration that a fact changed, and wake the update loop."""
+        """Note the event or registration named in a fact (the record of a committed change), and wake the
+        update loop.
+        """
         if self.pushes is None and self.objects is None:
             return
         fact = numbered.fact
@@ -332,7 +338,9 @@ class WalletUpdates:
                     del self._uploaded_hashes[next(iter(self._uploaded_hashes))]
 
     async def _expires_ms(self, event: str) -> int:
-        """When the records of an event's wallet passes expire: once it cannot be rescheduled."""
+        """Return the expiry time of an event's wallet pass records: when the event can no longer be
+        rescheduled.
+        """
         spec = (await self._event_cache.latest(event)).event.spec
         return max(spec.ends_ms(), self._ports.clock.now_ms()) + limits.RESCHEDULE_AFTER_END_MS
 
