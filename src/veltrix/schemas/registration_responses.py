@@ -1,8 +1,12 @@
-"""The response bodies of registrations and decisions, and the functions that build them.
+"""The API's response bodies for registrations (orders), and the functions that build them.
 
 `registration_out` builds a body without personal data or money. The `add_` functions extend it in place, and
-the `restrict_` and `hide_` functions remove what the caller may not see. Docstrings of the bodies are
-published in the OpenAPI description. In the API, `seats` are tickets and `spot` is a reserved seat.
+the `restrict_` and `hide_` functions remove what the caller may not see. The docstrings of the bodies are
+published in the OpenAPI description.
+
+In the API, `seats` are tickets, a `category` is a ticket type, a `spot` is a reserved seat, a `card` is a
+pass for several visits, and `practice` means test mode. A decision is the recorded outcome of a command. The
+holder is the person who has the tickets now, and changes when tickets are transferred.
 """
 
 from __future__ import annotations
@@ -376,7 +380,10 @@ def arrival_text(arrival: int) -> str:
 def registration_out(
     registration: Registration, signer: Signer | None, waitlist_ahead: int | None = None
 ) -> RegistrationOut:
-    """A registration without personal data or money; with `signer`, it has its ticket codes."""
+    """Build the body of a registration without personal data or money.
+
+    Ticket codes are included if a `signer` is given and the registration is confirmed.
+    """
     confirmed = registration.status is RegistrationStatus.CONFIRMED
     deadline, entry = registration.hold_deadline_ms, registration.entry
     return RegistrationOut(
@@ -491,7 +498,7 @@ def balance_out(registration: Registration, statement: Statement) -> BalanceOut 
 
 
 def add_organizer_balance(body: RegistrationOut, event: Event, registration: Registration) -> Statement:
-    """Add the order and all money of the registration."""
+    """Add the order id and the balance over all holders to `body`, and return the underlying statement."""
     statement = statement_of(event, registration)
     body.order, body.payment = order_of(registration), balance_out(registration, statement)
     return statement
@@ -509,7 +516,7 @@ def add_holder_balance(body: RegistrationOut, event: Event, registration: Regist
 
 
 def add_payments(body: RegistrationOut, statement: Statement, payers: Mapping[str, Person]) -> None:
-    """Add the individual payments, for organizers. `payers` are previous holders, by their order."""
+    """Add the individual payments, which only organizers see. `payers` maps order ids to previous holders."""
     if body.payment is not UNSET:
         body.payment.money = [_money_out(line, payers) for line in statement.payments if line.held_minor]
         body.payment.reversible_minor = statement.reversible_minor or UNSET
@@ -606,8 +613,10 @@ def restrict_to_attendee(body: RegistrationOut, number: int, personal_data: Pers
 
 
 def is_missing_details(registration: Registration, index: int, person: Person, spec: EventSpec) -> bool:
-    """Whether a further ticket of the registration lacks an attendee name or an answer that the organizer
-    requires."""
+    """Return whether the ticket at `index` lacks a required attendee name or answer.
+
+    The registration's first ticket and tickets with their own encrypted personal data (`box`) are exempt.
+    """
     ticket, tickets = registration.seats[index], registration.tickets()
     if ticket.box is not None or not ticket.active or not ticket.admits or ticket is registration.seats[0]:
         return False
@@ -649,7 +658,7 @@ def contact_out(person: Person | None) -> ContactOut | None:
 
 
 def consents_out(person: Person | None, decided_at: str) -> list[ConsentOut]:
-    """The person's consents. One without a time has the time of the decision."""
+    """Return the person's consents, using `decided_at` for any consent without a stored time."""
     consents = () if person is None else person.consents
     return [
         ConsentOut(consent.key, consent.version, consent.time or decided_at, consent.withdrawn or UNSET)
@@ -669,7 +678,7 @@ def _decline_note(body: RegistrationOut, person: Person | None) -> str | UnsetTy
 
 
 def row_out(body: RegistrationOut, personal_data: PersonalData) -> RegistrationOut:
-    """Add the personal data."""
+    """Add the contact, attendees, answers and consents to `body`, and return it."""
     add_attendees(body, personal_data)
     person = personal_data.person
     body.erased = person is None

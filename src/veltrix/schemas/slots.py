@@ -1,4 +1,4 @@
-"""The API bodies of time slots."""
+"""The API bodies of time slots (bookable times within an event, such as appointments)."""
 
 from __future__ import annotations
 
@@ -81,14 +81,20 @@ def slots_out(view: EventView) -> SlotList:
 
 
 class SlotLists:
-    """Keeps the encoded slots of recently read events, for as long as the event and its counts are equal."""
+    """An LRU cache of each event's slot list as JSON.
+
+    A list is rebuilt when the event or its bookings change.
+    """
 
     def __init__(self) -> None:
         self._lists: dict[str, tuple[EventView, bytes]] = {}
 
     def encoded(self, view: EventView) -> bytes:
-        known, body = self._lists.pop(view.event.id, (None, b""))
-        if known is None or (known.event, known.slots_taken) != (view.event, view.slots_taken):
+        cached_view, body = self._lists.pop(view.event.id, (None, b""))
+        if cached_view is None or (cached_view.event, cached_view.slots_taken) != (
+            view.event,
+            view.slots_taken,
+        ):
             body = msgspec.json.encode(slots_out(view))
         self._lists[view.event.id] = view, body
         if len(self._lists) > limits.SLOT_LISTS_CACHED:

@@ -1,6 +1,7 @@
-"""Finds features of an event that do not work together, although the business rules accept them.
+"""Finds pairs of event features that the business rules accept but that do not work together.
 
-The console refuses to add such a pair. The API and stored events keep it, with a warning and a task.
+The organizer's console refuses to add such a pair. The API still accepts it and stored events keep it, but
+the organizer gets a warning and a task. A `hall` is a seating plan, and `categories` are ticket types.
 """
 
 from __future__ import annotations
@@ -14,22 +15,22 @@ from veltrix.web.problems import FieldFault
 
 
 def unsupported_pairs(spec: EventSpec) -> list[FieldFault]:
-    late_joiners = [FieldFault("/prorated", "prorated_with_slots")] if _prorates_entry_times(spec) else []
-    return _hall_pairs(spec) + late_joiners
+    prorating_faults = [FieldFault("/prorated", "prorated_with_slots")] if _prorates_entry_times(spec) else []
+    return _hall_pairs(spec) + prorating_faults
 
 
 def _prorates_entry_times(spec: EventSpec) -> bool:
-    """Return whether prorating affects a ticket type with entry times.
+    """Return whether prorating (lower prices for late joiners) affects a ticket type with entry times.
 
-    Such a ticket admits on one day, but would get cheaper with each day of its type.
+    Such a ticket is valid on a single day, yet its price would drop as each day of its ticket type passes.
     """
     if not spec.prorated:
         return False
-    timed = {key for row in spec.slot_rows for key in row.categories}
+    timed_type_keys = {key for row in spec.slot_rows for key in row.categories}
     return any(
         sum(spec.day_admits(day.key, (ticket_type.key,)) for day in spec.days) > 1
         for ticket_type in spec.categories
-        if ticket_type.key in timed and ticket_type.addon_to is None
+        if ticket_type.key in timed_type_keys and ticket_type.addon_to is None
     )
 
 

@@ -56,8 +56,10 @@ EXAMPLES: Final = {
 
 
 def example_vat_id(text: str, country: str) -> str:
-    """An example for an error message, by the entered prefix or else the address's `country`; empty if there
-    is none."""
+    """Return an example VAT ID for an error message, or "" if there is none.
+
+    The example is chosen by the prefix in `text`, or else by the `country` of the address.
+    """
     typed_prefix = "".join(_candidates(text, country)[:1])[:2].upper()
     return EXAMPLES.get(_prefix_of(typed_prefix)) or EXAMPLES.get(_prefix_of(country), "")
 
@@ -68,15 +70,20 @@ def parse_tax_number(text: str) -> str:
 
 
 def parse_national_number(text: str, country: str) -> str:
-    """A valid tax or company number of the country that buyers give for lack of a VAT ID; otherwise empty."""
+    """Parse a national tax or company number, which buyers without a VAT ID enter.
+
+    Return "" if it is invalid.
+    """
     number = parse_tax_number(text)
     modules = (get_cc_module(country, name) for name in _NATIONAL_NUMBERS.get(country, ()))
     return number if any(module and module.is_valid(number) for module in modules) else ""
 
 
 def parse_vat_id(text: str, country: str) -> str | None:
-    """The entered VAT ID as it is printed on invoices; None if it is invalid. `country` is that of the
-    address."""
+    """Return the VAT ID as printed on invoices, or None if it is invalid.
+
+    `country` comes from the address.
+    """
     candidates = _candidates(text, country)
     if not candidates:
         return None
@@ -128,7 +135,9 @@ def _candidates(text: str, country: str) -> list[str]:
 
 
 def _is_label(word: str, number: str, country: str) -> bool:
-    """Whether the last of several words before a number belongs to the label, though it may be a country."""
+    """Return whether the `word` before a number ends a label ("Tax ID") rather than being a country
+    prefix.
+    """
     if word == "NO":
         is_local = country != "NO" and _format_if_valid(_prefix_of(country) + number, number)
         return bool(is_local or not _format_if_valid(word + number, number))
@@ -136,6 +145,7 @@ def _is_label(word: str, number: str, country: str) -> bool:
 
 
 def _with_fewer_words(candidates: list[str]) -> Iterator[str]:
+    """Yield the candidates, and variants of them without an attached label or a trailing word."""
     for candidate in (*candidates, _ATTACHED_LABEL.sub("", candidates[0])):
         yield candidate
         yield unwrapped(_LAST_WORD.sub("", candidate))

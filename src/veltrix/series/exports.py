@@ -66,8 +66,8 @@ class SeriesExportOperations:
         self, request: HttpRequest, key: ApiKey, series_id: str, query: Query
     ) -> StreamingResponse:
         """Stream the workbook, with one page of registrations in memory at a time."""
-        by = query.get("by", "registration")
-        if by not in _ROW_KINDS:
+        row_kind = query.get("by", "registration")
+        if row_kind not in _ROW_KINDS:
             raise invalid_query("by", "wrong_value", expected=", ".join(_ROW_KINDS))
         series = (await self._store.find(key.organizer, series_id)).value
         loaded = [
@@ -79,7 +79,7 @@ class SeriesExportOperations:
         if not views:
             raise Problem("unknown_series")
         merged_spec = _merge_specs([view.event.spec for view in views])
-        readable = ReadableRows(merged_spec, by, (), request.language)
+        readable = ReadableRows(merged_spec, row_kind, (), request.language)
         start_column = Column("date", ColumnType.TIME, texts(request.language, "console")["series"]["date"])
         readable.sheet_spec.columns.insert(0, start_column)
         sheet = xlsx_export.Sheet(readable.sheet_spec, self._rows(views, readable))
@@ -97,9 +97,9 @@ class SeriesExportOperations:
     ) -> AsyncIterator[list[list[Any]]]:
         for view in views:
             starts = format_timestamp(view.event.spec.starts_ms())
-            entry = await self._event_cache.latest(view.event.id)
+            cached_event = await self._event_cache.latest(view.event.id)
             pages = self._exports.pages(Filter(view.event.id))
-            async for rows in self._exports.readable_pages(entry, pages, readable):
+            async for rows in self._exports.readable_pages(cached_event, pages, readable):
                 yield [[starts, *row] for row in rows]
 
 

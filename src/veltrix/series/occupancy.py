@@ -1,5 +1,7 @@
-"""Counts the seats of an occurrence of a series, and decides whether too few are booked for it to take
-place."""
+"""Counts the seats of one occurrence of a series, and detects occurrences with too few bookings.
+
+Seats are counted in pools, which are capacities that ticket types (`categories`) share.
+"""
 
 from __future__ import annotations
 
@@ -49,8 +51,9 @@ def _limited_by_entry_times(view: EventView, ticket_types: Sequence[TicketType],
 
 
 def ticket_types_at(view: EventView, tickets: Iterable[str]) -> tuple[str, ...]:
-    """Return the key of the price step (a successive ticket type, such as early bird) that each ticket
-    would get now.
+    """Map ticket type keys to the keys of their currently available price steps.
+
+    Price steps are ticket types that are sold one after another, such as early bird and regular.
     """
     return steps_with_room(view.event.spec, list(tickets), {pool.key: pool.free for pool in view.pools})
 
@@ -71,5 +74,5 @@ def is_underbooked(series: Series, view: EventView, now_ms: int) -> bool:
     warn, spec = series.warn, view.event.spec
     if warn is None or view.event.status not in PUBLISHED or spec.starts_ms() <= now_ms:
         return False
-    late = now_ms >= spec.starts_ms() - warn.days * limits.DAY_MS
-    return late and occupancy_of(view).taken < warn.people
+    in_warning_period = now_ms >= spec.starts_ms() - warn.days * limits.DAY_MS
+    return in_warning_period and occupancy_of(view).taken < warn.people

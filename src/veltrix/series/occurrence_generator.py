@@ -1,8 +1,9 @@
-"""Plans the occurrences of each series and creates their events in a background job.
+"""Plans the occurrences of each series (recurring event) and creates their events in a background job.
 
-An occurrence is first stored with a unique number. Its event is then created by a request whose
-Idempotency-Key contains that number, so a retry after a crash yields the same event. Every registration
-process polls for series that are due.
+`Series.calendar` is the recurrence rule, and `Series.dates` lists the planned occurrences. An occurrence is
+first stored with a unique number. Its event is then created from the series' template by an internal API
+request whose idempotency key (`once`) contains that number, so a retry after a crash yields the same event.
+Every process of the registration service polls for series that are due to be reconciled.
 """
 
 from __future__ import annotations
@@ -47,10 +48,11 @@ _SLUG_CONFLICTS: Final = ("slug_taken", "key_reused")
 
 
 class GenerationParams(msgspec.Struct):
-    """The series whose occurrences to create. `prune`: also remove those that left its calendar."""
+    """The parameters of the job that creates the events of a series."""
 
     series: str
     prune: bool = msgspec.field(default=False, name="tidy")
+    """Whether to also remove occurrences that are no longer in the recurrence."""
 
 
 class GenerationProgress(msgspec.Struct, omit_defaults=True):
@@ -200,8 +202,10 @@ class OccurrenceGenerator:
     async def _warn_of_low_occupancy(
         self, organizer: str, series_id: str, series: Series, now_ms: int
     ) -> Series:
-        """Warn the organizer of occurrences with too few attendees, once each. Returns the series with these
-        marked."""
+        """Warn the organizer once about each underbooked occurrence.
+
+        Return the series with `warned` updated.
+        """
         underbooked = dict[int, EventView]()
         if series.warn is None or self._alerts is None:
             return series
@@ -252,7 +256,10 @@ class OccurrenceGenerator:
         await self._store.update(organizer, series_id, changed, self._clock.now_ms())
 
     async def step(self, context: _Context) -> int | None:
-        """Create and save the events of the next batch of occurrences; finally prune, if requested."""
+        """Create the events of the next batch of occurrences, or prune if requested once no batch is left.
+
+        Return 0 to have the next step run at once, or None when the job is done.
+        """
         series_id, job = context.params.series, context.job
         try:
             series = (await self._store.find(context.organizer, series_id)).value
@@ -370,8 +377,11 @@ class OccurrenceGenerator:
     async def _materialize(
         self, context: _Context, series_id: str, series: Series, occurrence: Occurrence
     ) -> Occurrence:
-        """Create or adopt the occurrence's event. Returns the occurrence with that event, or with the
-        problem."""
+        """Create the occurrence's event, or attach an existing event to the series.
+
+        Return the occurrence with the event's id and fingerprint ("-" if the event cannot be read), or with
+        the code of a permanent error.
+        """
         try:
             event = occurrence.event or await self._create_event(context, series_id, series, occurrence)
             if occurrence.event:
@@ -444,8 +454,9 @@ class OccurrenceGenerator:
     async def _find_unsaved_event(
         self, organizer: str, slug: str, series_id: str, series: Series
     ) -> str | None:
-        """The id of the event with this slug, if a process created it for the series and died before saving
-        that."""
+        """Return the id of the event with this slug if it was created for the series but never recorded in
+        it.
+        """
         view = await self._queries.event_by_slug(organizer, slug)
         if view is None or view.event.spec.series is None or view.event.spec.series.id != series_id:
             return None

@@ -1,5 +1,9 @@
-"""API operations on series (recurring events): create, list, read, update and dissolve them, and list their
-occurrences. The events of the occurrences are created in the background by `occurrence_generator`."""
+"""API operations that create, list, read, update and dissolve series (recurring events).
+
+Each occurrence of a series (a "date" in the API) is a separate event, which `occurrence_generator` creates in
+the background. A series' `calendar` is its recurrence rule, `card` is the id of the event that sells its
+multi-visit passes, and `only_together` marks a course, whose occurrences are sold only as a whole.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +77,7 @@ class SeriesMembers(Protocol):
     """Implemented by `console.common.sessions.SignIns`."""
 
     async def grant_occurrence_access(self, organizer: str, series: str, events: Sequence[str]) -> None:
-        """Give the members who may work on a series access to these events instead."""
+        """Replace team members' access to a dissolved series with access to its individual events."""
 
 
 class SeriesOperations:
@@ -145,9 +149,9 @@ class SeriesOperations:
         )
         _validate_course(calendar, spec.time_zone, only_together=body.only_together)
         await self._require_upgrade(calendar)
-        model = event_out(event, "", full=True, hashes=(await self._event_cache.find(event.id)).hashes)
+        source_event = event_out(event, "", full=True, hashes=(await self._event_cache.find(event.id)).hashes)
         series = Series(
-            template=copy_request_body(msgspec.to_builtins(model), body.codes),
+            template=copy_request_body(msgspec.to_builtins(source_event), body.codes),
             model=calendar.starts,
             calendar=calendar,
             dates=[Occurrence(0, calendar.starts, event.id)],
@@ -166,6 +170,9 @@ class SeriesOperations:
             await self._generator.reconcile(record)
 
     async def _require_upgrade(self, calendar: Recurrence) -> None:
+        """Raise `Problem` if older releases cannot read the recurrence rule and the upgrade is not
+        complete.
+        """
         if not is_known_to_old_releases(calendar.rule):
             await self._submitter.gateway.require_rules(0, Since.EXTENDED_RECURRENCE)
 
@@ -281,7 +288,9 @@ class SeriesOperations:
         )
 
     def _lease_end_ms(self) -> int:
-        """When a worker reconciles a changed series, if this process dies first."""
+        """Return the time at which a worker takes over reconciling a changed series if this process
+        crashes.
+        """
         return self._clock.now_ms() + round(limits.WORK_LEASE_S * 1000)
 
     async def _close_pass_sale(self, sale: str) -> None:
@@ -289,8 +298,8 @@ class SeriesOperations:
         view = await self._queries.event(sale) if sale else None
         if view is None or view.event.status is not EventStatus.OPEN:
             return
-        entry, once = await self._event_cache.latest(sale), f"dissolve/{view.event.version}"
-        if await self._system_commands.submit_named(entry, CloseEvent(), "series", once) is None:
+        cached_event, once = await self._event_cache.latest(sale), f"dissolve/{view.event.version}"
+        if await self._system_commands.submit_named(cached_event, CloseEvent(), "series", once) is None:
             raise Problem("overloaded").retry_after(5)
 
     @Operation(

@@ -34,24 +34,22 @@ KIND: Final = "series"
 
 
 class Occurrence(msgspec.Struct, array_like=True):
-    """One occurrence of a series. `at` is its local start time according to the recurrence. Its `number` is
-    never reused, so that no event is created twice.
-
-    `made` is the fingerprint of the event's spec as the series last wrote it; a different fingerprint means
-    that the organizer edited the event manually. `problem` is the code of the problem that prevented creating
-    the event, or its last update. `moved` is the event's local start time if that differs from `at`.
-
-    `left_out` is set if the occurrence was removed from the recurrence but kept because it has registrations.
-    It holds the status that the event had then.
-    """
+    """One occurrence of a series."""
 
     number: int
+    """A number that is never reused within the series, so that no event is created twice."""
     at: str
+    """The local start time according to the recurrence."""
     event: str = ""
+    """The id of the occurrence's event; empty until the event is created."""
     made: str = ""
+    """The fingerprint of the event's spec as the series last wrote it. A mismatch reveals a manual edit."""
     problem: str = ""
+    """The error code, if the event's creation or last update failed."""
     moved: str = ""
+    """The event's actual local start time, if it differs from `at`."""
     left_out: str = ""
+    """The event's former status, if it was removed from the recurrence but kept for its registrations."""
     cancelled: bool = False
 
     @property
@@ -78,46 +76,48 @@ class Warn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class PassSaleSettings(msgspec.Struct):
-    """What the event that sells passes inherits from the occurrences: some `fields` of its request body, the
-    price and VAT of the `tickets` by category key, the start of the `last` occurrence (empty for an endless
-    series), and whether any occurrence is `on_sale`."""
+    """The settings that the event selling multi-visit passes inherits from the occurrences."""
 
     fields: dict[str, Any]
+    """The inherited fields of the event's request body."""
     tickets: dict[str, dict[str, Any]]
+    """The price and VAT of each ticket type, by key."""
     last: str
+    """The local start time of the last occurrence; empty for an endless series."""
     on_sale: bool
     locked: list[str] = []
-    """The tickets that need a code."""
+    """The keys of the ticket types that require an access code."""
     codes: dict[str, list[dict[str, Any]]] = {}
-    """The `access_codes` and `code_batches` that unlock any of them, with those tickets as categories."""
+    """The `access_codes` and `code_batches`, each with the ticket types it unlocks as `categories`."""
 
 
 class Series(msgspec.Struct):
-    """A stored series. `template` is the request body that creates the occurrence at the local time `model`;
-    other occurrences are shifted copies. The branding stored under the series' id applies to all occurrences.
-
-    `open`: new occurrences open for registration immediately. `changeable_until`: rebooking is allowed until
-    this many hours before the start; None means never. `warned` has the numbers of the occurrences whose
-    low-occupancy warning was sent. `card` is the event that sells passes; it was last synced with
-    `card_model`, and `card_changes` counts the syncs. `only_together`: the series is a course, which the
-    public books only as a whole. `unannounced` are the changes whose webhooks are not queued yet, each with
-    a deduplication key. `slug` is the last part of its readable address.
-    """
+    """A stored series. The branding stored under the series' id applies to all its occurrences."""
 
     template: dict[str, Any]
+    """The request body that creates an occurrence's event, once its times are shifted."""
     model: str
+    """The scheduled local start time of the occurrence that `template` describes."""
     calendar: Recurrence
     dates: list[Occurrence] = []
     next_number: int = 1
     open: bool = False
+    """Whether new occurrences open for registration immediately."""
     changeable_until: int | None = None
+    """How many hours before the start rebooking ends; None if rebooking is not allowed."""
     warn: Warn | None = None
     warned: list[int] = []
+    """The numbers of the occurrences whose low-occupancy warning was sent."""
     card: str = ""
+    """The id of the event that sells multi-visit passes; empty if there is none."""
     only_together: bool = False
+    """Whether the series is a course, which the public can book only as a whole."""
     card_model: PassSaleSettings | None = None
+    """The settings with which the event that sells passes was last synced."""
     card_changes: int = 0
+    """How often the event that sells passes has been synced."""
     unannounced: list[tuple[ChangeKind, str]] = []
+    """The changes whose webhooks are not queued yet, each with a deduplication key."""
     slug: str = ""
 
     @property
@@ -171,8 +171,11 @@ class SeriesStore:
         return record
 
     async def get_cached(self, organizer: str, series_id: str) -> Series | None:
-        """A series from the cache, a few seconds old at most, for busy public pages. None if it does not
-        exist. Raises `Unavailable` if that is unknown: a course must not be taken for single events."""
+        """Return a series from a cache that is at most a few seconds old, or None if it does not exist.
+
+        Raises `Unavailable` if the store cannot be read, so that a course is never mistaken for separate
+        events.
+        """
         cached = await self._cache.get(organizer, series_id)
         if cached is _UNREAD:
             raise Unavailable("the series cannot be read")

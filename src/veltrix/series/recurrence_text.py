@@ -54,6 +54,8 @@ def name_position(position: int, language: str) -> str:
 
 
 class _Wording:
+    """Builds the phrases for a recurrence pattern from one language's text catalog."""
+
     def __init__(self, language: str) -> None:
         self._language = language
         self._words = texts(language, "series")
@@ -160,9 +162,12 @@ def _has_positions(pattern: Pattern) -> bool:
 
 
 def shift_recurrence(calendar: Recurrence, occurrences: Iterable[tuple[str, str]]) -> Recurrence:
-    """Shift a recurrence by the offset by which most occurrences were moved, so that its description is true.
-    Each occurrence is a pair of planned and actual start. A rule about days of the month is dropped if the
-    day changes."""
+    """Shift a recurrence by the most common offset of its occurrences, so that its description stays
+    accurate.
+
+    `occurrences` holds pairs of planned and actual start. A rule about days of the month is dropped if the
+    shift changes the day.
+    """
     offsets = Counter(
         datetime.fromisoformat(starts) - datetime.fromisoformat(at) for at, starts in occurrences
     )

@@ -164,7 +164,7 @@ def series_out(record: Record[Series], base_url: str, now_ms: int) -> SeriesOut:
 
 
 def recurrence_of(series: SeriesOut) -> Recurrence:
-    """The recurrence as the API writes it."""
+    """Build a `Recurrence` from the fields of an API response."""
     return Recurrence(series.starts_at, series.rule, tuple(series.dates), tuple(series.without))
 
 
@@ -200,6 +200,7 @@ _LIVE_STATUSES: Final = frozenset({EventStatus.DRAFT, EventStatus.OPEN, EventSta
 def occurrence_out(
     series: Series, occurrence: Occurrence, view: EventView | None, now_ms: int, *, extra: bool
 ) -> SeriesDateOut:
+    """Build an occurrence's response body. `extra` means that it is no longer part of the recurrence."""
     if view is None:
         status = "deleted" if occurrence.event else "planned"
         return SeriesDateOut(

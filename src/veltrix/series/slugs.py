@@ -28,7 +28,7 @@ class SlugOwner(msgspec.Struct, frozen=True):
 
 
 def series_path(organizer: str, series_id: str, slug: str) -> str:
-    """The path of a series' public page. A series of release 0.7.0 has no slug at first."""
+    """Return the path of a series' public page. Series created by release 0.7.0 may not have a slug yet."""
     return f"/series/{organizer}/{slug}" if slug else f"/e/{organizer}/{series_id}"
 
 
@@ -44,7 +44,7 @@ class SeriesSlugs:
         return (await self._cache.get(organizer, slug)).series if is_possible else ""
 
     async def generate(self, organizer: str, series_id: str, title: str) -> str:
-        """Reserve a slug that is made from the title. Idempotent."""
+        """Reserve and return a slug derived from the title, or "" if all candidates are taken. Idempotent."""
         words = re.sub(r"[^a-z0-9]+", "-", fold_with_umlauts(title)).strip("-")
         stem = words[: limits.SLUG_MAX_CHARS - _SUFFIX_CHARS - 1].rstrip("-") or "series"
         suffixes = [*range(2, _NUMBERED_MAX + 1), series_id[-_SUFFIX_CHARS:]]

@@ -26,18 +26,17 @@ from veltrix.series.updates import AttendeeOccurrence, What
 
 
 class ChangedOccurrence(NamedTuple):
-    """A changed occurrence as the mail lists it.
-
-    `moved_from` is empty if the start is unchanged, and `full_refund_until` if no full refund is offered.
-    `paid_by_other` means that the refund would not go to the recipient.
-    """
+    """A changed occurrence, formatted for the mail."""
 
     url: str
     when: str
     venue: str
     moved_from: str
+    """The previous start; empty if the start is unchanged."""
     full_refund_until: str
+    """The deadline for a full refund; empty if none is offered."""
     paid_by_other: bool
+    """Whether a refund would go to somebody other than the recipient."""
     join_url: str = ""
 
 
@@ -143,7 +142,7 @@ class SeriesUpdateMails:
 
 
 def _shared_change(occurrences: Sequence[AttendeeOccurrence], fmt: Formatter) -> ChangeText:
-    """The change of the first occurrence. The mail lists the new times of the others."""
+    """Describe the change to the first occurrence. For later occurrences, the mail lists the new times."""
     event = occurrences[0].view.event
     return change_text(
         changes_since(event, event.version), event.spec, fmt.language, fmt, _own_moves(occurrences[0])
@@ -151,7 +150,7 @@ def _shared_change(occurrences: Sequence[AttendeeOccurrence], fmt: Formatter) ->
 
 
 def _own_moves(occurrence: AttendeeOccurrence) -> Sequence[OwnMove]:
-    """The moved slots of an order that is valid only for slots."""
+    """Return the attendee's time slots that were moved, if their tickets are valid only during time slots."""
     event = occurrence.view.event
     schedule = party_schedule(event.spec, occurrence.registration)
     return own_moves(event, schedule, event.version) if slots_span(schedule) else ()

@@ -1,5 +1,8 @@
-"""API operations that preview and start an update of many occurrences of a series: change or cancel one and
-all later ones, or open all drafts. The job itself is in `updates`."""
+"""API operations that preview and start an update of many occurrences ("dates" in the API) of a series.
+
+An update changes or cancels one occurrence and all later occurrences, or opens all drafts. The background job
+that carries it out is in `updates`.
+"""
 
 from __future__ import annotations
 
@@ -104,21 +107,21 @@ class SeriesUpdateOperations:
             raise invalid_query("event", "no_id")
         if query.get("what", What.CHANGE) not in list(What):
             raise invalid_query("what", "no_choice")
-        what, now_ms = What(query.get("what", "change")), self._clock.now_ms()
+        action, now_ms = What(query.get("what", "change")), self._clock.now_ms()
         old_values, affected = await self.updates.find_affected(
-            key.organizer, series_id, query["event"], what
+            key.organizer, series_id, query["event"], action
         )
         series = (await self._store.find(key.organizer, series_id)).value
         occurrences = [
             (item.by_hand, occurrence_out(series, item.date, item.view, now_ms, extra=False))
             for item in affected
         ]
-        cancels = what is What.CANCEL
+        cancels = action is What.CANCEL
         return LaterDates(
             list(old_values),
             old_values,
-            [occurrence for by_hand, occurrence in occurrences if cancels or not by_hand],
-            [occurrence for by_hand, occurrence in occurrences if by_hand and not cancels],
+            [occurrence for manually_edited, occurrence in occurrences if cancels or not manually_edited],
+            [occurrence for manually_edited, occurrence in occurrences if manually_edited and not cancels],
             cancels or bool(NOTIFIED_FIELDS & set(old_values)),
         )
 
@@ -138,12 +141,12 @@ class SeriesUpdateOperations:
     async def change(
         self, request: HttpRequest, key: ApiKey, series_id: str, body: LaterDatesIn
     ) -> Created[JobOut]:
-        once = request.recorded_key
-        first, job_key = None, f"{key.id} {once}"
+        idempotency_key = request.recorded_key
+        first_update, job_key = None, f"{key.id} {idempotency_key}"
         job_id = await self.updates.find_job_id(key.organizer, series_id, job_key)
         if not job_id and body.patch is not None:
-            first = await self.updates.update_first(
-                key, series_id, body.event, body.patch, once, request.language
+            first_update = await self.updates.update_first(
+                key, series_id, body.event, body.patch, idempotency_key, request.language
             )
         job_id = job_id or await self.updates.start(
             key.organizer,
@@ -153,7 +156,7 @@ class SeriesUpdateOperations:
             body.also,
             job_key,
             refund=body.refund,
-            first=first,
+            first=first_update,
             merge=body.merge,
         )
         job = await self._jobs.records.get(key.organizer, job_id)

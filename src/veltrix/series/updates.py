@@ -81,31 +81,36 @@ class What(StrEnum):
 
 
 class Inclusion(msgspec.Struct):
-    """Which manually edited occurrences an update covers: the events in `also`, and with `merge` those that
-    were edited only in other fields."""
+    """Selects the manually edited occurrences that an update should overwrite."""
 
     also: list[str]
+    """The ids of the events that the organizer included explicitly."""
     merge: bool
+    """Whether to include occurrences whose manual edits do not touch the updated fields."""
 
 
 class SeriesUpdateParams(msgspec.Struct):
-    """The parameters of an update job: the action, the numbers of the `occurrences`, and the `fields` to copy
-    from `event`.
+    """The parameters of an update job.
 
-    Four fields are set only if the same request edited `event` itself: `previous_starts`, `notify` (mail its
-    attendees), `by_hand` (it also differs in other fields) and `full_refund` (a move offers one).
+    `previous_starts`, `notify`, `by_hand` and `full_refund` are set only if the same request also edited the
+    source event.
     """
 
     series: str
     event: str
+    """The id of the source event, from which `fields` are copied."""
     what: What
     fields: list[str]
     occurrences: list[int] = msgspec.field(name="dates")
+    """The numbers of the occurrences to update."""
     refund: bool
     previous_starts: dict[str, str] | UnsetType = msgspec.field(default=UNSET, name="before")
     notify: bool | UnsetType = msgspec.field(default=UNSET, name="tells")
+    """Whether the edit of the source event requires a mail to attendees."""
     by_hand: bool | UnsetType = UNSET
+    """Whether the source event also differs from the template in other fields."""
     full_refund: bool | UnsetType = UNSET
+    """Whether attendees are offered a full refund if an occurrence moves."""
     only_link: bool | UnsetType = UNSET
     """Whether the join link is the only one of `NOTIFIED_FIELDS` that changes."""
     announcement: dict[str, Any] | UnsetType = UNSET
@@ -132,41 +137,45 @@ _Context = JobContext[SeriesUpdateParams, SeriesUpdateProgress]
 
 
 class AffectedOccurrence(NamedTuple):
-    """An occurrence in the range of an update. `by_hand`: it was edited manually, and is skipped by
-    default."""
+    """An occurrence within the range of an update."""
 
     date: Occurrence
     view: EventView
     by_hand: bool
+    """Whether the occurrence was edited manually, and is therefore skipped by default."""
 
 
 class FirstOccurrenceUpdate(NamedTuple):
-    """The edit of the occurrence with which an update starts: the changed `fields`, and its previous start
-    (`began`). `refunds`: attendees who can no longer come are offered a full refund."""
+    """The result of editing the occurrence with which an update starts."""
 
     fields: frozenset[str]
     began: str
+    """The local start time before the edit."""
     refunds: bool
+    """Whether attendees who can no longer come are offered a full refund."""
     announcement: dict[str, Any]
 
 
 class AttendeeOccurrence(NamedTuple):
-    """An occurrence in a mail to one attendee, with the link to their ticket and its previous start
-    (`before`). `guest`: the ticket is part of another person's `registration`. `refunds`: the payment is
-    being refunded. `holds_pass`: the attendee has the pass that it was booked with.
-    `transferred`: they paid and transferred it, and the link is to their order. Only holders of
-    confirmed tickets have a `calendar_entry`."""
+    """One occurrence in the mail to one attendee."""
 
     view: EventView
     link: str
     before: str
+    """The local start time before the update."""
     registration: Registration
     guest: bool = False
+    """Whether the attendee's ticket is part of another person's registration."""
     refunds: bool = False
+    """Whether the payment is being refunded."""
     holds_pass: bool = False
+    """Whether the attendee holds the multi-visit pass with which the ticket was booked."""
     transferred: bool = False
+    """Whether the recipient paid for the ticket but gave it away. `link` then leads to their order."""
     calendar_entry: CalendarEntry | None = None
+    """The calendar entry, which only holders of confirmed tickets get."""
     only_link: bool = False
+    """Whether the online join link is the only change to report."""
 
 
 class SeriesChangeNotifier(Protocol):
@@ -222,7 +231,7 @@ def shifted_fields(body: Mapping[str, Any], names: Sequence[str], offset: timede
 
 
 async def running_update(jobs: JobRunner, organizer: str, series_id: str) -> str:
-    """The event that other occurrences of the series are being updated from; empty if none are."""
+    """Return the source event id of the series' unfinished update, or "" if no update is running."""
     for record in await jobs.records.page(organizer, _RECENT_JOBS, about=series_id):
         if record.value.status not in FINAL_JOB_STATUSES:
             return msgspec.convert(record.value.order, SeriesUpdateParams).event
@@ -268,11 +277,11 @@ class SeriesUpdates:
             raise invalid_body(FieldFault("/event", "no_date"))
         old_values: dict[str, Any] = {}
         if what is What.CHANGE or (what is What.OPEN and view.event.status is not EventStatus.DRAFT):
-            entry = await self._event_cache.latest(event)
-            old_values = changed_fields(series, occurrence, view, entry.hashes)
+            cached_event = await self._event_cache.latest(event)
+            old_values = changed_fields(series, occurrence, view, cached_event.hashes)
             if what is What.OPEN:
                 old_values = {name: old for name, old in old_values.items() if name in _OPENING_FIELDS}
-            codes = _with_code_texts(view.event, series, entry.hashes).spec.access_codes
+            codes = _with_code_texts(view.event, series, cached_event.hashes).spec.access_codes
             if not all(code.encrypted for code in codes):
                 old_values.pop("access_codes", None)  # a code without its text cannot be copied
         now_ms, opens = self._clock.now_ms(), what is What.OPEN
@@ -372,7 +381,9 @@ class SeriesUpdates:
     async def _pending_updates(
         self, organizer: str, series_id: str, before: tuple[int, str] | None = None
     ) -> list[SeriesUpdateParams]:
-        """The updates that still have to write to the series. Sending mails holds up no other update."""
+        """Return the updates that still have to write to the series, omitting jobs that only have mails
+        left.
+        """
         records = await self._jobs.records.page(organizer, _RECENT_JOBS, about=series_id, before=before)
         return [
             self.job_kind.params_of(job)
@@ -413,7 +424,10 @@ class SeriesUpdates:
         return events
 
     async def step(self, context: _Context) -> int | None:
-        """Update the series itself, then its occurrences in batches; finally notify the attendees."""
+        """Update the series itself, then its occurrences in batches, and finally notify the attendees.
+
+        Return 0 to continue at once, a timestamp to wait for earlier updates, or None when the job is done.
+        """
         params, progress, job = context.params, context.progress, context.job
         series = (await self._store.find(context.organizer, params.series)).value
         if not progress.begun:

@@ -1,6 +1,7 @@
-"""The operations that most integrations need, and the operations that others have replaced.
+"""Lists the core API operations, which most integrations need, and the deprecated operations.
 
-`tests/fast/api/test_core.py` holds the core to stricter rules than the rest of the API.
+The API documentation is grouped by these lists. `tests/fast/api/test_core.py` checks the core operations
+against stricter rules than the rest of the API.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ CORE_TOPICS: Final = {
     "Changes and webhooks": "pollChanges createEndpoint listEndpoints getEndpoint changeEndpoint"
     " removeEndpoint",
 }
+"""The space-separated ids of the core operations, by topic."""
 CORE: Final = frozenset(" ".join(CORE_TOPICS.values()).split())
 
 REPLACEMENTS: Final = {

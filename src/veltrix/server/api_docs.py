@@ -45,7 +45,7 @@ class ApiDocs:
 
     @cached_property
     def _groups(self) -> list[tuple[str, list[dict[str, Any]]]]:
-        """The topics of the core, those of the other operations, and last the deprecated operations."""
+        """The operations grouped for display: core topics, then other topics, then deprecated operations."""
         topics = group_operations(self.description)
         by_name = {operation["id"]: operation for _, operations in topics for operation in operations}
         core = [

@@ -1,7 +1,9 @@
-"""The rules that all API operations share: fresh reads, paging, conditional changes and dry runs.
+"""Adds the behaviour that all API operations share: consistent reads, paging, If-Match and dry-run checks.
 
-They follow from an operation's declaration, so no handler can forget one. Each rule wraps the handler and
-adds its parameters, headers and problems to the declaration, from which `/openapi.json` is built.
+The rules are applied at startup according to each `Operation` declaration, so no handler can forget them.
+Each rule wraps the handler, and adds its parameters, headers and error codes (`problems`) to the declaration,
+from which `/openapi.json` is built. A `keyed` operation accepts an Idempotency-Key, and `open_to` says who
+may call it without an API key.
 """
 
 from __future__ import annotations
@@ -43,7 +45,7 @@ def apply_api_rules(
         else operation
         for operation in operations
     }
-    registration = by_route["GET", _REGISTRATION]
+    read_registration = by_route["GET", _REGISTRATION]
     for (method, path), operation in by_route.items():
         if method != "GET" or not path.startswith(API):
             continue
@@ -61,7 +63,7 @@ def apply_api_rules(
         by_route[method, path] = _with_consistency(read, queries)
     for (method, path), operation in by_route.items():
         if path.startswith(f"{_REGISTRATION}/") and operation.keyed and not operation.if_match:
-            by_route[method, path] = _with_if_match(operation, registration, locks)
+            by_route[method, path] = _with_if_match(operation, read_registration, locks)
     return [_with_dry_run_check(operation, body_max_bytes) for operation in by_route.values()]
 
 
@@ -106,8 +108,10 @@ def _with_consistency(operation: Operation, queries: Queries) -> Operation:
 
 
 def _with_paging(operation: Operation) -> Operation:
-    """Cut the complete list that a handler returns into pages. Long lists declare `limit` and page
-    themselves."""
+    """Paginate the complete list that a handler returns.
+
+    Handlers that declare `limit` do their own paging.
+    """
     assert "next_cursor" in _response_fields(operation), f"{operation.name}: add `next_cursor` beside `items`"
 
     async def handler(request: HttpRequest) -> Sendable:
@@ -152,9 +156,12 @@ def _with_etag(operation: Operation, edit: Operation) -> Operation:
 
 
 def _with_if_match(change: Operation, read: Operation, locks: Locks) -> Operation:
-    """Compare If-Match with the ETag that `read` returns now. A lock lets only one of several concurrent
-    changes with the same ETag succeed. A POST that resumes an interrupted attempt is not compared again: that
-    may have moved money, and a refusal would make the client send it twice."""
+    """Make `change` compare If-Match with the ETag that `read` currently returns.
+
+    A lock lets only one of several concurrent changes with the same ETag succeed. A POST that resumes an
+    interrupted attempt skips the comparison: the first attempt may have moved money, and a refusal would make
+    the client send the money twice.
+    """
 
     async def handler(request: HttpRequest) -> Sendable:
         expected = request.if_match()

@@ -1,6 +1,10 @@
-"""The ASGI application of the registration service: routes a request, applies the middleware, calls the
-handler, and sends its response or an error (RFC 9457 problem). Also records the request's metrics and trace
-span."""
+"""The ASGI application of the registration service.
+
+`App` routes a request, applies the middleware, calls the handler, and sends its response or an error (an RFC
+9457 `Problem`). It also records metrics and a trace span. Under load, requests first wait in the intake
+queue, which prioritizes them by `Stage`: placing an order, viewing its result, arriving at an event page, or
+other. Operations marked `always`, such as health probes, bypass the middleware.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +60,10 @@ class App:
         intake: Intake,
         page: Callable[[Problem, HttpRequest], Awaitable[HttpResponse]],
     ) -> None:
-        """`page` renders a problem as HTML: for page routes, and for browsers outside the API."""
+        """Create the application.
+
+        `page` renders an error as HTML, for page routes and browsers outside the API.
+        """
         self._middleware = middleware
         self._intake = intake
         self._page = page
@@ -130,7 +137,7 @@ class App:
                 middleware.request_ended()
 
     def _finish(self, request: HttpRequest, response: HttpResponse) -> HttpResponse:
-        """Count a page, and adapt the response to the public path and to dialogs."""
+        """Record page metrics, add the deployment's URL prefix, and expose redirects to dialog requests."""
         if response.content_type.startswith(b"text/html"):
             outcome = "failed" if response.status >= 500 else "served"
             is_waiting = response.status >= 500 and WAITING_HEADER in response.headers
@@ -165,6 +172,7 @@ class App:
     async def _wait_to_be_read(
         self, scope: Scope, route: str, params: Mapping[str, str], *, is_other: bool
     ) -> None:
+        """Wait for the request's turn. `is_other` is true for every request that is not an order."""
         if route not in _FILES:
             event = scope["path"] if route in _FIRST_PAGES else params.get("event", "")
             await self._intake.wait_to_be_read(

@@ -1,4 +1,8 @@
-"""Subscribes to the feed of facts (published state changes), passes them to listeners, and detects gaps."""
+"""Subscribes to the feed of facts (published state changes), passes them to listeners, and detects gaps.
+
+Facts are numbered consecutively (`seq`) within each partition of the command log. The feed may lose or repeat
+facts; the ledger (the database) is authoritative.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +23,10 @@ _RESUBSCRIBE_S: Final = 1.0
 
 
 class FactFollower:
-    """Calls each of `on_fact` with every new fact. When facts of a partition were lost, it calls each of
-    `on_loss` with the partition, so that they discard what they built from its facts."""
+    """Calls the `on_fact` listeners with every new fact.
+
+    If facts were lost, the `on_loss` listeners are called with the partition, to discard their derived state.
+    """
 
     def __init__(
         self,
@@ -39,7 +45,10 @@ class FactFollower:
         """The last fact that was published but had not arrived at the previous poll, by partition."""
 
     async def run(self, subscription: AsyncIterator[Published]) -> None:
-        """Apply every published fact. What a gap hides is read from the ledger when needed."""
+        """Dispatch facts until cancelled, resubscribing after errors.
+
+        Listeners reload lost state from the ledger.
+        """
         while True:
             try:
                 async for batch in subscription:
@@ -53,7 +62,9 @@ class FactFollower:
                 self._forget(partition)
 
     def _apply(self, batch: Published) -> None:
-        """Apply new facts. After a partition changes its owner, some come twice."""
+        """Dispatch a batch, skipping the duplicates that arrive after another process takes over a
+        partition.
+        """
         if not batch.facts:
             return
         expected = self._next_expected.get(batch.partition, 0)

@@ -24,7 +24,7 @@ class ManualPages:
     @html_page("GET", "/docs/{part}", "manualPart", Audience.EVERYBODY)
     @html_page("GET", "/docs/{part}/{file}", "manualPage", Audience.EVERYBODY)
     async def show(self, request: HttpRequest) -> HttpResponse:
-        """A page, or a file that a page links to."""
+        """Serve a page of the manual, or an image or YAML file that a page links to."""
         path = "/".join(request.params.values())
         if (page := all_pages().get(path)) is not None:
             return self._pages.page(request, "manual.html", page=page)

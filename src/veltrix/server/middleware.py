@@ -69,7 +69,10 @@ class Middleware:
         return not self.active
 
     def try_admit(self, scope: Scope, headers: Mapping[bytes, bytes]) -> bool:
-        """Admit a request, or leave it to `admit` to refuse and report it."""
+        """Return whether a request is admitted, without raising.
+
+        After False, `admit` refuses and reports it.
+        """
         is_open = not (self._state.stopping or scope.get("state"))
         return is_open and not self.rates.take(self.rates.address(scope, headers))
 
@@ -130,7 +133,10 @@ class ReauthorizingSource:
         self._source.leave(client)
 
     async def news(self, seen: str) -> tuple[bytes, str, bool] | None:
-        """The source's next event, or a final event `gone` once access has been revoked."""
+        """Return the source's next event after the id `seen`, or a final `gone` event if access was revoked.
+
+        The result is (encoded event, event id, whether the stream ends), or None if there is nothing to send.
+        """
         try:
             await self._reauthorize()
         except Problem as problem:

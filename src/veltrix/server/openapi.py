@@ -1,5 +1,9 @@
-"""Builds `/openapi.json` (OpenAPI 3.1) from the `Operation` declarations of all handlers and the msgspec
-types of their bodies. Standard headers and error responses are derived from each operation's flags."""
+"""Builds `/openapi.json` (OpenAPI 3.1) from the handlers' `Operation` declarations and msgspec body types.
+
+`Operation.answers` holds the declared responses. Standard headers and error responses ("problems") are
+derived from the flags: `keyed` operations accept an Idempotency-Key, `waits` operations may respond with 202
+before their command is decided, and `always` operations bypass rate limits and authentication.
+"""
 
 from __future__ import annotations
 

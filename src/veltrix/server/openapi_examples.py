@@ -28,7 +28,7 @@ _FILE_EXAMPLES: Final = {
 
 
 def file_example(media_type: str) -> dict[str, str]:
-    """The `example` of a file, if it is text."""
+    """Return the OpenAPI `example` entry for a text media type, or an empty dict for other types."""
     text = _FILE_EXAMPLES.get(media_type)
     return {} if text is None else {"example": text}
 
@@ -47,7 +47,10 @@ class ExampleBuilder:
         self._cache: dict[str, Any] = {}
 
     def of(self, schema: Schema, component: str = "", field: str = "") -> Any:
-        """An example value for a schema: that of a whole response, or of `field` in `component`."""
+        """Return an example value for a schema.
+
+        If it describes a field, `component` and `field` name the field.
+        """
         if "$ref" in schema:
             return self._component(schema["$ref"].rpartition("/")[2])
         if "anyOf" in schema:

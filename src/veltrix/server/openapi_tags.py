@@ -1,7 +1,7 @@
-"""The tags of operations in `/openapi.json`.
+"""Assigns tags to the operations in `/openapi.json`.
 
-Generators name a client's modules and classes after an operation's first tag, so that one never changes.
-A second tag, which follows from the path, names the topic.
+Client generators name modules and classes after an operation's first tag, so the first tag must never change.
+A second tag, derived from the path, names the operation's topic.
 """
 
 from __future__ import annotations

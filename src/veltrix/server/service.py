@@ -1,4 +1,9 @@
-"""The registration service: starts and stops what `server.wiring` constructs."""
+"""The registration service, which serves the API and all pages.
+
+`RegistrationService` assembles the ASGI application from the objects that `server.wiring` constructs, and
+starts and stops the background tasks. Requests append commands to a partitioned log and wait for their
+outcome (decision), which the separate processing service produces.
+"""
 
 from __future__ import annotations
 
@@ -93,7 +98,7 @@ class RegistrationService:
         self._tasks: list[asyncio.Task[None]] = []
 
     async def start(self) -> None:
-        """Reserve keys, read the partitions' positions, and start the background tasks."""
+        """Reserve encryption keys, read the log partitions' positions, and start the background tasks."""
         base, features = self.base, self.features
         subscription = base.ports.feed.subscribe()
         await base.submitter.reserve.start()

@@ -1,6 +1,8 @@
-"""Measures what no request reveals: overdue work, failed refunds, refused webhooks and the journal's health.
+"""Periodically updates the gauges for background work, which request metrics do not cover.
 
-Every registration process reads the same stores, so these gauges are combined with `max`, not added.
+The gauges report overdue work, failed refunds, rejected webhooks, and the lag and balance of the journal (the
+record of money movements). Every process reads the same stores, so aggregate the gauges with `max`, not
+`sum`.
 """
 
 from __future__ import annotations
@@ -45,7 +47,7 @@ class WorkMonitor:
         while True:
             try:
                 await self.measure()
-            except PortError as error:  # failures of engines are reported elsewhere
+            except PortError as error:  # storage failures are reported elsewhere
                 _log.debug("not_checked", error=str(error))
             except Exception:
                 _log.exception("checking_failed")

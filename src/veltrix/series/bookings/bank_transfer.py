@@ -1,5 +1,8 @@
-"""The payment instructions that pages and mails show for one bank transfer covering all occurrences of a
-booking."""
+"""Builds the bank transfer instructions that pages and mails show for a booking.
+
+A booking is a purchase of several occurrences of a recurring event. It has one registration per occurrence,
+and a single transfer pays for all of them.
+"""
 
 from __future__ import annotations
 
@@ -21,10 +24,10 @@ from veltrix.texts import texts
 
 
 class BankTransferView(NamedTuple):
-    """The sentence that requests the payment (`asked`), and the details that the payer enters at their
-    bank."""
+    """The details that a payer needs to make a bank transfer."""
 
     asked: str
+    """The sentence that requests the payment, with amount and deadline."""
     account: BankTransfer
     iban: str
     reference: str
@@ -45,8 +48,8 @@ def bank_transfer_view(
     by_transfer = first.payment is not UNSET and first.payment.method is PaymentMethod.TRANSFER
     if account is None or not by_transfer or not due_minor:
         return None
-    holds_ms = (booked.registration.pay_by_ms for booked in occurrences if booked.is_active)
-    due_ms = min(filter(None, holds_ms), default=account.due_ms(first.decided_ms, spec.starts_ms()))
+    deadlines_ms = (booked.registration.pay_by_ms for booked in occurrences if booked.is_active)
+    due_ms = min(filter(None, deadlines_ms), default=account.due_ms(first.decided_ms, spec.starts_ms()))
     deadline: Instant = due_ms
     day, in_time = local_day(due_ms, spec.time_zone), fmt.now_ms < due_ms
     invoice = open_invoice(first, order_of(first))

@@ -1,8 +1,11 @@
-"""Actions on a whole booking (several occurrences booked at once): record one payment or refund, cancel all
-occurrences, or decide whether their money is retained or refunded.
+"""Pays, refunds or cancels a whole booking (several occurrences of a series that were bought together).
 
-Each occurrence is a separate event, and any process may die. So an action is a background job, which first
-saves each registration's share and then submits one command for each.
+Each occurrence is a separate event with its own registration, so an action needs one command per
+registration. To survive a crash in between, the action runs as a background job: the first step saves a plan,
+and the second submits the commands. `once` is the job's idempotency key.
+
+Money is "undecided" after a cancellation until the organizer chooses to retain or refund it. On commands, the
+flags `moved`, `told` and `announced` suppress the registration's own mail in favour of a combined mail.
 """
 
 from __future__ import annotations
@@ -63,27 +66,30 @@ _BY_REGISTRANT: Final = "registrant"
 
 @dataclass(frozen=True, slots=True)
 class SharedPayment:
-    """One payment for a whole booking; a refund has a negative amount. `operation` is the name for the audit
-    log. `undo` reverses a payment that was recorded by mistake: the one with the id `payment`, else the
-    newest cash. `day` is when the money moved, if not today. `identity` fixes the command id for the
-    addressed registration, so that no other job records the payment again. `payer` is the order of a
-    previous holder of that registration, if the money is theirs."""
+    """One payment, refund or reversal that is to be split among the registrations of a booking."""
 
     operation: str
+    """The name of the API operation, for the audit log."""
     amount_minor: int
+    """The amount in minor units; negative for a refund or reversal."""
     reference: str = ""
     source: MoneySource = MoneySource.BY_HAND
     accept_less: bool = False
     undo: bool = False
+    """Whether this reverses a payment that was recorded by mistake."""
     day: str = ""
+    """The day on which the money moved; empty for today."""
     identity: str = ""
+    """A fixed command id for the first share, so that no other job records the payment again."""
     payment: str | UnsetType = UNSET
+    """The id of the payment to reverse. If unset, the newest cash payment is reversed."""
     payer: str | UnsetType = UNSET
+    """The order id of a previous ticket holder, if the money is from that person."""
     device: str | UnsetType = UNSET
 
 
 class PayParams(msgspec.Struct, tag_field="do", tag="pay"):
-    """A `SharedPayment` for the booking of a registration."""
+    """Job parameters for recording a payment: a registration id and the fields of `SharedPayment`."""
 
     registration: str
     operation: str
@@ -100,7 +106,7 @@ class PayParams(msgspec.Struct, tag_field="do", tag="pay"):
 
 
 class CancelParams(msgspec.Struct, tag_field="do", tag="give_back"):
-    """Cancel the booking of a registration. Without `by`, the organizer cancels."""
+    """Job parameters for cancelling a registration's booking. `by` is unset if the organizer cancels."""
 
     operation: ClassVar[str] = "cancelRegistration"
     registration: str
@@ -108,7 +114,7 @@ class CancelParams(msgspec.Struct, tag_field="do", tag="give_back"):
 
 
 class DecideParams(msgspec.Struct, tag_field="do", tag="decide"):
-    """Keep or refund the undecided money of the occurrences that were cancelled with a registration."""
+    """Job parameters for retaining or refunding the money of occurrences that were cancelled together."""
 
     registration: str
     keep: bool
@@ -119,19 +125,18 @@ BookingParams = PayParams | CancelParams | DecideParams
 
 
 class BookingProgress(msgspec.Struct, omit_defaults=True):
-    """The plan that the first step saves for the second.
-
-    `parts` has the registrations to pay or cancel, each with its share of the payment in minor units, and
-    `fees` their cancellation fees. `one_refund_mail`: one mail reports the refunds of all parts.
-    `undecided` has the registrations that a decision is for. `payers` has the payer's order for the parts
-    that somebody else holds.
-    """
+    """The plan that a job's first step saves for the second step."""
 
     parts: list[tuple[str, int]] | UnsetType = UNSET
+    """Pairs of registration id and payment share in minor units (0 for a cancellation)."""
     fees: dict[str, int] | UnsetType = UNSET
+    """The cancellation fees in minor units, by registration id."""
     one_refund_mail: bool | UnsetType = msgspec.field(default=UNSET, name="told")
+    """Whether a single mail reports the refunds of all registrations."""
     undecided: list[str] | UnsetType = msgspec.field(default=UNSET, name="dates")
+    """The ids of the registrations whose money is to be retained or refunded."""
     payers: dict[str, str] = {}
+    """The payer's order id for each registration that somebody else now holds."""
 
 
 _Context = JobContext[BookingParams, BookingProgress]
@@ -164,9 +169,11 @@ class BookingActions:
         )
 
     async def pay(self, key: ApiKey, registration: Registration, payment: SharedPayment, once: str) -> None:
-        """Record a payment for the booking of this registration. Each occurrence gets its amount due, the
-        earliest first, then the transferred ones on its invoice, and this registration gets the remainder.
-        Raises `Problem`."""
+        """Record a payment for the booking that `registration` belongs to. Raises `Problem`.
+
+        The payment covers the buyer's occurrences, earliest first, and then transferred tickets that are
+        still on the buyer's invoice. Any remainder is credited to `registration`.
+        """
         params = PayParams(registration.id, **asdict(payment))
         await self._run_job(key, registration, params, once)
 
@@ -211,9 +218,9 @@ class BookingActions:
         _require_success(job)
 
     async def step(self, context: _Context) -> int | None:
-        """Run one job step.
+        """Run one job step. Return 0 to have the next step run at once, or None when the job is done.
 
-        The first computes each registration's share; the second submits the commands and sends one mail.
+        The first step computes each registration's share; the second submits the commands and sends one mail.
         """
         params, progress = context.params, context.progress
         registration = await self._queries.registration(params.registration)
@@ -236,10 +243,10 @@ class BookingActions:
             updated = await self._cancel_all(context, progress.parts)
         paid_minor = params.amount_minor if isinstance(params, PayParams) else 0
         # Active occurrences get their own mails about a refund.
-        refunds = isinstance(params, PayParams) and paid_minor < 0 and not params.undo
+        is_refund = isinstance(params, PayParams) and paid_minor < 0 and not params.undo
         if progress.one_refund_mail:
             await self._mails.notify_refund(context.organizer, context.id, occurrences, -paid_minor)
-        elif len(progress.parts) > 1 and not refunds:
+        elif len(progress.parts) > 1 and not is_refund:
             order = order.with_versions(updated)
             mentioned = [booked for booked in order.held if booked.registration.id in updated]
             amounts = dict(progress.parts)  # the mail omits occurrences with a share of zero
@@ -322,9 +329,12 @@ class BookingActions:
     async def _cancel_all(
         self, context: _Context, parts: Sequence[tuple[str, int]]
     ) -> dict[str, Registration]:
-        """Cancel the registrations, and return those that were cancelled. Raises `Problem` if none was.
+        """Cancel the registrations and return the cancelled ones by id.
 
-        Deadlines and fees go by the time at which a command is appended, so none waits for another.
+        Raises `Problem` if all were refused.
+
+        The commands are submitted concurrently, because deadlines and fees depend on when a command reaches
+        the log.
         """
         registrations = [await self._load_registration(registration_id) for registration_id, _ in parts]
         results = await asyncio.gather(
@@ -335,11 +345,11 @@ class BookingActions:
             if isinstance(result, BaseException):
                 raise result
             decisions.append(result)
-        has_begun = any(settled.decision.outcome is Outcome.ACCEPTED for settled in decisions)
+        any_cancelled = any(settled.decision.outcome is Outcome.ACCEPTED for settled in decisions)
         refusal, updated = Refusal.NOT_ACTIVE, dict[str, Registration]()
         for registration, decided in zip(registrations, decisions, strict=True):
             # The holder asked in time, but the log was unavailable until after the deadline.
-            is_late = has_begun and decided.decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+            is_late = any_cancelled and decided.decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
             settled = await self._cancel(context, registration, late=True) if is_late else decided
             if settled.decision.outcome is Outcome.ACCEPTED:
                 updated[registration.id] = _registration_after(settled, registration)
@@ -388,19 +398,19 @@ class BookingActions:
         """Submit a command, by default on behalf of the requester. Raises `Problem` if it is not decided yet,
         so that the step is retried."""
         job, params = context.job, context.params
-        entry = await self._event_cache.latest(registration.event)
+        cached_event = await self._event_cache.latest(registration.event)
         by_registrant = _is_by_registrant(params)
         actor = actor or (Actor.REGISTRANT if by_registrant else Actor.ORGANIZER)
         request = RequestIdentity(_ROUTE, job.by, f"{context.id}/{name}", generated_key=False, actor=actor)
         envelope: Envelope = self._submitter.envelope(
-            request, entry, command, fingerprint_content((_ROUTE, registration.id, name))
+            request, cached_event, command, fingerprint_content((_ROUTE, registration.id, name))
         )
         if by_registrant:
             envelope.holder = registration.holder
         if isinstance(params, PayParams) and params.identity:
             envelope.id = params.identity if name == "0" else command_id((params.identity, name))
         settled = await self._submitter.gateway.append_and_wait(
-            envelope, entry.partition, limits.WAIT_DEFAULT_S, ""
+            envelope, cached_event.partition, limits.WAIT_DEFAULT_S, ""
         )
         if not isinstance(settled, DecidedCommand):
             raise Problem("overloaded")
@@ -411,14 +421,14 @@ class BookingActions:
 
 
 def _jobs_subject(registration: Registration) -> str:
-    """The `about` value of an order's jobs."""
+    """Return the index key (`about`) under which the jobs of the registration's order are stored."""
     return f"{order_of(registration)}.jobs"
 
 
 def _plan_payment(
     progress: BookingProgress, params: PayParams, order: OrderOccurrences, addressed: Registration
 ) -> None:
-    """Store each registration's share in the job's progress."""
+    """Store each registration's share in `progress`. `addressed` is the registration named in the request."""
     transferred = _transferred_shares(params, order, addressed)
     rest_minor = params.amount_minor - sum(transferred.values())
     occurrences = [*order.held, *order.transferred] if params.payment else order.held
@@ -431,17 +441,18 @@ def _plan_payment(
     progress.payers = {
         registration_id: order.order for registration_id in parts if registration_id not in held
     }
-    refunds = params.amount_minor < 0 and not params.undo
-    progress.one_refund_mail = refunds and len(order.held) > 1 and all_cancelled(order.held)
+    is_refund = params.amount_minor < 0 and not params.undo
+    progress.one_refund_mail = is_refund and len(order.held) > 1 and all_cancelled(order.held)
 
 
 def _transferred_shares(
     params: PayParams, order: OrderOccurrences, addressed: Registration
 ) -> dict[str, int]:
-    """Return the payment's shares for transferred tickets, by registration id.
+    """Return the payment's shares for tickets that the buyer has transferred, by registration id.
 
-    The buyer's own tickets are paid first, except for transferred ones of the addressed occurrence, whose
-    page asks for them. Payments at the door cover only the buyer's own.
+    Transferred tickets for the event of `addressed` are paid first, because its page asks for that amount.
+    The buyer's own tickets come next, and other transferred tickets last. Payments at the door cover only the
+    buyer's own tickets.
     """
     if params.amount_minor < 0 or params.source in DOOR_SOURCES:
         return {}
@@ -458,8 +469,11 @@ def _transferred_shares(
 def _share_command(
     context: _Context, params: PayParams, registration: Registration, amount_minor: int
 ) -> RecordPayment | RecordRefund | ReversePayment:
-    """The command for one registration's share. The shares of a payment have the same payment id. Another
-    holder gets a mail if they get money, and what they owe themselves is not waived."""
+    """Build the command that records one registration's share. All shares have the same payment id.
+
+    If the registration now belongs to somebody other than the payer, that holder is mailed about a non-zero
+    share, and the holder's own charges are never waived.
+    """
     target, is_shared = (registration.id, registration.person), len(context.progress.parts or ()) > 1
     if amount_minor >= 0:
         payer = context.progress.payers.get(registration.id, UNSET)

@@ -32,10 +32,10 @@ class SeatContention:
         self._counting: dict[str, asyncio.Task[Counter[str]]] = {}
 
     async def sold_out(self, tickets: Mapping[str, Sequence[str]], refused: str) -> list[str] | None:
-        """Return the events without room for their `tickets` (ticket type keys by event), after `refused` was
-        full.
+        """Return the ids of the sold-out events, after the event `refused` has rejected a booking as full.
 
-        Return an empty list if all have room now, and None while that depends on provisional holds.
+        `tickets` maps event ids to the requested ticket type keys. Return an empty list if all events have
+        room now, and None while the result depends on provisional holds.
         """
         views = [view for event in tickets if (view := await self._queries.event(event)) is not None]
         full = [
@@ -77,7 +77,10 @@ class SeatContention:
         return seats
 
     async def _booked(self, selection: Filter, after: int) -> dict[str, Registration]:
-        """The selected registrations that belong to bookings, by id."""
+        """Return the matching registrations that belong to bookings, by id.
+
+        Reading starts behind the arrival number `after`; -1 reads from the start.
+        """
         pages = registration_pages(self._queries, selection, after_arrival=after)
         return {row.id: row async for row in rows_of(pages) if row.booking is not UNSET}
 

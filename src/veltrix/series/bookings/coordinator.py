@@ -1,10 +1,13 @@
-"""Makes a booking (several occurrences booked at once) all or nothing.
+"""Makes a booking (several occurrences of a series, bought together) succeed or fail as a whole.
 
-Each occurrence is a separate event, possibly decided by another process. So seats are first held everywhere,
-and then all holds are confirmed or all are released. Holds are taken one after the other, in the same order
-by all bookings, so that no two hold seats against each other. The stored booking stays due until it is
-settled, and every step is idempotent, so that any process can continue after a crash. Only the log's
-decisions change its stage, never a timeout, so all processes come to the same result.
+Each occurrence is a separate event, whose commands may be decided by another process. So the coordinator
+first holds (temporarily reserves) seats in every event, and then confirms or releases all holds. All bookings
+take their holds one at a time and in the same order, so two bookings cannot block each other.
+
+A stored `Booking` lists its occurrences in `dates`. A background worker keeps picking it up until it is
+confirmed or released, and every step is idempotent, so any process can continue after a crash. The stage
+changes only on decisions recorded in the ledger (the database of command outcomes), never on a timeout, so
+all processes reach the same result.
 """
 
 from __future__ import annotations
@@ -44,7 +47,7 @@ _log = get_logger("registration")
 _TOPIC: Final = "booking"
 _RETRY_MS: Final = 2_000
 _ABANDONED_MS: Final = 60_000
-"""If a booking gets no further hold for this long, its request is taken to be gone."""
+"""A booking that gains no new hold for this long is treated as abandoned by its HTTP request."""
 _DEADLINE_GRACE_MS: Final = 30_000
 """How long after the payment deadline a held booking is checked. A payment triggers the check immediately."""
 _TRANSFER_CHECK_MS: Final = 3_600_000
@@ -106,10 +109,11 @@ class BookingCoordinator:
         return await self.advance(await self.reload(record))
 
     async def recover(self, organizer: str, booking_id: str, registrations: Mapping[str, str]) -> None:
-        """After a restore, bring the record up to the ledger, which has these registration ids by event.
+        """Update or rebuild a booking's record from the ledger after a backup was restored.
 
-        If the record is lost, only a checkout, a payment or a confirmation shows that all holds were granted.
-        Otherwise they are released, unless a bank transfer may be on its way. One registration needs no
+        `registrations` maps event ids to registration ids. If the record was lost, only a started checkout, a
+        payment or a confirmation proves that all holds were granted. Without such proof the holds are
+        released, unless a bank transfer may be on its way. A booking with a single registration needs no
         record.
         """
         now_ms, record = self._ports.clock.now_ms(), await self.records.get(organizer, booking_id)
@@ -119,7 +123,7 @@ class BookingCoordinator:
             await self.records.change(record, booking, due_ms=now_ms)
         elif record is None and len(registrations) > 1:
             booking = Booking(
-                [BookingEntry(event, "", identity) for event, identity in registrations.items()]
+                [BookingEntry(event, "", registration_id) for event, registration_id in registrations.items()]
             )
             loaded = {registration.id: registration for registration in await self._registrations(booking)}
             booking.dates.sort(key=lambda entry: not _is_invoiced(loaded[entry.registration]))
@@ -180,7 +184,7 @@ class BookingCoordinator:
         return now_ms + _RETRY_MS
 
     async def _load_decisions(self, booking: Booking) -> None:
-        """Read the decisions that are not known yet."""
+        """Copy the outcomes of pending hold requests from the ledger into `booking`."""
         for occurrence in _undecided(booking):
             if decided := await self._ports.queries.decision(occurrence.command):
                 decision, _ = decided
@@ -195,7 +199,9 @@ class BookingCoordinator:
     async def _fence(
         self, record: Record[Booking], booking: Booking, occurrences: Sequence[BookingEntry]
     ) -> None:
-        """Make sure that these requests cannot take a seat later than now."""
+        """Use up the command ids of these hold requests, so that a delayed request can no longer take a
+        seat.
+        """
         organizer = record.document.organizer
         await asyncio.gather(
             *(self._commands.fence(organizer, entry.event, entry.command) for entry in occurrences)
@@ -207,8 +213,8 @@ class BookingCoordinator:
         cancelled or transferred are ignored, unless all are. The payment is requested by mail only after
         some minutes."""
         registrations = await self._registrations(booking)
-        own = [registration for registration in registrations if not registration.is_passed_on]
-        registrations = await without_cancelled_events(self._event_cache, own) or registrations
+        untransferred = [registration for registration in registrations if not registration.is_passed_on]
+        registrations = await without_cancelled_events(self._event_cache, untransferred) or registrations
         if await self._waits_for_transfer(registrations):
             return await self._check_transfer(record, booking, registrations, now_ms)
         unpaid = [registration for registration in registrations if awaits_payment(registration)]
@@ -227,8 +233,11 @@ class BookingCoordinator:
         )
 
     async def _waits_for_transfer(self, registrations: Iterable[Registration]) -> bool:
-        """Whether the buyer chose a bank transfer, and the first date has not expired. A course, and a
-        booking that the organizer makes, are confirmed before their transfer arrives."""
+        """Return whether the booking must wait for a bank transfer and its first occurrence has not expired.
+
+        Courses (series sold only as a whole) and bookings made by the organizer do not wait: they are
+        confirmed before the transfer arrives.
+        """
         for registration in registrations:
             by_transfer = registration.payment and registration.payment.method is PaymentMethod.TRANSFER
             if by_transfer and registration.source is Source.PUBLIC:
@@ -240,8 +249,13 @@ class BookingCoordinator:
     async def _check_transfer(
         self, record: Record[Booking], booking: Booking, registrations: Sequence[Registration], now_ms: int
     ) -> int:
-        """Wait until each date is paid or has expired. A bank transfer may cover only some dates, and these
-        stay valid: they may have taken place before the others expire."""
+        """Check a booking that is paid by bank transfer.
+
+        Return the time of the next check, or 0 when done.
+
+        The booking is done once every occurrence is paid or has expired. If the transfer covers only some
+        occurrences, the paid ones stay valid, because they may take place before the unpaid ones expire.
+        """
         deadlines_ms, expired = [], []
         for registration in registrations:
             if is_held_until_paid(registration):
@@ -262,19 +276,22 @@ class BookingCoordinator:
         return 0
 
     async def _confirm(self, record: Record[Booking], booking: Booking) -> None:
-        """Confirm all holds. If one has ended first, as during an outage, the booking is released."""
+        """Confirm all holds.
+
+        If a hold has already ended, for example during an outage, release the booking.
+        """
         if await self._submit_for_all(record, booking, ConfirmHold):
             is_whole = await self._is_whole(record, booking)
             booking.stage = BookingStage.CONFIRMED if is_whole else BookingStage.RELEASING
 
     async def _is_whole(self, record: Record[Booking], booking: Booking) -> bool:
         """Whether none of the buyer's occurrences has expired or was given up by this booking."""
-        own = [
+        untransferred = [
             registration
             for registration in await self._registrations(booking)
             if not registration.is_passed_on
         ]
-        for registration in await without_cancelled_events(self._event_cache, own):
+        for registration in await without_cancelled_events(self._event_cache, untransferred):
             if registration.status is RegistrationStatus.EXPIRED or (
                 registration.status is RegistrationStatus.CANCELLED
                 and await self._was_submitted(record, registration, ReleaseHold, Cancel)
@@ -283,8 +300,11 @@ class BookingCoordinator:
         return True
 
     async def _release(self, record: Record[Booking], booking: Booking) -> None:
-        """Release all holds, prevent those that are undecided, and cancel what was confirmed meanwhile. If a
-        late payment has reinstated all occurrences, the booking is confirmed instead."""
+        """Release all holds, block pending hold requests, and cancel registrations that were confirmed
+        meanwhile.
+
+        If a late payment has reinstated all occurrences, the booking is confirmed instead.
+        """
         await self._fence(record, booking, _undecided(booking))
         if not await self._submit_for_all(record, booking, ReleaseHold) or _undecided(booking):
             return
@@ -304,16 +324,19 @@ class BookingCoordinator:
     async def _undo_confirmation(
         self, record: Record[Booking], booking: Booking, registration: Registration
     ) -> bool:
-        """Cancel what a payment or `_confirm` has confirmed, and refund it. False if that is undecided."""
-        refunds = bool(booking.paid) and not registration.is_passed_on
-        is_ours = registration.id in booking.paid or await self._was_submitted(
+        """Cancel and refund a registration that a payment or `_confirm` has confirmed.
+
+        Return False if a command is still awaiting its decision.
+        """
+        needs_refund = bool(booking.paid) and not registration.is_passed_on
+        confirmed_by_booking = registration.id in booking.paid or await self._was_submitted(
             record, registration, ConfirmHold
         )
-        if is_ours and registration.status is RegistrationStatus.CONFIRMED:
-            cancel = Cancel(registration.id, moved=refunds or UNSET)  # one mail is about all occurrences
+        if confirmed_by_booking and registration.status is RegistrationStatus.CONFIRMED:
+            cancel = Cancel(registration.id, moved=needs_refund or UNSET)  # one mail is about all occurrences
             if not await self._submit(record, registration, cancel):
                 return False
-        return not refunds or await self._submit(
+        return not needs_refund or await self._submit(
             record, registration, ReturnMoney(registration.id, told=True)
         )
 
@@ -342,8 +365,12 @@ class BookingCoordinator:
         registration: Registration,
         command: _Command,
     ) -> bool:
-        entry, name = await self._event_cache.find(registration.event), _command_name(record, type(command))
-        return await self._commands.submit_named(entry, command, _TOPIC, name) is not None
+        """Submit an idempotent command for the registration, and return whether it has been decided."""
+        cached_event, name = (
+            await self._event_cache.find(registration.event),
+            _command_name(record, type(command)),
+        )
+        return await self._commands.submit_named(cached_event, command, _TOPIC, name) is not None
 
     async def _registrations(self, booking: Booking) -> list[Registration]:
         """The booking's registrations, with every change that has been decided."""

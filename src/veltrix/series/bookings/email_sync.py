@@ -1,8 +1,9 @@
-"""Propagates a corrected e-mail address to related registrations (`related.py`), and mails the new links.
+"""Copies a corrected e-mail address to the buyer's related registrations (`related.py`), and mails new links.
 
-This is a background job, saved before the correction is submitted so that a crash cannot lose it. The job
-stores only the command's id; the resulting fact has both addresses, encrypted. Until a registration is
-corrected, its link gives no access to those that are (`is_same_person`).
+A correction is a `Transfer` command. The copying runs as a background job that is saved before the correction
+is submitted, so that a crash cannot lose it. The job stores only the command's id, and reads both addresses
+from the encrypted personal data (`box`) of the command's result. The link of a registration that is not yet
+corrected gives no access to corrected registrations (see `is_same_person`).
 """
 
 from __future__ import annotations
@@ -53,7 +54,9 @@ _POLLS_MAX: Final = limits.DAY_MS // _POLL_MS
 
 @dataclass(frozen=True)
 class AddressCorrectedMail(DirectMail):
-    """The new link for somebody who has no valid ticket there, and so gets no confirmation."""
+    """The mail with the new link for a buyer who has no valid ticket, and therefore gets no new
+    confirmation.
+    """
 
     kind = NoticeKind.ADDRESS_CORRECTED
     title: str
@@ -68,7 +71,7 @@ class EmailSyncParams(msgspec.Struct):
 
 
 class EmailSyncProgress(msgspec.Struct, omit_defaults=True):
-    """`polls` counts the checks at which the command was still undecided."""
+    """The job's saved state: how many times it has found the correction still undecided."""
 
     polls: int = msgspec.field(default=0, name="looks")
 
@@ -134,8 +137,10 @@ class EmailSync:
             await self._jobs.run_now(job, self._submitter.gateway.wait_default_s)
 
     async def step(self, context: _Context) -> int | None:
-        """Wait until the correction is decided, then apply it to the related registrations with the old
-        address."""
+        """Apply the correction, once it is decided, to the related registrations that have the old address.
+
+        Return the time of the next poll, 0 to run again at once, or None when the job is finished.
+        """
         progress = context.progress
         if progress.polls + 1 >= _POLLS_MAX:
             await self._require_all_decided(context.event)
@@ -191,10 +196,10 @@ class EmailSync:
         source: BuyerContact,
         person: Person,
     ) -> None:
-        """Mail the new links.
+        """Mail the new links. `once` is the deduplication key of the mails.
 
-        One mail lists the valid tickets. Another registration gets a mail only if the correction began there
-        or a refund is due.
+        One mail lists all valid tickets. Any other registration gets a separate mail only if it is the
+        `source` of the correction or a refund is due.
         """
         buyer_occurrences = [
             (
@@ -242,21 +247,21 @@ class EmailSync:
         """Correct the address in one registration on behalf of the requester. Raises `Problem` if it has
         changed meanwhile or the command is not decided yet, so that the step is retried."""
         registration, by_registrant = buyer.registration, context.params.by_registrant
-        entry = await self._event_cache.latest(registration.event)
+        cached_event = await self._event_cache.latest(registration.event)
         name = f"{context.id}/{registration.id}/{registration.version}"
         actor = Actor.REGISTRANT if by_registrant else Actor.ORGANIZER
         request = RequestIdentity(_ROUTE, context.job.by, name, generated_key=False, actor=actor)
         corrected = msgspec.structs.replace(person, email=email)
         if registration.status is RegistrationStatus.CONFIRMED:
             # One mail lists all links. But an open invoice is only attached to an individual confirmation.
-            is_over = has_passed(entry.event, self._clock.now_ms())
+            is_over = has_passed(cached_event.event, self._clock.now_ms())
             corrected.listed = is_over or (open_invoice(registration, order_of(registration)) is None)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         nonce = self._submitter.random_bytes.token(NONCE_BYTES)
-        identity = self._submitter.command_id(request, entry)
+        identity = self._submitter.command_id(request, cached_event)
         command = Transfer(
             registration.id,
-            entry.hashes.person(canonical_email(email) or ""),
+            cached_event.hashes.person(canonical_email(email) or ""),
             encrypt_person(
                 corrected, key, nonce, registration.event, identity, key_id, buyer.box.form_version
             ),
@@ -264,13 +269,15 @@ class EmailSync:
             follows=True,
             order=UNSET if buyer.is_holder else buyer.order,
         )
-        envelope = self._submitter.envelope(request, entry, command, fingerprint_content((_ROUTE, name)))
+        envelope = self._submitter.envelope(
+            request, cached_event, command, fingerprint_content((_ROUTE, name))
+        )
         envelope.version, envelope.holder = (
             registration.version,
             registration.holder if by_registrant else None,
         )
         settled = await self._submitter.gateway.append_and_wait(
-            envelope, entry.partition, limits.WAIT_DEFAULT_S, ""
+            envelope, cached_event.partition, limits.WAIT_DEFAULT_S, ""
         )
         if not isinstance(settled, DecidedCommand) or settled.decision.outcome is not Outcome.ACCEPTED:
             raise Problem("overloaded")

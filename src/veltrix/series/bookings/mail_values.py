@@ -1,7 +1,8 @@
-"""The values for the templates of mails about a booking (several occurrences booked at once).
+"""The template values of mails about a booking (several occurrences booked at once).
 
-`title` names what was booked, `card` lists the occurrences, and `url` is the page of the first registration.
-`mails.py` builds and sends these mails.
+In each mail, `title` names what was booked, `card` is the summary box that lists the occurrences, and `url`
+is the page of the first registration. Amounts are formatted text, and `amount_label` selects the caption of
+`amount`. `mails.py` builds and sends these mails.
 """
 
 from __future__ import annotations
@@ -17,12 +18,16 @@ from veltrix.series.bookings.bank_transfer import BankTransferView
 
 
 class RefundSummary(NamedTuple):
-    """The amount that the organizer retains, the rest, and a sentence for each refund method of it. All are
-    empty if nothing was paid, or the organizer has yet to decide."""
+    """The texts that describe a refund.
+
+    All are empty if nothing was paid or the organizer has yet to decide.
+    """
 
     kept: str = ""
+    """The cancellation fee that the organizer retains."""
     amount: str = ""
     methods: str = ""
+    """One sentence for each method by which money is refunded."""
 
 
 class NewLink(NamedTuple):
@@ -36,7 +41,7 @@ class NewLink(NamedTuple):
 
 @dataclass(frozen=True)
 class BookingHeldMail(DirectMail):
-    """Asks for one payment for all occurrences."""
+    """The mail that requests one payment for all occurrences."""
 
     kind = NoticeKind.BOOKING_HELD
     amount_label = "due"
@@ -50,7 +55,7 @@ class BookingHeldMail(DirectMail):
 
 @dataclass(frozen=True)
 class BookingConfirmedMail(DirectMail):
-    """`amount` is what is left to pay. `paid` is empty if nothing was."""
+    """The mail that confirms a booking."""
 
     kind = NoticeKind.BOOKING_CONFIRMED
     has_one_calendar_file = True
@@ -58,9 +63,12 @@ class BookingConfirmedMail(DirectMail):
     card: EventCard
     first_day: str
     amount: str
+    """The amount that is left to pay."""
     amount_label: str
     paid: str
+    """The amount paid so far; empty if nothing was paid."""
     practice: bool
+    """Whether the booking was made in test mode."""
     bank_transfer: BankTransferView | None
     url: str
     missing_files: str = ""
@@ -68,17 +76,18 @@ class BookingConfirmedMail(DirectMail):
 
 @dataclass(frozen=True)
 class BookingPaymentMail(DirectMail):
-    """A `payment` has arrived, or was `reversed` as a mistake. `amount` is what is left to pay.
-    `cancelled`: none of the registrations is active."""
+    """The mail that reports a received payment, or the reversal of a payment recorded by mistake."""
 
     kind = NoticeKind.BOOKING_PAYMENT
     title: str
     card: EventCard
     payment: str
     amount: str
+    """The amount that is left to pay."""
     amount_label: str
     reversed: bool
     cancelled: bool
+    """Whether none of the registrations is active."""
     url: str
 
 
@@ -99,7 +108,7 @@ class _RefundMail(DirectMail):
 
 @dataclass(frozen=True)
 class BookingCancelledMail(_RefundMail):
-    """The registrations on the `card` were cancelled."""
+    """The mail that lists the cancelled occurrences and any refund."""
 
     kind = NoticeKind.BOOKING_CANCELLED
     card: EventCard
@@ -107,7 +116,10 @@ class BookingCancelledMail(_RefundMail):
 
 @dataclass(frozen=True)
 class BookingRefundedMail(DirectMail):
-    """A refund was sent. It names no days: the occurrences may have moved since the cancellation."""
+    """The mail that reports a sent refund.
+
+    It omits the dates, which may have moved since the cancellation.
+    """
 
     kind = NoticeKind.BOOKING_REFUNDED
     amount_label = "refunded"
@@ -118,14 +130,14 @@ class BookingRefundedMail(DirectMail):
 
 @dataclass(frozen=True)
 class BookingRefundDecidedMail(_RefundMail):
-    """The organizer has decided how much is refunded."""
+    """The mail that says how much the organizer has decided to refund."""
 
     kind = NoticeKind.BOOKING_REFUND_DECIDED
 
 
 @dataclass(frozen=True)
 class BookingLinksMail(DirectMail):
-    """The links that replace those which went to the previous address."""
+    """The mail with new registration links, sent after the buyer's address was corrected."""
 
     kind = NoticeKind.BOOKING_LINKS
     title: str

@@ -1,6 +1,9 @@
-"""The mails about a booking (several occurrences booked at once): payment request, confirmation, payment
-received, cancellation, refund, and new links after an address correction. Each replaces the mails that the
-single registrations would cause."""
+"""Builds and sends the mails about a booking (several occurrences of a series, booked at once).
+
+A booking has one registration per occurrence (also called a date). Instead of a mail per registration, the
+buyer gets a single payment request, confirmation, or mail about a payment, cancellation, refund or corrected
+address. `once` is a mail's deduplication key, and a `card` is the mail's summary box of the occurrences.
+"""
 
 from __future__ import annotations
 
@@ -95,8 +98,11 @@ class BookingMails:
             await self._send(organizer, booked, self._payment_request_mail, once, NoticeKind.HELD)
 
     async def notify_confirmed(self, organizer: str, booking_id: str, booking: Booking) -> None:
-        """Send the confirmation of the dates that wait for no payment, once for each part of a bank transfer.
-        A booking of one occurrence gets the ordinary confirmation instead."""
+        """Send the confirmation for the occurrences that are not awaiting payment.
+
+        If the buyer pays in several bank transfers, a new confirmation is sent whenever more occurrences are
+        paid. A booking of a single occurrence gets the ordinary confirmation instead.
+        """
         booked = [pair for pair in await self._active_dates(booking) if not is_held_until_paid(pair[0])]
         if booked and len(booking.dates) > _SINGLE:
             # More dates may have been paid since the booking was checked.
@@ -157,8 +163,9 @@ class BookingMails:
     async def notify_refund(
         self, organizer: str, once: str, occurrences: Sequence[BookedOccurrence], sent_minor: int
     ) -> None:
-        """Notify the holder of a refund for cancelled occurrences; if `sent_minor` is 0, of the organizer's
-        refund decision."""
+        """Mail the holder that `sent_minor` was refunded or, if it is 0, what the organizer decided to
+        refund.
+        """
         booked = [(occurrence.registration, occurrence.event.spec) for occurrence in occurrences]
         await self._send(organizer, booked, partial(self._refund_mail, sent_minor=sent_minor), once)
 
@@ -240,9 +247,13 @@ class BookingMails:
             periods = calendar_periods(event.spec, uid, party_schedule(event.spec, registration))
             entries += [
                 CalendarEntry(
-                    replace(event, spec=times), own_uid, sequence, is_off or status not in ACTIVE, join_url
+                    replace(event, spec=times),
+                    own_uid,
+                    sequence,
+                    is_cancelled or status not in ACTIVE,
+                    join_url,
                 )
-                for own_uid, times, is_off in periods
+                for own_uid, times, is_cancelled in periods
             ]
         return entries
 

@@ -1,9 +1,11 @@
-"""POST /v1/bookings: registers one contact for several events at once, all or nothing, such as the
-occurrences of a course. This module validates the request and builds one command for each event;
-`coordinator` carries them out.
+"""POST /v1/bookings: registers one contact for several events at once, all or nothing.
 
-A request makes another attempt, with a booking of its own, if the seats that it was refused become free
-again, or if its booking was abandoned. So "sold out" is never caused by a hold that is about to be released.
+The events are usually occurrences of a series (`dates` in the API); a course is a series that is sold only as
+a whole. This module validates the request and builds one command per event. `coordinator` then holds the
+seats, and confirms or releases them. In API bodies, `seats` are tickets and `spots` are reserved seats.
+
+A failed attempt is retried with a new booking if the refused seats have become free again or the booking was
+abandoned. So a hold that is about to be released never causes a "sold out" response.
 """
 
 from __future__ import annotations
@@ -181,19 +183,21 @@ class BookingOperations:
         self, request: HttpRequest, body: BookingBody, identity: RequestIdentity
     ) -> Record[Booking]:
         """Create the booking, or advance it if the request is repeated. Raises `Problem`."""
-        entries = await self._load_events(request, body)
+        cached_events = await self._load_events(request, body)
         until_s = self._clock.monotonic_s() + self._submitter.gateway.wait_default_s
         attempt = 1
         while True:
-            record = await self._attempt(request, _identity_of_attempt(identity, attempt), entries, body)
+            record = await self._attempt(
+                request, _identity_of_attempt(identity, attempt), cached_events, body
+            )
             if record.value.stage not in _FAILED_STAGES:
                 return record
             if attempt < limits.BOOKING_ATTEMPTS_MAX:
-                record = await self._decide_retry(record, entries, body, until_s)
+                record = await self._decide_retry(record, cached_events, body, until_s)
             if not record.value.retried:
-                for occurrence, entry in zip(record.value.dates, entries, strict=False):
+                for occurrence, cached in zip(record.value.dates, cached_events, strict=False):
                     if occurrence.refusal in UNPAID_REFUSALS:  # another date would not help this buyer
-                        raise Problem(occurrence.refusal, params=refusal_params(entry.event))
+                        raise Problem(occurrence.refusal, params=refusal_params(cached.event))
                 faults = await self._refusal_faults(record.value, request.language)
                 raise Problem("dates_refused", errors=faults)
             attempt += 1
@@ -208,44 +212,53 @@ class BookingOperations:
         return False
 
     async def accepts_transfer(self, event_id: str) -> bool:
-        """Whether the rules in force let a date that is also sold alone share a bank transfer."""
+        """Return whether the active business rules allow one bank transfer for individually sold
+        occurrences.
+        """
         return await self._submitter.gateway.has_rules(partition_of(event_id), Fix.BOOKING_BY_TRANSFER.since)
 
     async def _attempt(
-        self, request: HttpRequest, identity: RequestIdentity, entries: list[CachedEvent], body: BookingBody
+        self,
+        request: HttpRequest,
+        identity: RequestIdentity,
+        cached_events: list[CachedEvent],
+        body: BookingBody,
     ) -> Record[Booking]:
-        """Create or continue one booking. A repetition is not validated again: it may hold the last seat."""
-        coordinator, organizer = self._coordinator, entries[0].event.organizer
+        """Create or continue one booking.
+
+        A repeated request skips the admission checks, because its own booking may be holding the last seat.
+        """
+        coordinator, organizer = self._coordinator, cached_events[0].event.organizer
         booking_id = _booking_id(organizer, identity)
-        request_hash = entries[0].hashes.request(canonical_json(body))
+        request_hash = cached_events[0].hashes.request(canonical_json(body))
         record = await coordinator.records.get(organizer, booking_id)
         if record is None:
-            await self._admit(request, entries, body)
+            await self._admit(request, cached_events, body)
         elif record.value.stage is not BookingStage.RELEASED:
             record = await coordinator.advance(record)
         if record is not None and not _awaits_request(record.value, request_hash):
             return record
         envelopes: list[Envelope] = []
-        for entry in entries:
+        for cached in cached_events:
             envelopes.append(
-                await self._build_envelope(request, identity, entry, body, envelopes, booking_id)
+                await self._build_envelope(request, identity, cached, body, envelopes, booking_id)
             )
-        await self._set_refund_lead_times(entries, envelopes)
+        await self._set_refund_lead_times(cached_events, envelopes)
         if body.same_spots:
-            await self._request_same_seats(entries, envelopes, record)
-        for entry, envelope in zip(entries, envelopes, strict=True):
-            await self._submitter.gateway.require_rules_for(entry.partition, envelope.body)
+            await self._request_same_seats(cached_events, envelopes, record)
+        for cached, envelope in zip(cached_events, envelopes, strict=True):
+            await self._submitter.gateway.require_rules_for(cached.partition, envelope.body)
         record = record or await coordinator.create(organizer, booking_id, request_hash, envelopes)
         if not _awaits_request(record.value, request_hash):
             return record
         return await coordinator.take_holds(record, envelopes)
 
     async def _decide_retry(
-        self, record: Record[Booking], entries: list[CachedEvent], body: BookingBody, until_s: float
+        self, record: Record[Booking], cached_events: list[CachedEvent], body: BookingBody, until_s: float
     ) -> Record[Booking]:
         """Store whether a failed booking is retried or sold out, so that every repetition gets the same
         result. Raises `Problem` overloaded if that still depends on provisional holds at `until_s`."""
-        specs = {entry.event.id: entry.event.spec for entry in entries}
+        specs = {cached.event.id: cached.event.spec for cached in cached_events}
         tickets = {
             date.event: [ticket.category for ticket in with_whole_groups(specs[date.event], date.seats)]
             for date in body.dates
@@ -262,46 +275,51 @@ class BookingOperations:
             record = await self._coordinator.reload(record)
         return record
 
-    async def _set_refund_lead_times(self, entries: list[CachedEvent], envelopes: list[Envelope]) -> None:
+    async def _set_refund_lead_times(
+        self, cached_events: list[CachedEvent], envelopes: list[Envelope]
+    ) -> None:
         """Make the refund deadlines of a course count from its first occurrence."""
         first_ms = dict[str, int]()
-        pairs = sorted(zip(entries, envelopes, strict=True), key=lambda pair: pair[0].event.spec.starts_ms())
-        for entry, envelope in pairs:
-            spec = entry.event.spec
+        pairs = sorted(
+            zip(cached_events, envelopes, strict=True), key=lambda pair: pair[0].event.spec.starts_ms()
+        )
+        for cached, envelope in pairs:
+            spec = cached.event.spec
             if spec.series is None or spec.payment is None:
                 continue
             if spec.series.id not in first_ms:
-                if not await self._series_reader.is_sold_individually(entry.event):
+                if not await self._series_reader.is_sold_individually(cached.event):
                     first_ms[spec.series.id] = spec.starts_ms()
                 continue
             assert isinstance(envelope.body, Register)
             envelope.body.lead_ms = spec.starts_ms() - first_ms[spec.series.id]
 
     async def _request_same_seats(
-        self, entries: list[CachedEvent], envelopes: list[Envelope], begun: Record[Booking] | None
+        self, cached_events: list[CachedEvent], envelopes: list[Envelope], existing: Record[Booking] | None
     ) -> None:
-        """Request the best seats that are free on all dates, if there are enough, for dates without a seat
-        choice.
+        """Make the commands without a seat choice request the best seats that are free in all occurrences.
 
-        A booking that has `begun` continues with the seats that it holds.
+        Nothing changes if there are too few such seats. An `existing` booking reuses the seats it already
+        holds.
         """
         commands = [envelope.body for envelope in envelopes if isinstance(envelope.body, Register)]
-        occupancy = await self._availability.common_occupancy([entry.event for entry in entries])
+        occupancy = await self._availability.common_occupancy([cached.event for cached in cached_events])
         pools = [
-            occupancy.hall.pool_of(entries[0].event.spec.category(key)) for key in commands[0].categories
+            occupancy.hall.pool_of(cached_events[0].event.spec.category(key))
+            for key in commands[0].categories
         ]
-        seated, held = list(filter(None, pools)), begun.value.registrations() if begun else []
+        seated, held = list(filter(None, pools)), existing.value.registrations() if existing else []
         if held and (registration := await self._queries.registration(held[0].registration)):
             seats = iter(list(registration.spots().values()))
         elif seated and occupancy.has_room_for(seated):
-            firsts = first_seats(entries[0].event.spec, compress(commands[0].categories, pools))
+            firsts = first_seats(cached_events[0].event.spec, compress(commands[0].categories, pools))
             seats = iter(occupancy.choose(seated, firsts=firsts))
         else:
             return
-        wishes = tuple(pool and next(seats, None) for pool in pools)
+        requested_seats = tuple(pool and next(seats, None) for pool in pools)
         for command in commands:
-            if not command.spots and len(command.categories) == len(wishes):
-                command.spots = wishes
+            if not command.spots and len(command.categories) == len(requested_seats):
+                command.spots = requested_seats
 
     async def _refusal_faults(self, booking: Booking, language: str) -> list[FieldFault]:
         """One fault for each refused occurrence, with the reason."""
@@ -318,14 +336,14 @@ class BookingOperations:
     async def _load_events(self, request: HttpRequest, body: BookingBody) -> list[CachedEvent]:
         """Load and validate the requested events, which must all belong to one organizer. Raises
         `Problem`."""
-        entries = [await self._event_cache.find(occurrence.event) for occurrence in body.dates]
-        organizer = entries[0].event.organizer
+        cached_events = [await self._event_cache.find(occurrence.event) for occurrence in body.dates]
+        organizer = cached_events[0].event.organizer
         if request.key is not None:
             require_scope(request.key, Scope.WRITE)
             organizer = request.key.organizer
-            if not all(request.key.sees(entry.event.id) for entry in entries):
+            if not all(request.key.sees(cached.event.id) for cached in cached_events):
                 raise Problem("unknown_event")
-        if any(entry.event.organizer != organizer for entry in entries):
+        if any(cached.event.organizer != organizer for cached in cached_events):
             raise Problem("unknown_event")
         seen: set[str] = set()
         faults = []
@@ -335,24 +353,30 @@ class BookingOperations:
             seen.add(occurrence.event)
         if faults:
             raise invalid_body(*faults)
-        return entries
+        return cached_events
 
-    async def _admit(self, request: HttpRequest, entries: list[CachedEvent], body: BookingBody) -> None:
+    async def _admit(self, request: HttpRequest, cached_events: list[CachedEvent], body: BookingBody) -> None:
         """Raise `Problem` if a new booking of these events is not accepted now."""
         if request.key is None:
-            await self._require_whole_course(entries)
-            if len(entries) > 1 and (faults := await self._separate_dates(entries, body, request.language)):
+            await self._require_whole_course(cached_events)
+            if len(cached_events) > 1 and (
+                faults := await self._separate_dates(cached_events, body, request.language)
+            ):
                 raise Problem("dates_refused", errors=faults)
-        for entry in entries:
-            self._submitter.gateway.admit(entry.partition, entry.event.id, newcomer=True)
+        for cached in cached_events:
+            self._submitter.gateway.admit(cached.partition, cached.event.id, newcomer=True)
 
     async def _separate_dates(
-        self, entries: list[CachedEvent], body: BookingBody, language: str
+        self, cached_events: list[CachedEvent], body: BookingBody, language: str
     ) -> list[FieldFault]:
-        """A fault for each event that decides later who gets a seat, or needs a bank transfer of its own."""
+        """Return a fault for each event that must be booked separately.
+
+        This applies to events with a pending draw, required approval, or a different bank account or
+        currency.
+        """
         faults, accounts = [], list[tuple[str, str]]()
-        for index, (entry, occurrence) in enumerate(zip(entries, body.dates, strict=True)):
-            event, spec = entry.event, entry.event.spec
+        for index, (cached, occurrence) in enumerate(zip(cached_events, body.dates, strict=True)):
+            event, spec = cached.event, cached.event.spec
             is_separate = event.has_pending_draw or spec.needs_approval_for(
                 [ticket.category for ticket in occurrence.seats]
             )
@@ -367,20 +391,20 @@ class BookingOperations:
                 )
         return faults
 
-    async def _require_whole_course(self, entries: list[CachedEvent]) -> None:
+    async def _require_whole_course(self, cached_events: list[CachedEvent]) -> None:
         """Raise `Problem` if these events are only a part of a course."""
         required_ids = set[str]()
-        for entry in entries:
-            if entry.event.id not in required_ids:
-                required_ids.update(await self._series_reader.course_events(entry.event))
-        if not required_ids <= {entry.event.id for entry in entries}:
+        for cached in cached_events:
+            if cached.event.id not in required_ids:
+                required_ids.update(await self._series_reader.course_events(cached.event))
+        if not required_ids <= {cached.event.id for cached in cached_events}:
             raise Problem("only_together")
 
     async def _build_envelope(
         self,
         request: HttpRequest,
         identity: RequestIdentity,
-        entry: CachedEvent,
+        cached: CachedEvent,
         body: BookingBody,
         earlier: list[Envelope],
         booking_id: str,
@@ -389,8 +413,8 @@ class BookingOperations:
         index = len(earlier)
         occurrence = body.dates[index]
         if occurrence.access_code is not None and request.key is None:
-            self._typed_codes.find(request, entry, occurrence.access_code)
-        spec, is_course = entry.event.spec, not await self._series_reader.is_sold_individually(entry.event)
+            self._typed_codes.find(request, cached, occurrence.access_code)
+        spec, is_course = cached.event.spec, not await self._series_reader.is_sold_individually(cached.event)
         method = _payment_method(spec, body.payment, self._clock.now_ms())
         register_body = RegisterBody(
             body.contact,
@@ -403,11 +427,11 @@ class BookingOperations:
         )
         locale = body.contact.locale or preferred_locale(request.headers.get(b"accept-language"), spec.title)
         source = Source.PUBLIC if request.key is None else Source.ORGANIZER
-        occurrence_request = replace(identity, key=f"{identity.key}/{entry.event.id}")
+        occurrence_request = replace(identity, key=f"{identity.key}/{cached.event.id}")
         listed = len(body.dates) > 1
         envelope = await self._register.build_envelope(
             occurrence_request,
-            entry,
+            cached,
             register_body,
             source,
             locale,
@@ -419,11 +443,11 @@ class BookingOperations:
         assert isinstance(envelope.body, Register)
         envelope.body.booking = booking_id
         if occurrence.max_total_minor is not UNSET:
-            await self._register.limit_total(entry, envelope, occurrence.max_total_minor)
-        await self._register.limit_unpaid(request, entry, envelope, body.contact.email)
+            await self._register.limit_total(cached, envelope, occurrence.max_total_minor)
+        await self._register.limit_unpaid(request, cached, envelope, body.contact.email)
         if is_course and method is PaymentMethod.TRANSFER and request.key is None:
             envelope.body.course = True
-        envelope.fingerprint = entry.hashes.request(canonical_json(register_body) + booking_id.encode())
+        envelope.fingerprint = cached.hashes.request(canonical_json(register_body) + booking_id.encode())
         return envelope
 
     async def _booking_out(self, record: Record[Booking]) -> BookingOut:
@@ -459,15 +483,20 @@ def _booking_id(organizer: str, identity: RequestIdentity) -> str:
 
 
 def _awaits_request(booking: Booking, request_hash: str) -> bool:
-    """Whether a request with this body has holds to take. Another body would mix two people's data."""
+    """Return whether the booking is still taking holds and was created from the same request body.
+
+    Continuing it with a different body could mix two people's data.
+    """
     return booking.stage is BookingStage.TAKING and booking.request == request_hash
 
 
 def _retriable_event(booking: Booking) -> str:
-    """The event whose refusal may not be the request's final result; empty if there is none."""
+    """Return the id of an event whose refusal may justify another attempt, or "" if there is none."""
     if not booking.request or booking.retried or booking.sold_out:
         return ""
-    return next((entry.event for entry in booking.dates if entry.refusal in _RETRIED_REFUSALS), "")
+    return next(
+        (occurrence.event for occurrence in booking.dates if occurrence.refusal in _RETRIED_REFUSALS), ""
+    )
 
 
 def _payment_method(

@@ -17,7 +17,7 @@ _METHODS: Final = {MoneySource.PROVIDER: "online", MoneySource.TRANSFER: "transf
 
 
 def refundable_by_method(occurrences: Iterable[BookedOccurrence]) -> Mapping[str, int]:
-    """What the holder is refunded `online`, by bank `transfer` and `by_hand`, in minor units."""
+    """Return the holder's refundable amounts in minor units, keyed by "online", "transfer" or "by_hand"."""
     amounts = Counter[str]()
     for registration, event in occurrences:
         for line in holder_statement([(event, registration)]).payments:

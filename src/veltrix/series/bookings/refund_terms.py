@@ -23,8 +23,11 @@ class BookedSpec(NamedTuple):
 def occurrence_refund_terms(
     occurrence: BookedSpec, first: BookedSpec | None, now_ms: int, language: str
 ) -> str:
-    """Describe how much is refunded until when. For a course, which can only be cancelled as a whole, pass
-    its `first` occurrence: that one limits the deadlines."""
+    """Return a text that says how much is refunded until which deadline, or "" without payment terms.
+
+    A course can only be cancelled as a whole. For a course, pass its first occurrence as `first`: all
+    deadlines are then capped at the last deadline of the first occurrence.
+    """
     registration, spec = occurrence
     if registration.payment is UNSET:
         return ""

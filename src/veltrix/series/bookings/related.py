@@ -1,8 +1,10 @@
-"""Finds the other registrations that may have gone to a buyer's e-mail address with the same purchase: the
-rest of their booking, the occurrences that they left or took by rebooking, and a pass with its visits.
+"""Finds the registrations that stem from the same purchase, so that `email_sync` can correct their address.
 
-The new holder of a transferred registration is related only to what they rebooked themselves. They could have
-typed the buyer's address, so an equal address alone proves nothing.
+Related registrations are the other occurrences of a booking, the registrations before and after a rebooking
+(a move to another occurrence), and a multi-visit pass together with the visits booked with it.
+
+For a person who received a registration by ticket transfer, only their own rebookings are related. That
+person could have entered the buyer's address, so an equal address alone proves nothing.
 """
 
 from __future__ import annotations
@@ -42,8 +44,11 @@ class RelatedRegistrations:
         self._rebookings = rebooking_records(ports.documents, signer, ports.entropy)
 
     async def of(self, buyer: BuyerContact) -> list[BuyerContact]:
-        """For each related registration, the buyer if they are its former holder, and else its present
-        holder, who may be somebody else."""
+        """Return one contact for each registration that is related to the buyer's registration.
+
+        The contact is the buyer if the buyer has transferred that registration away. Otherwise it is the
+        current holder, who may be a different person.
+        """
         contacts = []
         for registration_id in dict.fromkeys(await self._ids(buyer)):
             other = await self._queries.registration(registration_id)
@@ -62,13 +67,13 @@ class RelatedRegistrations:
         if pass_terms_of(event.spec, registration):
             return await self._pass_registrations(event.organizer, registration.id)
         later = await self._rebooked_to(event.organizer, registration.id)
-        if registration.held_since(version_when_held(buyer)) != 1:
+        if registration.held_since(version_when_held(buyer)) != 1:  # not the original holder
             return later
         if registration.visit is not UNSET:
             visit_pass = registration.visit.card
             return [visit_pass, *await self._pass_registrations(event.organizer, visit_pass)]
         earlier = await self._rebooked_from(event, registration)
-        ids = [*later, *(left.id for left in earlier)]
+        ids = [*later, *(replaced.id for replaced in earlier)]
         if earlier and earlier[-1].is_passed_on:
             return ids
         return [
@@ -83,9 +88,10 @@ class RelatedRegistrations:
         return ids[1:]
 
     async def _rebooked_from(self, event: Event, registration: Registration) -> list[Registration]:
-        """The registrations that this one replaced, the latest first, back to the last ticket transfer.
+        """Return the registrations that `registration` replaced, latest first, back to the last ticket
+        transfer.
 
-        Rebookings are stored by the registration that was left, so all of the organizer's are read.
+        Rebookings are keyed by the replaced registration, so this scans all rebookings of the organizer.
         """
         if event.spec.series is None or registration.source is not Source.ORGANIZER:
             return []
@@ -93,9 +99,9 @@ class RelatedRegistrations:
             record.value.registration: record.id async for record in self._rebookings.scan(event.organizer)
         }
         earlier, last_id = list[Registration](), registration.id
-        while last_id in origins and (left := await self._queries.registration(origins.pop(last_id))):
-            earlier.append(left)
-            if left.is_passed_on:
+        while last_id in origins and (replaced := await self._queries.registration(origins.pop(last_id))):
+            earlier.append(replaced)
+            if replaced.is_passed_on:
                 break
-            last_id = left.id
+            last_id = replaced.id
         return earlier

@@ -13,7 +13,7 @@ from veltrix.texts import texts
 
 
 def pass_text(key: str, languages: Sequence[str], **values: object) -> dict[str, Any]:
-    """The text about passes with this key, in these languages. The first is the default."""
+    """Return the catalog text `key` translated into `languages`, of which the first is the default."""
     return _text({language: _pass_words(language)[key].format(**values) for language in languages})
 
 
@@ -28,8 +28,11 @@ def pass_sale_title(series_title: Text, languages: Sequence[str]) -> dict[str, A
 
 
 def series_title_in(sale_title: str, language: str) -> str:
-    """The series' title within a title from `pass_sale_title`. A translation may put it anywhere; the wording
-    of earlier releases follows the last colon."""
+    """Extract the series' title from a title that `pass_sale_title` generated.
+
+    If the current translation does not match, assume the format of earlier releases: "<series title>:
+    <text>".
+    """
     before, _, after = _pass_words(language)["title"].partition("{title}")
     if sale_title.startswith(before) and sale_title.endswith(after):
         return sale_title.removeprefix(before).removesuffix(after)
@@ -37,7 +40,7 @@ def series_title_in(sale_title: str, language: str) -> str:
 
 
 def pass_summary(months: int, ticket: Text | None, languages: Sequence[str]) -> dict[str, Any]:
-    """How long a pass is valid, and for which ticket if the series has several."""
+    """Return a text that says how long a pass is valid and, if `ticket` is given, for which ticket type."""
     values = {}
     for language in languages:
         words = _pass_words(language)

@@ -1,5 +1,9 @@
-"""API operations on a purchased pass (a ticket for several visits to a series; "card" in the API): read its
-balance, book an occurrence with it, correct it, and withdraw from the purchase within the legal period."""
+"""API operations on a purchased pass: read its balance, book a visit, correct it, or withdraw from buying it.
+
+A pass ("card" in the API) is a ticket for several visits to the occurrences of a series. In each operation,
+`subject` is the caller's authorized access to the registration that holds the pass. `subject.link` is set if
+the holder calls with their secret link, and is None for the organizer.
+"""
 
 from __future__ import annotations
 
@@ -160,7 +164,7 @@ class PassOperations:
         return await self._visit_out(await self.book_visit(subject, identity, body), subject.registration)
 
     async def occurrence_for(self, subject: RegistrationAccess, event: str) -> EventView:
-        """A date of the pass's series. Raises `Problem`."""
+        """Load an event, and raise `Problem` unless it is an occurrence of the pass's series."""
         _require_pass(subject)
         view = await self._queries.event(event) if is_id(EVENT, event) else None
         pass_series, event_series = subject.entry.event.spec.series, view and view.event.spec.series
@@ -187,7 +191,7 @@ class PassOperations:
         if subject.link is not None and occurrence.event.spec.starts_ms() < begins_ms:
             raise Problem("card_too_early")
         visit = await self.visits.use(request, visit_pass, choice)
-        if visit.value.refusal == FENCED:  # a repetition begins again
+        if visit.value.refusal == FENCED:  # the visit was abandoned; a retry starts a new one
             raise Problem("unavailable").retry_after(1)
         if visit.value.stage is VisitStage.RETURNED and visit.value.refusal:
             raise Problem(visit.value.refusal)

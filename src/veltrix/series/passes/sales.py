@@ -3,6 +3,7 @@ their sales.
 
 Passes are sold by a separate event, so that purchase, payment, invoices and refunds work as for any ticket.
 That event belongs to the series but is not an occurrence. A background job creates it with the first offer.
+`Series.card` stores its id, and `Series.card_model` the settings that it last inherited from the occurrences.
 """
 
 from __future__ import annotations
@@ -79,7 +80,7 @@ class CardSaleOut(msgspec.Struct):
 
 
 class PassOfferParams(msgspec.Struct):
-    """A `CardOffer` for a series, with the VAT of its ticket as in a category of the API."""
+    """Job parameters for offering a pass: the fields of `CardOffer`, plus the VAT fields of a ticket type."""
 
     series: str
     ticket: str

@@ -1,8 +1,9 @@
-"""Keeps the event that sells a series' passes (tickets for several visits) in sync with the occurrences: the
-same VAT, payment methods, questions and required codes, and on sale while they are.
+"""Keeps the event that sells a series' passes (tickets for several visits) in sync with the occurrences.
 
-The series stores the settings of the last sync. A field that differs from them was edited by the organizer,
-and is left alone.
+That event, the "sale", inherits the occurrences' VAT, payment methods, questions and access codes, and is
+open while occurrences are on sale. `Series.card` is the sale's event id, and `Series.card_model` holds the
+settings of the last sync. A field of the sale that differs from those settings was edited by the organizer,
+and is left alone. In event bodies, `categories` are ticket types and `card` holds a pass's terms.
 """
 
 from __future__ import annotations
@@ -76,8 +77,10 @@ class PassSaleSync:
         self.job_kind = JobKind("series-card-likeness", PassSyncParams, NoProgress, self.step)
 
     async def languages(self, organizer: str, event_languages: Sequence[str] | None) -> tuple[str, ...]:
-        """Return the languages for generated texts: only those offered, because readers can get any that a
-        text has.
+        """Return the languages in which to generate the sale's texts.
+
+        Only languages that the organizer offers are used, because any stored translation may be shown to
+        visitors.
         """
         branding = await self._brandings.find(organizer)
         return written_languages(branding.languages, event_languages or ())
@@ -157,8 +160,10 @@ class PassSaleSync:
         new_settings: PassSaleSettings,
         *added: dict[str, Any],
     ) -> dict[str, Any]:
-        """The fields that change with the settings and with `added` kinds of passes, except those that the
-        organizer has edited since the last sync."""
+        """Return the patch that applies `new_settings` to the sale and appends the `added` ticket types.
+
+        Fields that the organizer has edited since the last sync are omitted.
+        """
         current, starts = editable_fields(sale), sale.spec.starts_local
         ticket_types = [
             *(_synced(ticket_type, old_settings, new_settings) for ticket_type in current["categories"]),
@@ -237,10 +242,10 @@ def _inherited_fields(occurrence: Mapping[str, Any], languages: Sequence[str]) -
         "label": pass_text("begin", languages),
     }
     payment = occurrence.get("payment") or {"at_door": True, "transfer": None, "online": None}
-    # A pass is used to book before its holder comes to the door.
+    # Prefer payment in advance, because the holder books visits before ever coming to the door.
     if payment.get("transfer") or payment.get("online"):
         payment = payment | {"at_door": False}
-    # Counted from the event's start, which has passed for a sale.
+    # `ends_days` counts back from the event's start, and the sale's start is already in the past.
     if (payment.get("transfer") or {}).get("ends_days"):
         payment = payment | {"transfer": payment["transfer"] | {"ends_days": 0}}
     return {
@@ -267,7 +272,7 @@ def _inherit_codes(settings: PassSaleSettings, occurrence: Mapping[str, Any]) ->
 
 
 def _without_wording(settings: PassSaleSettings) -> PassSaleSettings:
-    """The settings without our own texts, so that a release with other words changes no event."""
+    """Return the settings without generated texts, so that rewording them in a release triggers no sync."""
     fields = settings.fields
     titles = {tag: series_title_in(title, tag) for tag, title in fields["title"]["values"].items()}
     questions = [

@@ -1,9 +1,12 @@
-"""Books an occurrence of a series with one visit of a pass (a ticket for several visits).
+"""Books an occurrence of a series with one visit of a pass (a ticket for several visits; stored as `card`).
 
-The pass and the occurrence belong to different events, which different processes may decide. So the visit is
-first deducted from the pass, then a seat is requested, and the visit is returned if the seat is refused or
-later cancelled. A stored `Visit` stays due until its outcome is final. Every step is idempotent and needs
-only the pass, so any process finishes a visit whose request is gone.
+The pass and the occurrence belong to different events, whose commands may be decided by different processes.
+So the visit is first deducted from the pass, then a seat is requested, and the visit is returned (credited
+back) if the seat is refused or later cancelled.
+
+A background worker checks each stored `Visit` until its outcome is final. Facts (the published results of
+commands) trigger earlier checks. Every step is idempotent and independent of the original HTTP request, so
+any process can finish a visit after a crash.
 """
 
 from __future__ import annotations
@@ -96,24 +99,25 @@ class VisitIn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Visit(msgspec.Struct):
-    """A visit to the occurrence `date`. `card` is the registration that holds the pass, and `sale` the event
-    that sold it.
-
-    `command` is the id of the command that requests the seat, `registration` its result once it is known, and
-    `refusal` the reason if no seat was booked. The `actor` requested it for the version `holder` of the
-    pass's holder.
-    """
+    """The stored progress of booking one occurrence with a pass."""
 
     card: str
+    """The id of the registration that holds the pass."""
     sale: str
+    """The id of the event that sold the pass."""
     date: str
+    """The event id of the occurrence."""
     starts_ms: int
     command: str
+    """The id of the command that requests the seat."""
     registration: str = ""
+    """The id of the registration for the occurrence; empty until the seat is booked."""
     refusal: str = ""
+    """The error code, if no seat was booked."""
     stage: VisitStage = VisitStage.TAKING
     actor: Actor = Actor.REGISTRANT
     holder: int = 1
+    """The pass's holder version at the time of the request. A ticket transfer increments the version."""
     choice: VisitIn | UnsetType = UNSET
 
 
@@ -149,7 +153,10 @@ class VisitStore:
                 await self.records.change(visit, visit.value, due_ms=due_ms)
 
     async def paid_for(self, queries: Queries, organizer: str, ticket: Registration) -> bool:
-        """Whether a visit paid for a ticket that names none, because it was transferred before rules 12."""
+        """Return whether a pass paid for a ticket that has no `visit` reference.
+
+        Before version 12 of the business rules, a ticket lost that reference when it was transferred.
+        """
         if ticket.seats[0].price_minor:
             return False
         while (
@@ -199,8 +206,11 @@ class PassVisits:
         self._work = DueWork(WorkKind.VISIT, self.records, self.advance, retries)
 
     async def use(self, request: RequestIdentity, visit_pass: Registration, choice: VisitIn) -> Record[Visit]:
-        """Book an occurrence for the holder of a pass. A repeated request goes on where the first one
-        stopped, or begins again if its visit was given up without a refusal. Raises `Problem`."""
+        """Book an occurrence for the holder of a pass. Raises `Problem`.
+
+        A repeated request resumes the stored visit. If that visit was abandoned (`FENCED`), a new visit is
+        started under a derived idempotency key.
+        """
         occurrence = await self._event_cache.find(choice.event)
         organizer, event = occurrence.event.organizer, occurrence.event
         while True:
@@ -361,15 +371,18 @@ class PassVisits:
             return await self._return_visit(record, visit)
         if decision.outcome is Outcome.ACCEPTED:
             visit.registration, visit.stage = decision.subject, VisitStage.BOOKED
-            # The check that a withdrawal meanwhile has scheduled did not include this visit.
+            # If the buyer withdrew meanwhile, the resulting check skipped this visit, so check it now.
             is_covered = await self._current_pass(record) is not None
             return self._clock.now_ms() + (_RECHECK_MS if is_covered else 0)
         visit.refusal = (decision.refusal or Refusal.QUARANTINED).value
         return await self._return_visit(record, visit)
 
     async def _recheck(self, record: Record[Visit], visit: Visit) -> int:
-        """Return a booked visit if its seat was cancelled in time or its occurrence was cancelled. If the
-        pass no longer pays for the seat, cancel that, whoever holds it. Returns the next due time, or 0."""
+        """Credit a booked visit back if its ticket was cancelled in time or its occurrence was cancelled.
+
+        If the pass no longer pays for the ticket, cancel the ticket, even if it was transferred. Return the
+        time of the next check, or 0 if no check is needed.
+        """
         now_ms = self._clock.now_ms()
         await self._queries.barrier()  # the next check is hours away
         ticket = await self._current_ticket(visit)
@@ -396,8 +409,11 @@ class PassVisits:
         return ticket
 
     async def _current_pass(self, record: Record[Visit]) -> Registration | None:
-        """The registration whose pass counts the visit now, after any ticket transfers. None if the visit was
-        returned, or a withdrawal did not charge it."""
+        """Return the pass registration that the visit is now charged to, following ticket transfers.
+
+        Return None if the visit was credited back, or was not charged when the buyer withdrew from the
+        purchase.
+        """
         candidates = [record.value.card]
         while candidates:
             visit_pass = await self._queries.registration(candidates.pop())
@@ -427,7 +443,10 @@ class PassVisits:
         return current is None or current.id == ticket.id
 
     async def _return_visit(self, record: Record[Visit], visit: Visit) -> int:
-        """Return the visit to its pass, which may be transferred meanwhile."""
+        """Credit the visit back to its pass, following concurrent transfers.
+
+        Return 0 when done, or a retry time.
+        """
         sale, tried = await self._event_cache.latest(visit.sale), set[str]()
         await self._queries.barrier()
         while (visit_pass := await self._current_pass(record)) is not None and visit_pass.id not in tried:
@@ -466,7 +485,10 @@ class PassVisits:
         return None if decided is None else decided[0]
 
     async def _request_seat(self, record: Record[Visit], occurrence: CachedEvent) -> None:
-        """Submit the request for a seat, or prevent it if it can no longer be made."""
+        """Submit the seat request.
+
+        If it is no longer valid, use up its command id so that it can never succeed.
+        """
         visit, gateway = record.value, self._submitter.gateway
         envelope = await self._envelope_if_wanted(record, occurrence)
         if envelope is None:
@@ -561,7 +583,9 @@ def _successor_id(ticket: Registration) -> str | None:
 
 
 def _is_cancelled_after_transfer(spec: EventSpec, ticket: Registration) -> bool:
-    """Whether a ticket that was transferred before rules 12, and so names no visit, was cancelled in time."""
+    """Return whether a ticket without a `visit` reference (see `VisitStore.paid_for`) was cancelled in
+    time.
+    """
     return (
         ticket.visit is UNSET
         and ticket.status is RegistrationStatus.CANCELLED

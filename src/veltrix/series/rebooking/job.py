@@ -1,8 +1,11 @@
-"""The job that rebooks a registration, so that a crash leaves nobody with both occurrences or neither.
+"""The background job that rebooks a registration, that is, moves it to another occurrence of its series.
 
-It holds seats at the new occurrence, leaves the old one, and joins the new one with the prices, discounts,
-refund terms and money (`domain/rules/rebooking.py`). Until it has left, it can fail and change nothing. After
-that it never gives up, because the money is in transit.
+The job first holds seats in a new registration at the target occurrence. A `LeaveOccurrence` command (the
+"departure") then ends the old registration, and a `JoinOccurrence` command hands its prices, discounts,
+refund terms and payments to the new registration (`domain/rules/rebooking.py`).
+
+Progress is saved, so a crash leaves nobody with both occurrences or neither. Before the departure, the job
+may fail without effect. Afterwards it retries forever, because the money is in transit.
 """
 
 from __future__ import annotations
@@ -56,15 +59,17 @@ _log = get_logger("registration")
 
 
 class RebookingParams(msgspec.Struct):
-    """The registration to rebook, the version of the `holder` who asked, and the new occurrence's event.
-    `network` is the holder's, if that event limits unpaid tickets and these are."""
+    """The parameters of a rebooking job."""
 
     registration: str
     holder: int
+    """The registration's holder version at the time of the request. Ticket transfers increment it."""
     to: str
+    """The event id of the target occurrence."""
     network: str | msgspec.UnsetType = UNSET
+    """Identifies the requester's network, if the tickets are unpaid and the target limits unpaid tickets."""
     slot: str | msgspec.UnsetType = UNSET
-    """Another entry time for the tickets that have one."""
+    """The key of a different entry time slot, for tickets with timed entry."""
 
 
 class Departure(msgspec.Struct):
@@ -78,6 +83,7 @@ class Departure(msgspec.Struct):
     old_seats: tuple[int, ...]
     new_seats: tuple[int, ...]
     confirm: bool
+    """Whether to confirm the new registration even if it is not fully paid."""
 
 
 class RebookingProgress(msgspec.Struct, omit_defaults=True):
@@ -110,7 +116,10 @@ class RebookingJob:
         )
 
     async def step(self, context: _Context) -> int | None:
-        """Hold the new seats, plan the departure, then leave and join. Each step is idempotent."""
+        """Run the next idempotent step: hold the new seats, plan the departure, or leave and join.
+
+        Return 0 to have the next step run at once, or None when the job is done.
+        """
         progress = context.progress
         old = await self._replacements.load(context.params.registration)
         if progress.departure is None and await self._catch_up(context, old):
@@ -123,11 +132,11 @@ class RebookingJob:
             progress.departure = await self._plan_departure(context, old, new)
             return 0
         if progress.departure.old_seats:
-            left = await self._leave(context, old, progress.departure)
-            if left.decision.refusal is Refusal.VERSION_CONFLICT:
+            leave_result = await self._leave(context, old, progress.departure)
+            if leave_result.decision.refusal is Refusal.VERSION_CONFLICT:
                 progress.departure = None
                 return 0
-            if left.decision.outcome is not Outcome.ACCEPTED:
+            if leave_result.decision.outcome is not Outcome.ACCEPTED:
                 await self._abort(context, new)
         return await self._join(context, progress.departure, new)
 
@@ -194,7 +203,10 @@ class RebookingJob:
         )
 
     async def _leave(self, context: _Context, old: Registration, departure: Departure) -> DecidedCommand:
-        entry, name = await self._event_cache.latest(old.event), f"{context.id}/leave-{departure.version}"
+        cached_event, name = (
+            await self._event_cache.latest(old.event),
+            f"{context.id}/leave-{departure.version}",
+        )
         envelope = Envelope(
             command_id((context.organizer, ROUTE, old.event, name)),
             context.organizer,
@@ -202,11 +214,13 @@ class RebookingJob:
             LeaveOccurrence(old.id, old.person, context.progress.new_registration, departure.old_seats),
             Actor.SYSTEM,
             self._clock.now_ms(),
-            entry.hashes.request(name.encode()),
+            cached_event.hashes.request(name.encode()),
             holder=context.params.holder,
             version=departure.version,
         )
-        outcome = await self._gateway.append_and_wait(envelope, entry.partition, limits.WAIT_DEFAULT_S, "")
+        outcome = await self._gateway.append_and_wait(
+            envelope, cached_event.partition, limits.WAIT_DEFAULT_S, ""
+        )
         if not isinstance(outcome, DecidedCommand):
             raise Problem("overloaded")
         return outcome
@@ -260,8 +274,8 @@ class RebookingJob:
 
         Raises `Problem` while it is undecided, so that the step is retried.
         """
-        entry = await self._event_cache.latest(new.event)
-        decided = await self._commands.submit_named(entry, command, ROUTE, f"{context.id}/{name}")
+        cached_event = await self._event_cache.latest(new.event)
+        decided = await self._commands.submit_named(cached_event, command, ROUTE, f"{context.id}/{name}")
         if decided is None:
             raise Problem("overloaded")
         return decided.decision

@@ -1,4 +1,10 @@
-"""Finds the occurrences that a registration can be rebooked to, and starts the job that does it."""
+"""Finds the occurrences of a series that a registration can be rebooked (moved) to, and starts the move.
+
+The API and the order page use `Rebookings`. `to` is the target's event id, and `by_link` means that the
+ticket holder asks rather than staff. A claim is the stored record that prevents rebooking a registration
+twice. During an upgrade, an event may still run under older business rules without the journal (the record of
+money movements); the legacy job is used in that case.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +61,7 @@ class UsedVisits(Protocol):
     """Implemented by `VisitStore` in `series/passes`."""
 
     async def paid_for(self, queries: Queries, organizer: str, ticket: Registration) -> bool:
-        """Whether a visit of a pass paid for a ticket that names none."""
+        """Return whether a multi-visit pass paid for a ticket that has no `visit` reference."""
 
 
 class Rebookings:
@@ -89,8 +95,10 @@ class Rebookings:
     async def series_if_allowed(
         self, registration: Registration, event: Event, *, by_staff: bool = False
     ) -> Series | None:
-        """The series, if this registration may be rebooked now. In a course, only a cancelled occurrence can
-        be replaced."""
+        """Return the event's series if the registration may be rebooked now, and otherwise None.
+
+        In a course (a series sold only as a whole), only a cancelled occurrence can be replaced.
+        """
         if event.spec.series is None or registration.status not in ACTIVE:
             return None
         series = await self._store.get_cached(event.organizer, event.spec.series.id)
@@ -123,7 +131,7 @@ class Rebookings:
         (decrypted,) = await decrypt_registrations(self._ports.vault, [registration])
         email = "" if decrypted.person is None else canonical_email(decrypted.person.email) or ""
         may_repeat = by_staff and not series.only_together
-        views, entries = (
+        views, slot_keys = (
             list[EventView](),
             ["", *(slot.key for slot in entry_times(event.spec, registration))],
         )
@@ -135,7 +143,7 @@ class Rebookings:
             view = await self._ports.queries.event(occurrence.event)
             if (
                 view is not None
-                and any(_can_take(view, registration, now_ms, entry) for entry in entries)
+                and any(_can_take(view, registration, now_ms, slot_key) for slot_key in slot_keys)
                 and await self._policy_allows(view, event, registration, by_staff=by_staff)
                 and await self._rules_can_move(registration, occurrence.event)
                 and (may_repeat or not await self._is_registered(occurrence.event, email))
@@ -204,8 +212,8 @@ class Rebookings:
         """Whether this address already has an active registration for the event."""
         if not email:
             return False
-        entry = await self._event_cache.find(event)
-        query = Filter(event, ACTIVE, entry.hashes.person(email))
+        cached_event = await self._event_cache.find(event)
+        query = Filter(event, ACTIVE, cached_event.hashes.person(email))
         return bool(await self._ports.queries.registrations(query, -1, 1))
 
     async def rebook(
@@ -248,7 +256,7 @@ class Rebookings:
         return replacement
 
     async def resume(self, registration: Registration, event: Event) -> None:
-        """Start the job of a rebooking again if a restore has lost it, or the record of its result."""
+        """Restart a rebooking if its job or its claim was lost when a backup was restored."""
         if registration.account is UNSET or registration.account.rebooked is None:
             return
         new = await self.replacements.find(registration.account.rebooked.to)
@@ -257,7 +265,7 @@ class Rebookings:
             await self._start_job(registration, event, new.event)
 
     async def has_same_holder(self, registration: Registration, replacement: Registration) -> bool:
-        """False once the replacement has been transferred: its link is then another person's."""
+        """Return whether the same person holds both registrations. If not, the new link must stay secret."""
         return await is_same_person(self._ports.vault, registration, replacement)
 
     async def _earlier_job(self, registration: Registration, event: Event, to: str) -> Record[Job] | None:
@@ -292,11 +300,13 @@ class Rebookings:
         for attempt in range(_ATTEMPTS_MAX):
             attempt_key = _attempt_key(once, attempt)
             if isinstance(params, RebookingParams):  # an earlier attempt may have come from another network
-                known = await self._jobs.records.get(
+                existing_job = await self._jobs.records.get(
                     event.organizer, JobRunner.id_of(key, kind, event.id, attempt_key)
                 )
-                params.network = network if known is None else known.value.order.get("network", UNSET)
-                params.slot = slot if known is None else known.value.order.get("slot", UNSET)
+                params.network = (
+                    network if existing_job is None else existing_job.value.order.get("network", UNSET)
+                )
+                params.slot = slot if existing_job is None else existing_job.value.order.get("slot", UNSET)
             job = await self._jobs.start(key, kind, params, event=event.id, once=attempt_key)
             if job.value.status not in _UNSUCCESSFUL:
                 return job  # otherwise that attempt found no room, but now there is some
@@ -343,8 +353,11 @@ def entry_times(spec: EventSpec, registration: Registration) -> list[Slot]:
     return [slot for slot in event_slots(spec) if timed.issubset(slot.row.categories)] if timed else []
 
 
-def _can_take(view: EventView, registration: Registration, now_ms: int, entry: str) -> bool:
-    """Whether an occurrence is published and still to come, and has room for all tickets."""
+def _can_take(view: EventView, registration: Registration, now_ms: int, slot_key: str) -> bool:
+    """Return whether an occurrence is published, has not started, and has room for all tickets.
+
+    `slot_key` selects a different entry time; "" keeps each ticket's current time slot.
+    """
     spec, tickets = view.event.spec, registration.active_tickets()
     if view.event.status not in PUBLISHED or spec.starts_ms() <= now_ms or view.waiting:
         return False
@@ -356,7 +369,7 @@ def _can_take(view: EventView, registration: Registration, now_ms: int, entry: s
         if ticket_type is None or ticket_type.currency != ticket.currency:
             return False
         if ticket.slot:
-            slot = find_slot(spec, entry if entry and not ticket.addon else ticket.slot)
+            slot = find_slot(spec, slot_key if slot_key and not ticket.addon else ticket.slot)
             if slot is None or slot.is_closed or key not in slot.row.categories:
                 return False
             free[slot.key] = free.get(slot.key, view.free_in(slot)) - 1

@@ -1,5 +1,9 @@
-"""API operations for rebooking: list the occurrences that a registration can move to, and move it. The API
-calls them "other dates"."""
+"""API operations for rebooking: list the occurrences of a series that a registration can move to, and move
+it.
+
+The API calls these occurrences "other dates". `subject` is the caller's authorized access to the
+registration. `subject.link` is the ticket holder's secret link, or None if staff make the request.
+"""
 
 from __future__ import annotations
 

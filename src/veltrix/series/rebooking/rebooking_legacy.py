@@ -1,4 +1,7 @@
-"""Rebooking as release 0.7.0 does it, for the jobs that it began and for partitions that have no journal.
+"""Moves a registration to another occurrence of its series in the way that release 0.7.0 does.
+
+This job finishes rebookings that 0.7.0 started, and serves events whose business rules predate the journal
+(the record of money movements). All other rebookings use `job.py`.
 
 The job holds seats at the new occurrence, moves each payment by a debit and a credit, confirms the hold,
 requests an invoice, and cancels the old registration. Release 0.7.0 must be able to continue it at any step.
@@ -58,15 +61,17 @@ class LegacyParams(msgspec.Struct):
 
 
 class LegacyProgress(msgspec.Struct, omit_defaults=True):
-    """The first step saves the `new_registration`, and whether it is to be `confirmed`. The second saves the
-    `payments` to move as source, amount and reference, their `days`, and the indexes of those that a previous
-    holder made."""
+    """The state that the job saves between its steps."""
 
     confirmed: bool | UnsetType = UNSET
+    """Whether the new registration is to be confirmed."""
     new_registration: str = msgspec.field(default="", name="made")
     payments: list[tuple[MoneySource, int, str]] | UnsetType = msgspec.field(default=UNSET, name="money")
+    """The payments to move, as (source, amount in minor units, reference)."""
     of_previous_holder: list[int] | UnsetType = msgspec.field(default=UNSET, name="of_giver")
+    """The indexes of the payments that a previous ticket holder made."""
     days: list[str] | UnsetType = UNSET
+    """The day on which each payment arrived; "" for today."""
 
 
 _Context = JobContext[LegacyParams, LegacyProgress]
@@ -91,8 +96,13 @@ class LegacyRebookingJob:
         self.job_kind = JobKind("series-date", LegacyParams, LegacyProgress, self.step, indivisible=True)
 
     async def step(self, context: _Context) -> int | None:
-        """Register at the new occurrence, note the payments, then move them and cancel the old registration.
-        Each of these three steps is saved and idempotent."""
+        """Run the next idempotent step.
+
+        Return 0 to have the following step run at once, or None when done.
+
+        The steps are: register at the new occurrence; list the payments; move them and cancel the old
+        registration.
+        """
         progress = context.progress
         old = await self._replacements.load(context.params.registration)
         event = (await self._event_cache.latest(old.event)).event
@@ -188,15 +198,15 @@ class LegacyRebookingJob:
     ) -> bool:
         """Submit a system command, and return whether it was accepted. Raises `Problem` if it is not decided
         yet, so that the step is retried."""
-        entry = await self._event_cache.latest(registration.event)
-        settled = await self._commands.submit_named(entry, command, ROUTE, f"{context.id}/{name}")
+        cached_event = await self._event_cache.latest(registration.event)
+        settled = await self._commands.submit_named(cached_event, command, ROUTE, f"{context.id}/{name}")
         if settled is None:
             raise Problem("overloaded")
         return settled.decision.outcome is Outcome.ACCEPTED
 
 
 def _is_invoice_recipient(registration: Registration) -> bool:
-    """Whether the registration's invoice, or the request for one, is its present holder's."""
+    """Return whether the registration's invoice, issued or requested, is addressed to its current holder."""
     if not registration.invoices:
         return not registration.is_passed_on
     last = registration.invoices[-1]

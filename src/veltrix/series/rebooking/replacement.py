@@ -1,5 +1,9 @@
-"""Makes the registration that replaces another one in a rebooking: the same attendees, tickets, answers and
-refund deadlines at another occurrence."""
+"""Creates the replacement registration for a rebooking (a move to another occurrence of a series).
+
+The replacement has the same attendees, tickets, answers and refund deadlines as the old registration. The
+rebooking jobs call this module; `Problem("overloaded")` makes them retry the step, and
+`Problem("date_taken")` makes them fail. In stored fields, `seats` are tickets and `spots` are reserved seats.
+"""
 
 from __future__ import annotations
 
@@ -89,13 +93,16 @@ class Replacements:
         self.claims = rebooking_records(ports.documents, signer, ports.entropy)
 
     async def claim(
-        self, organizer: str, old: Registration, wanted: RebookingRecord
+        self, organizer: str, old: Registration, rebooking: RebookingRecord
     ) -> Record[RebookingRecord]:
-        """Reserve a registration for one rebooking. Idempotent. Raises `Problem` if another one has it."""
-        record = self.claims.new(organizer, old.id, wanted, self._ports.clock.now_ms(), event=old.event)
+        """Reserve a registration for a rebooking.
+
+        Idempotent. Raises `Problem` if another rebooking claimed it.
+        """
+        record = self.claims.new(organizer, old.id, rebooking, self._ports.clock.now_ms(), event=old.event)
         (added,) = await self.claims.add(record)
         stored = record if added else await self.claims.get(organizer, old.id)
-        if stored is None or (stored.value.to, stored.value.job) != (wanted.to, wanted.job):
+        if stored is None or (stored.value.to, stored.value.job) != (rebooking.to, rebooking.job):
             raise Problem("date_taken")
         return stored
 
@@ -104,23 +111,26 @@ class Replacements:
         context: AnyJobContext,
         old: Registration,
         to: str,
-        complete: Callable[[Register], Register],
+        amend_command: Callable[[Register], Register],
         buyer: Buyer | None = None,
         network: str | msgspec.UnsetType = UNSET,
     ) -> Registration:
-        """Register at the event `to`, once for each job, which may `complete` the command. With a `buyer`, an
-        invoice is requested. Raises `Problem`."""
-        entry = await self._event_cache.find(to)
+        """Create the replacement at the event with the id `to`. Idempotent per job. Raises `Problem`.
+
+        `amend_command` can modify the command before it is submitted. If a `buyer` is given, an invoice is
+        requested.
+        """
+        cached_event = await self._event_cache.find(to)
         request = RequestIdentity(
             ROUTE, context.job.by, f"{context.id}-register", generated_key=False, actor=Actor.ORGANIZER
         )
-        earlier = await self._ports.queries.decision(self._submitter.command_id(request, entry))
+        earlier = await self._ports.queries.decision(self._submitter.command_id(request, cached_event))
         if earlier is None:
-            envelope = await self._build_envelope(request, old, entry, buyer, network)
+            envelope = await self._build_envelope(request, old, cached_event, buyer, network)
             assert isinstance(envelope.body, Register)
-            envelope.body = complete(envelope.body)
+            envelope.body = amend_command(envelope.body)
             outcome = await self._submitter.gateway.append_and_wait(
-                envelope, entry.partition, limits.WAIT_DEFAULT_S, ""
+                envelope, cached_event.partition, limits.WAIT_DEFAULT_S, ""
             )
             if not isinstance(outcome, DecidedCommand):
                 raise Problem("overloaded")
@@ -135,7 +145,7 @@ class Replacements:
         return await self.load(decision.subject)
 
     async def load(self, registration_id: str) -> Registration:
-        """The latest version of a registration that exists. Raises `Problem` so that the step is retried."""
+        """Return the latest version of a registration. Raises a retryable `Problem` if it is not found."""
         registration = await self.find(registration_id)
         if registration is None:
             raise Problem("overloaded")
@@ -146,7 +156,9 @@ class Replacements:
         return await self._ports.queries.registration(registration_id)
 
     async def add_to_booking(self, organizer: str, old: Registration, new: Registration) -> None:
-        """Let the new registration lead to the rest of the old one's booking, if its buyer is rebooking."""
+        """Link the new registration to the old registration's multi-date booking, unless `old` was
+        transferred.
+        """
         if old.booking is UNSET or old.is_passed_on or new.booking is UNSET:
             return
         old_booking = await self._bookings.get(organizer, old.booking)
@@ -157,9 +169,12 @@ class Replacements:
         )
 
     async def refunds_from_ms(self, registration: Registration, event: Event) -> int | None:
-        """The start time from which refund deadlines still count after rebooking, so that a later occurrence
-        does not restore a refund that has lapsed. None if nothing has lapsed. In a course, they always count
-        from the first occurrence."""
+        """Return the start time to which refund deadlines stay anchored after a rebooking.
+
+        The anchor prevents regaining an expired refund by moving to a later occurrence. Return None if no
+        refund has expired. In a course (a series sold only as a whole), the anchor is always the first
+        occurrence.
+        """
         if registration.payment is UNSET or event.spec.series is None or due_again_minor(event, registration):
             return None
         from_ms = event.spec.starts_ms() - (registration.payment.lead_ms or 0)
@@ -202,7 +217,7 @@ class Replacements:
             envelope.body.spots = tuple(seats.get(ticket.number) for ticket in old.tickets())
         was_at_door = old.payment and old.payment.method is PaymentMethod.AT_DOOR
         if was_at_door and old.seats[0].arranged and target.event.spec.payment and not body.payment:
-            # It stays a sale of the box office, which takes money whatever methods buyers are offered.
+            # Keep it a box office sale, which may be paid at the door even if buyers are not offered that.
             envelope.body.device = ""
         envelope.body.origin = origin_of(target, network, person.email)
         from_ms, starts_ms = await self.refunds_from_ms(old, old_event), target.event.spec.starts_ms()
@@ -213,10 +228,10 @@ class Replacements:
     async def _calendar_entry(self, registration: Registration, person: Person) -> EntryBefore | None:
         """The holder's calendar entry for the old occurrence; None if the event's cancellation has removed
         it."""
-        entry = await self._event_cache.latest(registration.event)
-        if entry.event.status is EventStatus.CANCELLED:
+        cached_event = await self._event_cache.latest(registration.event)
+        if cached_event.event.status is EventStatus.CANCELLED:
             return None
-        sequence = await latest_sequence(self._ports.queries, entry) + 1
+        sequence = await latest_sequence(self._ports.queries, cached_event) + 1
         return EntryBefore(*person.calendar_uid_and_sequence(registration.id, sequence))
 
 
@@ -226,7 +241,7 @@ def rebooking_booking_id(job: str) -> str:
 
 
 def due_again_minor(event: Event, registration: Registration) -> int:
-    """The amount due at another occurrence because money for a cancelled one is refunded or being sent."""
+    """Return the amount to pay again after rebooking from a cancelled occurrence whose refund has begun."""
     statement = statement_of(event, registration)
     if event.status is not EventStatus.CANCELLED or not (statement.refunded_minor or statement.sending_minor):
         return 0

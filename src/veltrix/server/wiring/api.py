@@ -1,4 +1,8 @@
-"""Constructs the handlers of the API by area, and puts all handlers in the order of the API's description."""
+"""Constructs the API's request handlers, with one function per area.
+
+`base` holds the shared infrastructure, and `features` the services that several handlers use. The order in
+`all_handlers` determines the order of operations in the OpenAPI description.
+"""
 
 from __future__ import annotations
 
@@ -101,7 +105,7 @@ from veltrix.site.event.series_page import SeriesPages
 def all_handlers(
     base: Foundation, features: Features, pages: Pages, public_events: PublicEvents, probes: ProbeOperations
 ) -> list[object]:
-    """Every object with operations or pages. Some pages have operations of the API, too."""
+    """Return every object that declares API operations, HTML pages, or both."""
     return [
         *_events(base, features, pages),
         *_registrations(base, features),

@@ -107,7 +107,7 @@ _PAGES: Final = (
 
 
 class Console:
-    """The console's handlers. With an identity provider, members can sign in with their account there."""
+    """The handlers of the organizers' web console, including OpenID sign-in if a provider is configured."""
 
     def __init__(
         self, base: Foundation, sign_ins: SignIns, door: DoorAccess, mailer: DirectMailer, jobs: JobRunner

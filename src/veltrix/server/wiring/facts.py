@@ -1,4 +1,4 @@
-"""Connects the published facts to their consumers."""
+"""Registers the listeners for facts (published state changes), and for gaps in the feed of facts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Constructs the objects that several handlers use, or that have background tasks, by area."""
+"""Constructs the feature services that several handlers share or that run background tasks.
+
+Each `...Parts` class groups the services of one area, and `Features` builds them all at startup. `base` holds
+the shared infrastructure: stores, caches and command submission.
+"""
 
 from __future__ import annotations
 

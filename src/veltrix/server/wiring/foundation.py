@@ -1,4 +1,8 @@
-"""Constructs what all features build on: stores, caches and command submission."""
+"""Constructs the infrastructure that all features build on: stores, caches and command submission.
+
+`RegistrationService` creates one `Foundation` at startup. Ports are the interfaces to external systems, such
+as the database, the command log and the clock.
+"""
 
 from __future__ import annotations
 
@@ -115,7 +119,7 @@ class Externals:
 
 
 class Stores:
-    """The stored records that several features use. They need only ports."""
+    """The record stores that several features share."""
 
     def __init__(self, externals: Externals, base_url: str) -> None:
         ports, signer = externals.ports, externals.signer
@@ -156,7 +160,7 @@ class Stores:
 
 
 class Billing:
-    """The services that observe the journal and keep invoices consistent with charges."""
+    """The services that keep invoices consistent with the journal (the record of charges and payments)."""
 
     def __init__(
         self,

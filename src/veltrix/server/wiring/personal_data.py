@@ -1,4 +1,4 @@
-"""Lists the stores of personal data beside the ledger. Export and erasure both use this list."""
+"""Lists the stores that hold personal data outside the registrations themselves, for export and erasure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Constructs the handlers of the guests' pages."""
+"""Constructs the handlers of the public pages for visitors, buyers and attendees.
+
+`base` holds the shared infrastructure, `features` the shared services, and `pages` renders HTML.
+"""
 
 from __future__ import annotations
 
@@ -112,7 +115,7 @@ def site_handlers(
     invitations = features.registrations.invitation_links
     companions = CompanionSection(base.ports.queries, pages, invitations, base.submitter.gateway)
     passes = _pass_part(base, features, pages)
-    parts: dict[str, SectionLoader] = {
+    section_loaders: dict[str, SectionLoader] = {
         "card": passes.part,
         "of_card": passes.of_visit,
         "other_dates": rebooking.part,
@@ -138,7 +141,7 @@ def site_handlers(
         _view_loader(base, refunds),
         _transferred_tickets(base),
         RefundFormLoader(base.refund_accounts, base.booked_occurrences),
-        parts,
+        section_loaders,
         _announcements(base, features),
     )
     return [
@@ -378,7 +381,7 @@ def preference_pages(base: Foundation, features: Features, pages: Pages) -> list
 
 
 def address_pages(base: Foundation, features: Features, pages: Pages) -> list[object]:
-    """The pages that mail a link to an address: changing it, and finding its tickets."""
+    """Construct the pages for changing an e-mail address and for finding the tickets sent to an address."""
     notification, mailer = base.notification, features.mails.mailer
     actions = features.registrations.actions
     finder = TicketFinder(

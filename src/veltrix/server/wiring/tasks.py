@@ -1,4 +1,7 @@
-"""Constructs the list of tasks, and its notifications."""
+"""Constructs the organizers' to-do list ("tasks") and its notifications.
+
+The `...Causes` objects find the conditions that need the organizer's attention.
+"""
 
 from __future__ import annotations
 

@@ -29,15 +29,15 @@ _log = get_logger("registration")
 
 
 class Announcement(NamedTuple):
-    """A notice on a page.
-
-    `body` is the organizer's note or a message's HTML; `instead` names the old values.
-    """
+    """An announcement at the top of a page."""
 
     headline: str
     body: str
+    """The organizer's note about a change, or the HTML of a pinned message."""
     instead: str = ""
+    """A text that names the previous time or place."""
     map: str = ""
+    """The map URL of the new venue, if the venue changed."""
 
     @property
     def is_folded(self) -> bool:
@@ -46,7 +46,7 @@ class Announcement(NamedTuple):
 
 
 def public_announcements(event: Event, fmt: Formatter) -> list[Announcement]:
-    """Recent changes, without the previous values. The note of a private event is only for its guests."""
+    """Return recent changes for the public, without previous values or an invitation-only event's note."""
     since_ms = fmt.now_ms - limits.CHANGE_SHOWN_DAYS * limits.DAY_MS
     recent = [change for change in event.changes if change.had_registrations and change.at_ms > since_ms]
     return [

@@ -34,7 +34,7 @@ class DrawView(NamedTuple):
 
 
 class FollowedDraw(NamedTuple):
-    """The state that `draw_follow.js` compares with the proof at `path` to detect progress."""
+    """The draw's state at render time. `draw_follow.js` compares it with the API response at `path`."""
 
     path: str
     phase: DrawPhase
@@ -42,19 +42,21 @@ class FollowedDraw(NamedTuple):
 
 
 class EntryView(NamedTuple):
-    """An entry on the order page.
-
-    `code` is set only for listed entries, `time` only until entries close, and `place` only after the draw.
-    `why_waiting` explains a waitlisted result.
-    """
+    """The values that the order page shows about a draw entry."""
 
     code: str
+    """The entry's short public id; empty unless the entry is on the list of participants."""
     time: str
+    """The entry deadline; empty once it has passed."""
     place: str
+    """The rank that the entry drew; empty before the draw."""
     entries: str
+    """The total number of entries."""
     has_won: bool
     has_moved_up: bool
+    """Whether the entry did not win, but got seats later."""
     why_waiting: str
+    """The explanation for a waitlisted result."""
     is_drawn: bool
     is_withdrawn: bool
     followed: FollowedDraw | None
@@ -76,7 +78,7 @@ def _registration_ends_ms(spec: EventSpec) -> int:
 
 
 def awaits_draw(event: Event) -> bool:
-    """Whether visitors become entrants, so that free seats and the waitlist mean nothing to them yet."""
+    """Return whether the event has an unfinished draw, which makes free seats and the waitlist irrelevant."""
     return event.spec.draw is not None and (event.draw is None or event.draw.finished_ms is None)
 
 

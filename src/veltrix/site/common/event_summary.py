@@ -41,7 +41,7 @@ def event_venue(spec: EventSpec, language: str) -> EventVenue:
 
 
 class RemoteTimes(NamedTuple):
-    """The time zone and the periods of the remaining days, for display to visitors in other zones."""
+    """The start and end times of an online event's days, for display in the visitor's own time zone."""
 
     zone: str
     zone_name: str
@@ -58,10 +58,12 @@ def remote_times(spec: EventSpec, fmt: Formatter) -> RemoteTimes | None:
 
 
 class ProgrammeDay(NamedTuple):
-    """A day's part of the programme: time, title, details, start in ms. A single day has no `name`."""
+    """One day of an event's programme."""
 
     name: str
+    """The formatted date; empty if the programme has only one day."""
     items: list[tuple[str, str, str, int]]
+    """The programme items as (time, title, details, start in ms)."""
 
 
 def programme(spec: EventSpec, fmt: Formatter) -> list[ProgrammeDay]:
@@ -72,7 +74,7 @@ def programme(spec: EventSpec, fmt: Formatter) -> list[ProgrammeDay]:
         if item.slots and (
             item.slots.count > 1 or not spec.is_addon_row(item.slots) or item_slots(spec, item)[0].is_closed
         ):
-            continue  # the checkout shows rows of slots, and entry times
+            continue  # closed, or shown in the checkout (repeated slots and entry times)
         parts = (item.details, item.slots.place if item.slots else None)
         details = " · ".join(part.best(language) for part in parts if part)
         day = item_date(spec, item)

@@ -1,8 +1,11 @@
 """Builds the view model of an event's public page: texts in the visitor's language, and what is on sale now.
 
-`terms_fingerprint` and `describe_changes` detect that the event changed while a visitor filled in the form,
-which has a hidden field with hashes of what it showed. The field is not signed: tampering with it only
-affects the visitor's own warning.
+`spec.categories` are the ticket types, and pools are the capacities that they share. A price step is a ticket
+type that follows another, as a regular price follows an early-bird price. A draw is a ticket lottery.
+
+`terms_fingerprint` and `describe_changes` detect that the event changed while a visitor filled in the form.
+For this, the form has a hidden field with hashes of the displayed terms. The field is not signed, because
+tampering with it only affects the visitor's own warning.
 """
 
 from __future__ import annotations
@@ -62,16 +65,7 @@ class PaymentOption(NamedTuple):
 
 
 class EventPageView(NamedTuple):
-    """The view model of an event's page, in one language.
-
-    - `closed`: why registration is not possible; empty if it is.
-    - `opens`: when registration opens, if in the future.
-    - `waits`: submitting the form joins the waitlist.
-    - `takes_code`, `needs_code`: an access code is accepted, or required.
-    - `returning`: the cancellation policy.
-    - `names`: the form asks for each ticket's attendee.
-    - `seat_questions`, `seats_most`: the per-ticket questions, and the maximum tickets per order.
-    """
+    """The view model of an event's page, in one language."""
 
     id: str
     organizer: str
@@ -83,28 +77,38 @@ class EventPageView(NamedTuple):
     addons: list[TicketTypeView]
     timed_addons: list[TicketTypeView]
     waitlist: int
+    """The maximum length of the waitlist; 0 if there is no waitlist."""
     closed: str
+    """The reason why registration is not possible; empty if it is possible."""
     full: bool
     waits: bool
+    """Whether submitting the form joins the waitlist."""
     opens: str
+    """A text that says when registration opens; empty unless that is in the future."""
     opens_in_ms: int
     takes_code: bool
+    """Whether the event accepts access codes."""
     needs_code: bool
     ways_to_pay: list[PaymentOption]
     form_version: int
     questions: list[QuestionView]
     seat_questions: list[QuestionView]
+    """The questions that are asked for each ticket."""
     seats_most: int
+    """The maximum number of tickets per order."""
     strict: bool
+    """Whether new orders join the waitlist as soon as anybody is waiting."""
     version: int
     returning: str
+    """The text of the cancellation policy."""
     names: bool
+    """Whether the form asks for the name of each ticket's attendee."""
     draw: DrawView | None
     announcements: list[Announcement]
 
     @property
     def enters(self) -> bool:
-        """Whether the form makes an entry for a draw, in time or late."""
+        """Whether submitting the form enters an unfinished draw, even if the entry deadline has passed."""
         return self.draw is not None and not self.draw.is_done
 
     @property
@@ -119,7 +123,7 @@ class EventPageView(NamedTuple):
 
     @property
     def applies(self) -> bool:
-        """Whether people must apply, whichever ticket they choose."""
+        """Whether every ticket type on sale requires the organizer's approval."""
         return bool(self.on_sale) and all(ticket.needs_approval for ticket in self.on_sale)
 
     @property
@@ -242,14 +246,14 @@ def cancellation_policy_text(
 ) -> str:
     """The cancellation policy as text: deadline and refund. A free event states only a deadline. For a
     `course`, the first occurrence determines the policy."""
-    ends_ms, promised = spec.returning_ends_ms(), promised_now(spec)
+    ends_ms, refund_steps = spec.returning_ends_ms(), promised_now(spec)
     text, fmt = texts(language, "pages"), Formatter(language, now_ms, read_later=True)
-    costs = any(ticket_type.may_cost for ticket_type in spec.categories) and not spec.sells_passes
+    has_prices = any(ticket_type.may_cost for ticket_type in spec.categories) and not spec.sells_passes
     if not spec.returning or (course is not None and not course.returns_ms):
-        return str(text["returning_never"]) if costs else ""
+        return str(text["returning_never"]) if has_prices else ""
     if course is not None:
         ends_ms = course.returns_ms
-        promised = promised_until(promised_now(spec, spec.starts_ms() - course.starts_ms), ends_ms)
+        refund_steps = promised_until(promised_now(spec, spec.starts_ms() - course.starts_ms), ends_ms)
     if ends_ms is not None and now_ms >= ends_ms:
         return str(text["returning_over"])
     steps = [
@@ -257,10 +261,10 @@ def cancellation_policy_text(
             percent=format_percent(100 * step.percent, language),
             deadline=fmt.deadline(step.until_ms, spec.time_zone),
         )
-        for step in promised
+        for step in refund_steps
         if now_ms < step.until_ms
     ]
-    if promised:
+    if refund_steps:
         return " ".join(steps or [text["policy_none"]])
     if ends_ms is None:
         return ""

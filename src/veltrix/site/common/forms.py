@@ -59,7 +59,7 @@ def read_form(raw: bytes) -> dict[str, str]:
     try:
         for field in filter(None, raw.decode().replace("+", " ").split("&")):
             name, _, value = field.partition("=")
-            if "%" in field:  # few fields have any, so this is faster than `parse_qsl`
+            if "%" in field:  # few fields have escapes, so this is faster than `parse_qsl`
                 name, value = unquote_to_bytes(name).decode(), unquote_to_bytes(value).decode()
             values[name] = value
     except UnicodeDecodeError:
@@ -76,9 +76,9 @@ def requested_ticket_count(values: dict[str, str], maximum: int) -> int:
 def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
     """Rewrite the ticket fields in `values` to match the quantities, and return the new tickets' indexes.
 
-    Tickets keep their input, with another type if necessary. A later price step counts towards the quantity
-    of the earlier one. The first ticket always stays, because it is the contact's; its type is "" if nothing
-    is selected.
+    Existing tickets keep the visitor's input, and change their type if necessary. A ticket at a later price
+    step (regular after early bird) counts towards the quantity of the earlier step. The first ticket is never
+    removed, because it is the contact's; its type is "" if nothing is selected.
     """
     addon_fields = {QUANTITY_PREFIX + addon.key for addon in spec.categories if addon.addon_to is not None}
     if not any(name.startswith(QUANTITY_PREFIX) for name in values.keys() - addon_fields):
@@ -131,7 +131,7 @@ def assign_addons(
                 missing[addon.key] -= 1
             elif values.get(name) == addon.key:
                 del values[name]
-    # Add-ons that go with few tickets choose first.
+    # Assign the add-ons that fit the fewest tickets first.
     for addon in sorted(addons, key=lambda addon: sum(map(addon.fits, tickets.values()))):
         for index, ticket in tickets.items():
             name = addon_field(index, addon.key, addon.group)
@@ -291,7 +291,9 @@ def chosen_prices(
 def ticket_choices(
     values: Mapping[str, str], tickets: Sequence[str], spec: EventSpec, language: str
 ) -> list[TicketChoice]:
-    """The selection to quote: these tickets, with the add-ons and prices that the form has for them."""
+    """Return the selection to be priced: each ticket with its add-ons and any price that the buyer
+    entered.
+    """
     prices = chosen_prices(values, tickets, spec, language)
     return [
         TicketChoice(
@@ -317,8 +319,11 @@ def parse_form_answers(
     scope: QuestionScope,
     language: str,
 ) -> dict[str, Answer]:
-    """The answers to the questions of this scope. Browsers do not send unticked checkboxes, so a missing one
-    means no. Without JavaScript, they also send questions that an earlier answer skips."""
+    """Parse the answers to the questions of this scope.
+
+    Browsers do not send unticked checkboxes, so a missing checkbox means no. Answers to conditional questions
+    that do not apply are dropped, because browsers without JavaScript show and send all questions.
+    """
     answers: dict[str, Answer] = {}
     for question in questions:
         if question.scope is scope:
@@ -345,7 +350,7 @@ def parse_form_answer(
 
 
 def _in_api_format(text: str, kind: QuestionKind, language: str) -> str | None:
-    """A typed number, date or phone number as the API takes it; None for any other text."""
+    """Convert an entered number, date or phone number to the API's format. Return None for other input."""
     if kind is QuestionKind.NUMBER and (number := parse_decimal(text, language)) is not None:
         if text.isdecimal():
             return plain_text(text)  # with its leading zeros
@@ -436,8 +441,7 @@ def faults_by_field(problem: Problem | None, language: str) -> dict[str, str]:
 
 
 def is_decided(problem: Problem) -> bool:
-    """Whether the problem is a recorded decision, so that a retry with the same Idempotency-Key gets it
-    again."""
+    """Return whether the error is a recorded refusal, which a retry with the same Idempotency-Key repeats."""
     return "decision" in problem.members or problem.code == "key_reused"
 
 

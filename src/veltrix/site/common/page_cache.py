@@ -1,7 +1,8 @@
-"""Caches the pages that are the same for everybody, and lets proxies do so too.
+"""Caches the public pages that are identical for all visitors, and lets proxies cache them too.
 
-A page is rendered again when its sources change, when a sale on it opens or closes, and after some seconds,
-for what depends on the time. It must have nothing personal or secret in it, not even a form's key.
+A page is rendered again when its source data changes, when a ticket sale on it opens or closes, and after a
+few seconds, to refresh time-dependent content. A cached page must contain nothing personal or secret, not
+even a form's idempotency key.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from veltrix.web.url_repair import url_language
 
 _VARY: Final = (b"vary", b"Accept-Language, Accept-Encoding")
 _ENTRY_BYTES: Final = 2_000
-"""About what an entry takes besides its body and key."""
+"""The approximate memory overhead of a cache entry, excluding its body and key."""
 _Key = tuple[str, str, str, bytes]
 
 
@@ -66,8 +67,11 @@ class PageCache:
         sources: object = None,
         query: str = "",
     ) -> HttpResponse:
-        """The page at the request's path. `query` has the parameters besides `lang` that `render` reads. The
-        page is reused for `fresh_s`, as long as `sources` are equal. Concurrent requests render once."""
+        """Serve the page at the request's path from the cache, calling `render` on a miss.
+
+        A cached page is reused for `fresh_s` seconds while `sources` stays equal. `query` must contain every
+        query parameter besides `lang` that `render` reads. Concurrent requests share one rendering.
+        """
         languages = _normalized_languages(request.headers.get(b"accept-language", b""))
         request.headers[b"accept-language"] = languages  # the page must depend on nothing but its key
         key = (request.scope["path"], query, url_language(request.scope), languages)
@@ -83,7 +87,7 @@ class PageCache:
             self._entries.move_to_end(key)
         else:
             entry = await self._render(key, render, sources, now_ms)
-        # Proxies count whole seconds, and keep a page up to one more. Browsers always revalidate.
+        # Proxies round to seconds and may keep a page one second longer. Browsers always revalidate.
         shared_s = max(0, min(limits.PAGE_SHARED_S, (entry.sale_changes_ms - now_ms) / 1000 - 1))
         return entry.content.respond(request, b"public, max-age=0, s-maxage=%d" % shared_s)
 

@@ -1,5 +1,8 @@
-"""Renders the public HTML pages: templates, language choice, security headers, form submission and error
-pages. Also serves the static files, the API documentation and the queue position page.
+"""Renders the public HTML pages: templates, language choice, security headers and form submission.
+
+Also serves the static files and the queue position page. A submitted form becomes a command, which waits in a
+log until it is decided (accepted or refused). A `link` is the secret token in `/r/{link}` that gives access
+to a registration.
 
 Pages work without JavaScript and load nothing from other sites. GET requests change nothing, because mail
 scanners open all links.
@@ -147,7 +150,7 @@ class Pages:
             decided = await self._decisions.wait_for_decision(receipt, fingerprint, 0.0)
         if decided is None:
             position = self._submitter.gateway.progress[receipt.partition].queue_position(receipt.offset)
-            is_entry = "entry" in lenient_query(request.scope)  # its position would look like its chance
+            is_entry = "entry" in lenient_query(request.scope)  # in a lottery, queue position is irrelevant
             return self.page(request, "place_in_line.html", place=position, is_entry=is_entry)
         if decided.decision.kind != "register":  # other results may belong to somebody else
             raise Problem("unknown_decision")
@@ -188,8 +191,12 @@ class Pages:
         return read_form(await request.body(self._settings.current.body_max_bytes))
 
     async def fields_with_files(self, request: HttpRequest, event: Event) -> dict[str, str]:
-        """The fields of a multipart form. The file in `NAME.upload` is stored, and `NAME` gets its token. An
-        unsuitable file leaves only its name, which is then refused like any wrong answer."""
+        """Read a multipart form, store its files, and return its fields.
+
+        For a file in `NAME.upload`, the field `NAME` is set to the stored file's token. If the file is
+        rejected, `NAME` gets the file name instead, which later fails validation like any other invalid
+        answer.
+        """
         max_bytes = self._settings.current.body_max_bytes
         file_bytes = limits.ANSWER_FILES_AT_ONCE_MAX_BYTES if event.spec.form.file_keys else 0
         values, files = await read_multipart(request, max_bytes + file_bytes)
@@ -282,8 +289,11 @@ class Pages:
     def page(
         self, request: HttpRequest, template: str, placeholders: Placeholders | None = None, /, **values: Any
     ) -> HttpResponse:
-        """Render a page in the reader's language. If the values have `placeholders`, readers whose other
-        values are equal share the rendering."""
+        """Render a page in the visitor's language.
+
+        With `placeholders` for the personal values, the rendering is cached and shared (see
+        `shared_renderings`).
+        """
         language, fmt, offered = self.text_language(request), self.formatter(request), _offered(request)
         shared = {
             "languages": offered,
@@ -329,10 +339,11 @@ class Pages:
         return _best_language(preferred, _offered(request))
 
     def preferred_languages(self, request: HttpRequest) -> tuple[str, ...]:
-        """The preferred languages for an event's own texts, best first.
+        """Return the preferred languages for the organizer's event texts, best first.
 
-        Links between pages contain the page's language. If the browser's preference leads to the same one, it
-        comes first: a French text stays French on a page that is English because there is no French one.
+        Internal links always carry the page's language. If that language is merely the fallback for the
+        browser's preference, the browser's preference comes first. So a French visitor still gets French
+        event texts when the page itself is only offered in English.
         """
         from_url, accepted = url_language(request.scope), _accepted_languages(request)
         if not from_url:
@@ -365,7 +376,7 @@ def awaits_online_payment(order: Registration) -> bool:
 
 
 def _offered(request: HttpRequest) -> tuple[str, ...]:
-    """The page's languages. A page that belongs to no organizer has all."""
+    """Return the languages in which the page is offered; all languages if it belongs to no organizer."""
     of_organizer = LANGUAGES if request.branding is NO_BRANDING else request.branding.languages
     return offered_languages(of_organizer, request.languages)
 

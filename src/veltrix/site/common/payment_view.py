@@ -1,5 +1,9 @@
-"""Puts a statement (`domain/statement.py`) into words for an attendee's page: its sums, how to pay, how and
-when money is refunded, and what cancelling would refund."""
+"""Builds the payment section of an attendee's page: amounts, payment instructions, refunds and refund
+previews.
+
+The input is a `Statement` (`domain/statement.py`), which sums up an order's charges, payments and refunds. A
+previous holder is a person who had the tickets before they were transferred. Refunds go to whoever paid.
+"""
 
 from __future__ import annotations
 
@@ -26,45 +30,47 @@ _FAILED: Final = "otherwise"
 
 
 class BankTransferView(NamedTuple):
-    """The sentence that requests the amount due (`asked`), and where to send it. `qr` is the SVG of the QR
-    code for banking apps, if there is one."""
+    """The instructions for paying by bank transfer."""
 
     asked: str
+    """The sentence that requests the amount due."""
     account: BankTransfer
     iban: str
     reference: str
     instructions: str
     qr: str = ""
+    """The SVG of the QR code for banking apps; empty if there is none."""
 
 
 class PaymentView(NamedTuple):
-    """A statement's amounts, each empty if it is zero.
-
-    `summary` has the phrases of the one line about what was paid and kept. `notes` say how the `refund`
-    arrives and what is `undecided`, and `sent` has a sentence for each refund made. `only_by_transfer`: all
-    of it is certain to be refunded by bank transfer. `to_payer` says that a refund goes to somebody else.
-    `door_instead`: a bank transfer may not arrive in time. `dates` lists the occurrences if the sums cover
-    several, or transferred tickets.
-    """
+    """The payment section of a page. Amounts are formatted text, and empty if they are zero."""
 
     total: str
     summary: list[str]
+    """The phrases of the line that summarizes payments and retained fees."""
     due: str
     refund: str
     undecided: str
+    """The amount that the organizer may still either retain or refund."""
     notes: list[str]
+    """Sentences that explain how the refund arrives, or that a decision is pending."""
     only_by_transfer: bool
+    """Whether the whole refund is decided and goes by bank transfer."""
     sent: list[str]
+    """Sentences that describe the refunds already sent."""
     transfer: BankTransferView | None = None
     to_payer: str = ""
+    """A note that a refund goes to a previous holder, if that applies."""
     at_door: bool = False
     online: bool = False
     door_instead: bool = False
+    """Whether to suggest paying at the door, because a bank transfer may arrive too late."""
     dates: tuple[str, ...] = ()
+    """The event dates that the amounts cover, for multi-date bookings and transferred tickets."""
 
 
 class RefundPreview(NamedTuple):
-    """What cancelling now would bring. `amount` is empty unless the reader gets money."""
+    """The texts about the refund for cancelling now. `amount` is empty unless the visitor gets money back."""
 
     headline: str
     amount: str = ""
@@ -114,12 +120,12 @@ def bank_transfer_view(
     if account is None:
         return None
     reference = payment_reference(registration, order)
-    asked = texts(fmt.language, "pages")["please_transfer"].format(
+    payment_request = texts(fmt.language, "pages")["please_transfer"].format(
         amount=fmt.money(statement.due_minor, statement.currency),
         deadline="" if deadline_ms is None else fmt.deadline(deadline_ms, spec.time_zone, "by"),
     )
     view = BankTransferView(
-        asked.strip(),
+        payment_request.strip(),
         account,
         format_iban(account.iban),
         reference,
@@ -275,7 +281,7 @@ def _refund_notes(refunds: Mapping[str, int], currency: str, fmt: Formatter) -> 
 
 
 def _sent_refunds(statement: Statement, zone: str, fmt: Formatter) -> Iterator[str]:
-    """One sentence for the refunds of each day and method. Those before rules version 7 have no time."""
+    """Yield one sentence per day and refund method, skipping undated refunds (before rules version 7)."""
     amounts = Counter[tuple[str, str]]()
     for refund in sorted(statement.sent_refunds, key=lambda refund: refund.at_ms):
         if refund.at_ms:

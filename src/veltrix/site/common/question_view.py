@@ -1,4 +1,4 @@
-"""The questions of a form, in the visitor's language."""
+"""Builds the view models of a registration form's custom questions, in the visitor's language."""
 
 from __future__ import annotations
 
@@ -25,6 +25,7 @@ class QuestionView(NamedTuple):
     required: bool
     choices: list[tuple[str, str]]
     asked_with: tuple[str, ...]
+    """The keys of the ticket types to which the question applies; empty for all types."""
     hint: Markup
     only_if: Condition | None
     condition_text: str
@@ -68,12 +69,14 @@ def _hints(question: Question, language: str) -> Iterator[str]:
         yield Markup(urlize(question.help.best(language), rel="noopener", target="_blank"))  # noqa: S704 - escaped
     if question.blank_form:
         yield Markup('<a href="{}" target="_blank">{}</a>').format(question.blank_form, words["blank_form"])
-    for name, least, most in (
+    for name, minimum, maximum in (
         ("number", question.minimum, question.maximum),
         ("age", question.min_age, question.max_age),
     ):
         bounds = {
-            key: f"{bound:.15g}" for key, bound in (("least", least), ("most", most)) if bound is not None
+            key: f"{bound:.15g}"
+            for key, bound in (("least", minimum), ("most", maximum))
+            if bound is not None
         }
         if bounds:
             yield words["_".join((name, *bounds))].format_map(bounds)

@@ -97,27 +97,25 @@ class TicketIdentity(NamedTuple):
 
 
 class TicketView(NamedTuple):
-    """A ticket as its holder sees it. `place` is its position within the registration. `state` says why it is
-    not active. `more`: the add-ons that can still be added. `back` describes the refund for the ticket with
-    its add-ons. `claim` is the link with which its attendee enters missing details."""
+    """A ticket as its holder sees it."""
 
     number: int
-    place: int
+    place: int  # the position within the registration
     title: str
     price: str
     active: bool
-    state: str
+    state: str  # why the ticket is inactive; empty if it is active
     attendee: str
     email: str
     checked_in: bool
     ticket: str
     qr: str
     may_cancel: bool
-    back: RefundPreview | None
-    may_pass_on: bool
+    back: RefundPreview | None  # the refund if the ticket and its add-ons are cancelled now
+    may_pass_on: bool  # whether the ticket may be transferred
     addons: list[AddOnView]
-    more: list[TicketTypeView]
-    claim: str
+    more: list[TicketTypeView]  # the add-ons that can still be added
+    claim: str  # the link with which the attendee enters missing details
     spot: str
     group_size: int
     is_donation: bool
@@ -128,7 +126,7 @@ class TicketView(NamedTuple):
 
     @property
     def included(self) -> str:
-        """The ticket's title, and those of the add-ons without a slot that it admits to."""
+        """The ticket's title, followed by the titles of its valid add-ons that have no time slot."""
         return " · ".join([self.title_with_spot, *self.addon_titles])
 
     @property
@@ -153,12 +151,7 @@ class PermissionView(NamedTuple):
 
 
 class RegistrationPageView(NamedTuple):
-    """A registration as its holder sees it. `terms` is the cancellation policy, and `back` the refund if all
-    tickets are cancelled now. `waiting` has hints for the waitlist. `visit` says until when cancelling
-    returns the visit to the pass. `refunds_others`: a refund for the tickets goes to a previous holder.
-    `pay_by` is the deadline of a hold that the reader pays for. `paid_otherwise` says how tickets without a
-    payment here were paid. `is_pending`: the registration may change without the reader doing anything.
-    `invitation` is the link of the invitation that an expired order can be made again with."""
+    """A registration as its holder sees it."""
 
     status: str
     status_text: str
@@ -167,25 +160,25 @@ class RegistrationPageView(NamedTuple):
     email: str
     seats: list[TicketView]
     payment: PaymentView | None
-    refunds_others: bool
-    pay_by: str
-    paid_otherwise: str
-    is_pending: bool
+    refunds_others: bool  # whether a refund would go to a previous holder of the tickets
+    pay_by: str  # the payment deadline of reserved tickets
+    paid_otherwise: str  # a note if the tickets were paid with a pass or outside this system
+    is_pending: bool  # whether the registration may change without the visitor doing anything
     may_confirm: bool
     may_change: bool
     may_cancel: bool
     permissions: list[PermissionView]
     missing_files: list[str]
     missing_answers: list[str]
-    terms: str
-    back: RefundPreview | None
-    practice: bool
-    waiting: list[str]
-    visit: str
+    terms: str  # the cancellation policy
+    back: RefundPreview | None  # the refund if all tickets are cancelled now
+    practice: bool  # whether the order was placed in test mode
+    waiting: list[str]  # hints for a waitlisted order
+    visit: str  # until when cancelling credits the visit back to a multi-visit pass
     is_approved: bool
-    invitation: str
+    invitation: str  # the invitation link with which an expired order can be placed again
     order_again: str
-    entry: EntryView | None
+    entry: EntryView | None  # the order's entry in a draw (ticket lottery)
 
 
 def can_change(registration: Registration, event: Event) -> bool:
@@ -199,7 +192,7 @@ def can_change(registration: Registration, event: Event) -> bool:
 
 
 def _is_locked_entry(registration: Registration, event: Event, now_ms: int) -> bool:
-    """Whether it awaits the result of a closed draw, and so can only be withdrawn as a whole."""
+    """Return whether the order awaits the result of a closed draw, and can only be withdrawn as a whole."""
     return (
         registration.status is RegistrationStatus.ENTERED
         and registration.is_listed()
@@ -280,10 +273,9 @@ class RegistrationViewBuilder:
         return data.person if self._only_ticket is None else data.seats.get(self._only_ticket)
 
     def circumstances(self) -> object:
-        """Return the cache key part for an order outside a booking: the public attributes and the displayed
-        deadline.
+        """Return the builder's part of the page cache key: its public attributes and the displayed deadline.
 
-        The waitlist position is excluded; see `lead`.
+        The key omits the waitlist position (see `lead`), and is not valid for multi-date bookings.
         """
         spec, deadline_ms = self._event.spec, self._registration.hold_deadline_ms
         deadline = deadline_ms and (
@@ -294,7 +286,9 @@ class RegistrationViewBuilder:
         return deadline, loaded | {"summed_occurrences": None}
 
     def lead(self) -> str:
-        """The sentence below a whole order's heading. No other text has the waitlist position."""
+        """Return the sentence below the heading, which is the only text with the order's waitlist
+        position.
+        """
         _, _, lead = self._status()
         return lead
 
@@ -401,7 +395,7 @@ class RegistrationViewBuilder:
     def _is_pending(self, payment: PaymentView | None) -> bool:
         registration = self._registration
         if registration.entry and registration.status not in SEATED:
-            return False  # they wait for days and in crowds, so they get a mail and no stream
+            return False  # many draw entrants wait for days, so they get a mail instead of live updates
         if registration.status is not RegistrationStatus.CONFIRMED:
             return True
         is_due = payment is not None and bool(payment.due) and (payment.online or not payment.at_door)

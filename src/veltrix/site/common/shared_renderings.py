@@ -1,7 +1,9 @@
-"""Renders a template once for all readers whose pages differ only in values such as names and links.
+"""Renders a template once for all visitors whose pages differ only in personal values, such as names and
+links.
 
-Those values are replaced by placeholders. All other values together identify the rendering, so nothing can
-be stale or reach another reader: a value that was overlooked only prevents the sharing.
+The personal values are replaced by placeholders before rendering, and filled in per request. All remaining
+template values form the cache key. A personal value that was not replaced therefore only causes a cache miss,
+and can never be shown to another visitor.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ _DELIMITER: Final = "\0"  # which user input never contains
 
 
 class PeriodCache(Generic[T]):
-    """Keeps results until the clock's current period ends, so they may depend on the time."""
+    """A cache that is cleared every `period_ms`, so that cached results may depend on the current time."""
 
     def __init__(self, period_ms: int) -> None:
         self._period_ms = period_ms
@@ -39,23 +41,26 @@ class PeriodCache(Generic[T]):
 
 
 class Placeholders:
-    """The values of one reader. `fields` names, for each type of named tuple, the fields that have such
-    values or lead to them. A template may print a placeholder and ask whether it is empty, nothing else."""
+    """Replaces one visitor's personal values with placeholders, and later fills them into the rendered page.
+
+    `fields` maps each named tuple type to the indexes of the fields that contain personal values, directly or
+    nested. A template may only print a placeholder or test whether it is empty.
+    """
 
     def __init__(self, fields: Mapping[type, Sequence[int]]) -> None:
         self._fields = fields
         self.named: dict[str, object] = {}
         self.numbered: dict[str, object] = {}
         self.known: dict[object, str] = {}
-        """The placeholders that `insert` uses for these values, instead of numbering them."""
+        """Predefined placeholders by value, which `insert` uses instead of numbered placeholders."""
 
     def name(self, name: str, value: object) -> str:
-        """The placeholder for one value. It may become a part of other texts."""
+        """Register a value under `name` and return its placeholder, which may be embedded in other texts."""
         self.named[name] = value
         return f"{_DELIMITER}{name}{_DELIMITER}" if value else ""
 
     def insert(self, value: Any) -> Any:
-        """A copy of the value with placeholders in it."""
+        """Return a copy of `value` in which the personal values are recursively replaced by placeholders."""
         if not value or (isinstance(value, str) and _DELIMITER in value):
             return value
         if isinstance(value, str | int):
@@ -75,7 +80,7 @@ class Placeholders:
         return tuple.__new__(type(value), items)
 
     def fill(self, parts: Sequence[bytes]) -> bytes:
-        """The page of `parts`, which alternate between HTML and the names of placeholders."""
+        """Join `parts`, which alternate between HTML and placeholder names, inserting the escaped values."""
         filled, names, values = list(parts), parts[1::2], self.named | self.numbered
         escaped = {name: escape(values[name.decode()]).encode() for name in set(names)}
         filled[1::2] = map(escaped.__getitem__, names)
@@ -83,7 +88,7 @@ class Placeholders:
 
 
 def field_indexes(names: Mapping[Any, str]) -> dict[type, list[int]]:
-    """The `fields` for `Placeholders`, from their names separated by spaces."""
+    """Convert space-separated field names to the indexes that `Placeholders` takes as `fields`."""
     return {kind: [kind._fields.index(name) for name in fields.split()] for kind, fields in names.items()}
 
 
@@ -94,7 +99,10 @@ class SharedRenderings:
     def page(
         self, inputs: object, placeholders: Placeholders, now_ms: int, render: Callable[[], bytes]
     ) -> bytes:
-        """The result of `render`, filled in. Apart from the minute, it must depend only on `inputs`."""
+        """Return the cached result of `render` with the placeholders filled in.
+
+        The result of `render` must depend only on `inputs` and the current minute.
+        """
 
         def split() -> list[bytes]:
             return render().split(_DELIMITER.encode())

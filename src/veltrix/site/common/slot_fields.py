@@ -1,7 +1,9 @@
-"""Reads time slots from an order form.
+"""Reads the chosen time slots from an order form.
 
-`slot`, `slot1` and so on are the entry times of the tickets. Each field that begins with `s0.t.` has the slot
-of an add-on to the first ticket. Its value ends with `WAITS` if the page showed that slot as full.
+A slot is a bookable time within an event, and a row is a sequence of slots for certain ticket types
+(`categories`). The fields `slot`, `slot1` and so on hold the tickets' entry times. Fields that begin with
+`s0.t.` hold the slots of the first ticket's add-ons, such as workshops. An add-on's value ends with `WAITS`
+if the page showed the slot as full.
 """
 
 from __future__ import annotations
@@ -55,7 +57,7 @@ def slot_request(
 
 
 def slot_fields_of(order: Registration, spec: EventSpec) -> dict[str, str]:
-    """The fields that choose an order's slots again."""
+    """Return the form fields that preselect the slots of an existing order."""
     names, fields = entry_fields(spec), {}
     for index, ticket in enumerate(order.tickets()):
         if ticket.slot:

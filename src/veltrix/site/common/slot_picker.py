@@ -1,4 +1,8 @@
-"""The view model of a choice between time slots, in the checkout and on the order's page."""
+"""Builds the view model for choosing time slots, in the checkout and on the order page.
+
+A slot is a bookable time within an event: either a ticket's entry time, or the time of an add-on such as a
+workshop. A row is the sequence of slots of one programme item; `row.once` limits a ticket to one of them.
+"""
 
 from __future__ import annotations
 
@@ -31,13 +35,15 @@ class SlotOption(NamedTuple):
 
 
 class SlotGroup(NamedTuple):
-    """The times of one row, or the single slots at one time. `is_single`: only one can be chosen."""
+    """Slot options that are shown under one heading."""
 
     field: str
     title: str
     detail: str
     is_row: bool
+    """True for the successive times of a row; False for different items that run at the same time."""
     is_single: bool
+    """Whether at most one option can be chosen."""
     options: list[SlotOption]
 
 

@@ -1,4 +1,4 @@
-"""What an order form shows for each ticket."""
+"""Builds the view model of each ticket's section in the order form: add-ons, price input and questions."""
 
 from __future__ import annotations
 
@@ -12,19 +12,21 @@ from veltrix.site.common.ticket_types import ON_SALE, PriceChoice, TicketTypeVie
 
 
 class TicketForm(NamedTuple):
-    """One ticket in the form. `offered`: the add-ons that can be chosen here; the others of its `addons` were
-    chosen before.
-
-    `asks`: it has something to choose or answer. `later`: the attendee will answer the questions later.
-    """
+    """One ticket's section of the order form."""
 
     category: str
+    """The key of the ticket type."""
     title: str
     addons: tuple[TicketTypeView, ...] = ()
+    """The selected add-ons."""
     offered: tuple[str, ...] = ()
+    """The keys of the add-ons that can be changed here. Other selected add-ons become hidden fields."""
     choice: PriceChoice | None = None
+    """The price input of a pay-what-you-want ticket."""
     asks: bool = False
+    """Whether the section has anything to choose or answer."""
     later: bool = False
+    """Whether the attendee will answer the questions later."""
     slot_groups: Sequence[SlotGroup] = ()
     timed: Sequence[str] = ()
     """The keys of the add-ons whose slots are chosen."""
@@ -33,6 +35,7 @@ class TicketForm(NamedTuple):
     is_donation: bool = False
 
     def price_of(self, addon: TicketTypeView) -> str:
+        """Return the add-on's formatted price, undiscounted if the access code does not cover this ticket."""
         return (self.is_beyond_code and addon.before) or addon.price
 
     @property

@@ -1,7 +1,8 @@
 """Computes the price and availability of an event's ticket types and add-ons for the public pages.
 
-A ticket type can follow another one (`after`), as a regular price follows an early-bird price. Such a price
-step goes on sale once its predecessor is sold out or over.
+Ticket types are stored as `categories`, and take their seats from pools (shared capacities). `admits` is the
+number of people per ticket; 0 marks a donation. A ticket type can follow another type (`after`), as a regular
+price follows an early-bird price. Such a price step goes on sale once its predecessor is sold out or over.
 """
 
 from __future__ import annotations
@@ -70,7 +71,7 @@ class TicketTypeView(NamedTuple):
     - `note`, `period`: texts about the availability and the end of the sale.
     - `leads`: another ticket type follows this one.
     - `choice`: set if buyers choose the price.
-    - `steps`: this and later price steps on sale, each with the pools that end it.
+    - `steps`: this and later price steps on sale, each with the pools whose selling out ends the step.
     - `coded`: the access code applies to it.
     """
 
@@ -322,8 +323,10 @@ def moment_text(spec: EventSpec, at_ms: int, fmt: Formatter) -> str:
 
 
 def has_strict_waitlist(spec: EventSpec) -> bool:
-    """Whether new registrations join the waitlist as soon as anybody waits. With several pools, that depends
-    on the pools they wait for."""
+    """Return whether every new order joins the waitlist as soon as anybody is waiting.
+
+    Return False for events with several pools or with time slots, where it depends on what is ordered.
+    """
     return (
         spec.waitlist is not None
         and spec.waitlist.mode is WaitlistMode.STRICT

@@ -1,7 +1,9 @@
-"""Finds the tickets that a previous holder transferred, following later transfers and rebookings.
+"""Finds the tickets that a buyer has transferred to other people, for the buyer's own order page.
 
-The view shows that holder's own charges, payments and refunds, and nothing about the new holders. A
-rebooking is followed only if it concerns that holder's charges or payments.
+A transfer can move a ticket to a new registration, but the buyer keeps their order with its debts and
+refunds. The search follows later transfers, and also rebookings (moves to another date) that involve the
+buyer's charges or payments. The resulting view shows only the buyer's money, and nothing about the new
+holders.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ from veltrix.site.common.payment_view import PaymentView, bank_transfer_view, pa
 
 
 class OrderPart(NamedTuple):
-    """A registration, and the id that the reader's order has in it."""
+    """A registration with transferred tickets, and the order id under which it records the buyer's money."""
 
     event: Event
     registration: Registration
@@ -41,7 +43,9 @@ class TransferredTickets:
         self._booked_occurrences = booked_occurrences
 
     async def of(self, access: RegistrationAccess) -> list[OrderPart]:
-        """The registrations of other holders in which the reader's order has or had tickets."""
+        """Return the registrations with tickets that the visitor transferred; none for a single-ticket
+        link.
+        """
         if access.seat is not None:
             return []
         return await self.of_order(OrderPart(access.entry.event, access.registration, access.order))
@@ -61,8 +65,8 @@ class TransferredTickets:
     async def _split_from(self, source: OrderPart, *, is_origin: bool) -> list[OrderPart]:
         """Find the registrations that transfers split off from `source`.
 
-        Rules up to version 10 did not record who transferred a ticket, so only a first buyer's own transfers
-        are attributed there.
+        Business rules up to version 10 did not record who transferred a ticket. Such transfers are found only
+        if the original buyer made them directly from their own registration (`is_origin`).
         """
         parts = []
         for registration_id in transferred_registration_ids(source.registration):
@@ -100,7 +104,9 @@ def _involves(money: Account | Handover | None, order: str) -> bool:
 
 
 def present_events(parts: Sequence[OrderPart]) -> list[Event]:
-    """The events that these tickets are for now, as far as the reader may know, each once."""
+    """Return the distinct events that the tickets are now for, following only the rebookings within
+    `parts`.
+    """
     visible_ids = {part.registration.id for part in parts}
     events = {
         part.event.id: part.event

@@ -1,10 +1,12 @@
-"""Makes the pages of the site and the console wait during an outage, instead of failing.
+"""Makes HTML pages wait during a database outage or overload, instead of failing.
 
-A GET request gets a waiting page that reloads itself. No page can submit a form without JavaScript, so a POST
-request is held. Only if the outage lasts does a waiting page return the submitted fields.
+A GET request gets a waiting page that reloads itself. A page cannot resubmit a form automatically without
+JavaScript, so a POST request is held open and retried on the server. If the outage lasts, the visitor gets a
+waiting page that carries the submitted fields.
 
-A form never takes effect twice: its handler is run again only if the form's key makes that safe. Any other
-handler starts once the database responds, and retries single steps through `request.patience`.
+A form never takes effect twice: its handler is run again only if the form's idempotency key makes that safe.
+Any other handler starts once the database responds, and retries individual steps through `request.patience`,
+the request's retry policy.
 """
 
 from __future__ import annotations
@@ -36,11 +38,11 @@ _TEMPORARY_CODES: Final = (*OUTAGE_CODES, "stopping", "too_many_requests")
 _CHECKOUT_PATHS: Final = ("/e/", EMBED_PATH_PREFIX)
 """The checkout's forms work without the database, and change nothing unless they have a key."""
 _ORDER_PATHS: Final = ("/r/", "/i/", "/o/", "/pay/")
-"""The forms below these paths derive the ids of their commands from their key, if they have one."""
+"""The path prefixes of forms that are safe to repeat if they have an idempotency key (`key`)."""
 
 
 class _HeldForm(Patience):
-    """A submitted form. `body` is None if it is too large to keep."""
+    """The retry policy and state of a submitted form. `body` is None if the form is too large to buffer."""
 
     def __init__(
         self,
@@ -57,6 +59,9 @@ class _HeldForm(Patience):
         self._random_bytes = random_bytes
 
     async def pause(self) -> bool:
+        """Sleep before the next retry and return True, or return False if the form may not wait any
+        longer.
+        """
         if not self._may_wait():
             return False
         self.has_waited = True
@@ -112,9 +117,9 @@ class WaitingPages:
         self._forms_in_progress += 1
         try:
             if body is None or not path.startswith(_CHECKOUT_PATHS):
-                await form.retry(partial(self._queries.head, 0))
+                await form.retry(partial(self._queries.head, 0))  # probe the database
                 if self._now_s() - began_s >= limits.FORM_RETRY_S:
-                    await asyncio.sleep(2 * limits.TICK_INTERVAL_S)  # the ticker extends holds first
+                    await asyncio.sleep(2 * limits.TICK_INTERVAL_S)  # let seat holds be extended first
                     form.require_client()
                 form.may_be_repeated = path.startswith(_ORDER_PATHS) and "key" in dict(_fields(request, body))
             return await (form.retry(attempt) if form.may_be_repeated else attempt())
@@ -151,7 +156,7 @@ class WaitingPages:
     async def _waiting_page(self, problem: Problem, request: HttpRequest) -> HttpResponse | None:
         wait_s = problem.retry_after_s
         if problem.code in ("overloaded", "too_many_requests"):
-            wait_s += self._random_bytes.token(1)[0] % (wait_s + 2)  # not all at once
+            wait_s += self._random_bytes.token(1)[0] % (wait_s + 2)  # jitter
         form = request.patience if isinstance(request.patience, _HeldForm) else None
         may_be_repeated = form is None or form.may_be_repeated
         if request.method != "POST":
@@ -167,12 +172,12 @@ class WaitingPages:
                     if form and form.has_waited and may_be_repeated
                     else None
                 )
-            doubt = Problem("outcome_unknown").body(self._pages.language(request), "").title
+            unknown_outcome_text = Problem("outcome_unknown").body(self._pages.language(request), "").title
             response = self._pages.page(
                 request,
                 "busy.html",
                 sent=_fields(request, body),
-                doubt="" if may_be_repeated else doubt,
+                doubt="" if may_be_repeated else unknown_outcome_text,
                 wait_s=wait_s,
                 other_languages=(),  # a link would lose the fields
             )

@@ -1,4 +1,9 @@
-"""Renders a step of the checkout, for one date or for several."""
+"""Renders a step of the checkout, for a single event or for several occurrences (dates) of a series.
+
+The caller has loaded context into the request: `course` is set if the series is sold only as a whole,
+`caution` is the key of a warning about online payment, and `few_dates` is 0 if a multi-visit pass has no
+dates left.
+"""
 
 from __future__ import annotations
 
@@ -42,18 +47,20 @@ _ATTENDEE_FIELD: Final = re.compile(r"s[0-9]+\.(attendee|email)")
 _ONE_DATE_ONLY: Final = dict.fromkeys(
     ("countdown", "reservation", "changes", "schedule", "few_dates", "is_preview", "seats_only", "waiting")
 )
-"""The template variables that are empty for several dates."""
+"""Defaults (None) for the template variables that only the single-event checkout provides."""
 
 
 class Feedback(NamedTuple):
-    """Why a step is shown again. `notice` names a text of the pages, and goes before the sentence
-    `obstacle`. `code_fault` is the problem code of the entered access code."""
+    """The status and messages with which a checkout step is shown again."""
 
     status: int = 200
     notice: str = ""
+    """The key of a message in the text catalog. It takes precedence over `obstacle`."""
     obstacle: str = ""
+    """A sentence that explains why the selection cannot be ordered."""
     problem: Problem | None = None
     code_fault: str = ""
+    """The error code for the entered access code."""
 
 
 def render_checkout(
@@ -105,8 +112,7 @@ def offered_page(
     request: HttpRequest, translated: Event, view: EventView, values: dict[str, str],
     applied: AppliedCode | None, fmt: Formatter,
 ) -> EventPageView:  # fmt: skip
-    """What the event offers this visitor, adjusted for courses, passes, the payment methods that really
-    work, and names already entered."""
+    """Build the event's view model, adjusted for courses, invitations, passes and usable payment methods."""
     spec, language, now_ms = translated.spec, fmt.language, fmt.now_ms
     may_wait = spec.waitlist is not None and view.waiting < spec.waitlist.size
     page_view = event_view(translated, language, now_ms, view.pools, view.waiting, applied, may_wait=may_wait)

@@ -65,30 +65,34 @@ _PAST: Final = (TicketTypeAvailability.FULL, TicketTypeAvailability.OVER)
 
 
 class TicketRow(NamedTuple):
-    """A ticket or add-on on the event page. `later_price` is that of its next price step. `most` is 0 if it
-    cannot be chosen. `prices` are those of the first, the second one and so on; the last one repeats."""
+    """A ticket type or add-on in the selection list of the event page."""
 
     category: TicketTypeView
     note: str
     later_price: str
+    """The price of the next price step, if it differs."""
     chosen: int
+    """The selected quantity."""
     most: int
+    """The maximum quantity; 0 if the type cannot be selected."""
     prices: list[int]
+    """The price of each successive ticket in minor units. The last price applies to all further tickets."""
 
 
 class SummaryLine(NamedTuple):
-    """Equal tickets or add-ons of an order. An add-on that `waits` costs nothing yet."""
+    """A line of the order summary, for identical tickets or add-ons."""
 
     title: str
     quantity: int
     price_minor: int
     full_minor: int
     waits: bool
+    """Whether the add-on joins a waitlist, and therefore costs nothing yet."""
     has_quantity_discount: bool
 
     @classmethod
     def of(cls, title: str, dates: Sequence[QuoteLine]) -> SummaryLine:
-        """One ticket or add-on, from its line for each date."""
+        """Build the line for one ticket or add-on by summing its prices over all booked dates."""
         price_minor, full_minor = (
             sum(line.price_minor for line in dates),
             sum(line.full_minor for line in dates),
@@ -140,7 +144,11 @@ def has_too_low_price(
 
 
 class Checkout:
-    """A visitor's selection, at the price steps of now. `is_new_code`: the code was entered just now."""
+    """A visitor's ticket selection at current prices, with the values that the checkout templates need.
+
+    `values` holds the form fields, and `steps` the ticket type key that each selected ticket would get.
+    `applied` is the visitor's access code, and `is_new_code` says that it was entered in this request.
+    """
 
     has_several_dates = False
 
@@ -168,25 +176,27 @@ class Checkout:
         self.quote = quote_form(view, self.values, self.steps, applied, fmt)
 
     def _tickets_on_sale(self, *, is_new_code: bool) -> list[str]:
-        """Return the ticket type on sale for each ticket in the form, whichever price step the form had.
+        """Return the key of a ticket type on sale for each ticket in the form, replacing outdated price
+        steps.
 
-        A new ticket defaults to the previous ticket's type, and the first to the only type of the event or
-        access code. A new code switches as many tickets as it covers to its type. A donation is never a
-        default.
+        A new ticket defaults to the previous ticket's type. The first ticket is preselected if the event or
+        the access code has only one type. A newly entered code switches as many tickets as it covers to the
+        code's ticket type. A donation is never a default.
         """
         count = requested_ticket_count(self.values, self.page.seats_most)
-        coded = () if self._code is None else self._code.categories
+        code_type_keys = () if self._code is None else self._code.categories
         on_sale = sorted(
-            (ticket.key for ticket in self.page.on_sale if ticket.admits), key=lambda key: key not in coded
+            (ticket.key for ticket in self.page.on_sale if ticket.admits),
+            key=lambda key: key not in code_type_keys,
         )
         first = self.values.get("s0.category")
         if not self.page.on_sale or (first == "" and not is_new_code):
             return []
-        candidates = [key for key in on_sale if key in coded] or on_sale
+        candidates = [key for key in on_sale if key in code_type_keys] or on_sale
         if len(candidates) > 1 and (first == "" or self.values.keys().isdisjoint(_CHOICE_FIELDS)):
             return []
         to_switch = 0
-        if is_new_code and self.applied is not None and on_sale and on_sale[0] in coded:
+        if is_new_code and self.applied is not None and on_sale and on_sale[0] in code_type_keys:
             to_switch = count if self.applied.left is None else self.applied.left
         chosen: list[str] = []
         for index in range(count):
@@ -196,7 +206,7 @@ class Checkout:
                 *(step.key for step in price_steps(self._spec, first_step(self._spec, requested))),
             ]
             ticket = next(filter(None, map(self.page.ticket_of, steps)), "")
-            if index < to_switch and ticket not in coded and not self._spec.is_donation(ticket):
+            if index < to_switch and ticket not in code_type_keys and not self._spec.is_donation(ticket):
                 ticket = on_sale[0]
             if not (ticket or on_sale):
                 return []
@@ -206,19 +216,22 @@ class Checkout:
     @property
     def obstacle(self) -> str:
         """Why this selection cannot be ordered; empty if it can."""
-        most = self.page.seats_most
+        max_tickets = self.page.seats_most
         if not self._tickets:
             return str(self._text["no_ticket"])
-        if "s0.category" in self.values and requested_ticket_count(self.values, most + 1) > most:
-            return str(self._text["too_many_tickets"].format(count=most))
+        if (
+            "s0.category" in self.values
+            and requested_ticket_count(self.values, max_tickets + 1) > max_tickets
+        ):
+            return str(self._text["too_many_tickets"].format(count=max_tickets))
         if self._addons_fit:
             return self.slots.entry_fault
-        wanted = (
+        requested_addons = (
             addon
             for addon in self.page.addons
             if whole_number(self.values.get(QUANTITY_PREFIX + addon.key, ""))
         )
-        groups = [addon.group for addon in wanted if addon.group]
+        groups = [addon.group for addon in requested_addons if addon.group]
         return str(self._text["extras_one_of" if len(set(groups)) < len(groups) else "extras_need_tickets"])
 
     @property
@@ -260,7 +273,7 @@ class Checkout:
 
     @cached_property
     def ticket_rows(self) -> list[TicketRow]:
-        """One row for each ticket. Its past and later price steps have none."""
+        """One row per ticket type, omitting past and future price steps."""
         tickets = [ticket for ticket in self.page.tickets if ticket.offer is not TicketTypeAvailability.NEXT]
         current = [
             ticket
@@ -311,7 +324,7 @@ class Checkout:
         prices = marginal_prices(self._spec, step_keys, self.applied, self._fmt.now_ms)[
             :: ticket_type.admits or 1
         ]
-        if ticket_type.addon_to is not None:  # one without a seat costs nothing yet
+        if ticket_type.addon_to is not None:  # a waitlisted add-on costs nothing yet
             prices[ticket_type.free :] = [0] * (count - ticket_type.free)
         while len(prices) > 1 and prices[-1] == prices[-2]:
             prices.pop()
@@ -336,8 +349,11 @@ class Checkout:
 
     @property
     def shows_running_total(self) -> bool:
-        """Whether the rows' prices add up to the total. They do not if rows compete for a code's uses or
-        share a quantity discount, and a chosen price is asked for later."""
+        """Whether the page can compute the total by adding up the rows' prices.
+
+        It cannot if several rows share a limited access code or a quantity discount, or if the buyer enters a
+        price in the next step.
+        """
         rows = [row for row in (*self.ticket_rows, *self.addon_rows) if row.most]
         uses_left = None if self.applied is None else self.applied.left
         is_shared = sum(row.category.coded for row in rows) > 1
@@ -359,7 +375,7 @@ class Checkout:
 
     @cached_property
     def offers_addons(self) -> bool:
-        """Whether the details ask who gets which add-on."""
+        """Whether the details step lets the buyer assign add-ons to individual tickets."""
         has_addons = any(line.category.addon_to is not None for line in self.quote.lines)
         return len(self.steps) > 1 and (has_addons or "extras" in self.values)
 
@@ -471,7 +487,7 @@ class Checkout:
 
     @cached_property
     def applies(self) -> bool:
-        """Whether the form makes an application, and no order yet."""
+        """Whether the selected tickets require the organizer's approval."""
         return self._spec.needs_approval_for(self.steps)
 
     @property
@@ -486,7 +502,9 @@ class Checkout:
 
     @property
     def waits_for_several(self) -> bool:
-        """Whether the tickets need several pools, so that another one may fill up meanwhile."""
+        """Whether the tickets draw on several capacity pools, any of which may fill up while the order
+        waits.
+        """
         return (
             len({pool for ticket in self.page.orderable if ticket.key in self.steps for pool in ticket.pools})
             > 1
@@ -494,8 +512,10 @@ class Checkout:
 
     @property
     def seat_rules(self) -> dict[str, Any]:
-        """What the form's script needs to tell from the free seats what an order would get. `stepPools` end a
-        price step."""
+        """The data from which the form's script predicts whether an order gets seats or is waitlisted.
+
+        `stepPools` are the capacity pools whose selling out ends a price step.
+        """
         orderable = self.page.orderable
         return {
             "pools": {ticket.key: ticket.pools for ticket in orderable},

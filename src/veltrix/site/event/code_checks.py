@@ -26,13 +26,16 @@ CODE_MAX_CHARS: Final = 200
 
 
 class AccessCodeCheck(NamedTuple):
-    """The result of checking the entered access code: the usable code, or a problem code in `fault`. `stops`:
-    the form must not be submitted with this code. `is_new`: it was entered just now."""
+    """The result of checking an access code, which unlocks or discounts tickets."""
 
     applied: AppliedCode | None = None
+    """The code and its remaining uses, if it is usable."""
     fault: str = ""
+    """The error code, if the access code is not usable."""
     stops: bool = False
+    """Whether the error blocks submitting the form."""
     is_new: bool = False
+    """Whether the code was entered in this request."""
 
 
 NO_CODE: Final = AccessCodeCheck()
@@ -45,8 +48,10 @@ class CodeChecks:
         self._typed_codes = typed_codes
 
     async def check(self, request: HttpRequest, view: EventView, values: dict[str, str]) -> AccessCodeCheck:
-        """Check the access code in the form; one that was just entered replaces it. Wrong codes are
-        counted."""
+        """Check the form's access code, first replacing `code` in `values` with any `new_code`.
+
+        Wrong codes count towards the client's rate limit.
+        """
         entered = values.pop("new_code", "").strip()
         if entered:
             values["code"] = entered
@@ -57,9 +62,9 @@ class CodeChecks:
         spec = view.event.spec
         if not text or not (spec.access_codes or spec.code_batches):
             return AccessCodeCheck()
-        entry = await self._event_cache.find(view.event.id)
+        cached_event = await self._event_cache.find(view.event.id)
         try:
-            code = self._typed_codes.find(request, entry, text)
+            code = self._typed_codes.find(request, cached_event, text)
         except Problem as problem:
             return AccessCodeCheck(fault=problem.code, stops=True)
         if code is None or (code.valid is not None and not code.valid.contains(self._clock.now_ms())):

@@ -31,23 +31,23 @@ def countdown_of(
     page_view: EventPageView, spec: EventSpec, fmt: Formatter, *, has_form: bool
 ) -> Countdown | None:
     """Return the countdown to the opening of registration or, in the ticket step, to the next ticket sale."""
-    later = {
+    opens_ms_by_type = {
         ticket_type.key: ticket_type.window.opens_ms
         for ticket_type in spec.categories
         if ticket_type.window is not None and ticket_type.window.opens_ms
     }
-    waiting = sorted(
-        (later[ticket.key], ticket.title)
+    upcoming_sales = sorted(
+        (opens_ms_by_type[ticket.key], ticket.title)
         for ticket in page_view.tickets
         if ticket.offer is TicketTypeAvailability.LATER and ticket.note
     )
     if page_view.opens:
         opens_ms, title = fmt.now_ms + page_view.opens_in_ms, page_view.opens
-    elif waiting and not has_form and waiting[0][0] - fmt.now_ms <= limits.TICKET_COUNTDOWN_MS:
-        opens_ms, ticket_title = waiting[0]
+    elif upcoming_sales and not has_form and upcoming_sales[0][0] - fmt.now_ms <= limits.TICKET_COUNTDOWN_MS:
+        opens_ms, ticket_title = upcoming_sales[0]
         template = texts(fmt.language, "pages")["ticket_opens"]
         title = template.format(ticket=ticket_title, time=moment_text(spec, opens_ms, fmt))
     else:
         return None
-    adds_tickets = bool(page_view.closed) or any(at_ms <= opens_ms for at_ms, _ in waiting)
+    adds_tickets = bool(page_view.closed) or any(at_ms <= opens_ms for at_ms, _ in upcoming_sales)
     return Countdown(opens_ms, title, adds_tickets, max(1, (opens_ms - fmt.now_ms) // 1000 - _OLDEST_PAGE_S))

@@ -1,7 +1,8 @@
-"""The pages that explain a draw (a ticket lottery) and let a browser verify it: a public one, and one per
-entry.
+"""The pages that explain a draw (a ticket lottery) and let the visitor's browser verify its result.
 
-The beacon is the public source of randomness, drand.
+There is a public page, and a page for each entry (an order that takes part). The draw combines a secret, to
+which the server commits in advance, with a value from the beacon (drand, a public source of randomness). The
+proof is the published data from which the page's script checks the draw.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ _Words = Mapping[str, Any]
 
 
 class Step(NamedTuple):
-    """One thing that the script checks, with what the page says if that succeeds and if it fails."""
+    """A verification step of the page's script, with its texts for success (`claim`) and `failure`."""
 
     name: str
     claim: str
@@ -54,13 +55,11 @@ class Step(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class DrawView:
-    """The verification page's view model.
-
-    `entry`, `place` and `outcome` describe the visitor's listed entry.
-    """
+    """The view model of the verification page."""
 
     event_title: str
     back: str
+    """The path of the page to return to."""
     proof_path: str
     list_path: str
     results_path: str
@@ -68,14 +67,18 @@ class DrawView:
     round_url: str
     is_revealed: bool
     is_unlisted: bool
+    """Whether the visitor's entry is missing from the final list of participants."""
     entry: str
+    """The id of the visitor's entry, if it is on the list of participants."""
     place: int | None
+    """The rank that the visitor's entry drew."""
     outcome: str
     removals: str
     explanation: list[str]
     steps: list[Step]
     caveats: list[str]
     numbers: list[tuple[str, str]]
+    """The proof's values, as (label, value)."""
 
 
 class DrawPages:
@@ -107,11 +110,11 @@ class DrawPages:
 
     @html_page("GET", "/r/{link}/draw", "drawCheckPage", Audience.HOLDER, *BY_LINK)
     async def entry_page(self, request: HttpRequest) -> HttpResponse:
-        subject = await self._registrations.resolve_for_page(request)
-        view = await self._queries.event(subject.registration.event)  # the cache may lack the secret yet
+        access = await self._registrations.resolve_for_page(request)
+        view = await self._queries.event(access.registration.event)  # the cache may lack the secret yet
         if view is None:
             raise Problem("unknown_event")
-        return await self._render(request, view.event, f"/r/{subject.link}", subject.registration)
+        return await self._render(request, view.event, f"/r/{access.link}", access.registration)
 
     async def _render(
         self, request: HttpRequest, event: Event, back: str, registration: Registration | None

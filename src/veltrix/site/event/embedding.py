@@ -23,7 +23,7 @@ class EmbeddedPages:
 
     @html_page("GET", "/embed/{event}", "embeddedForm", Audience.EVERYBODY)
     async def form(self, request: HttpRequest) -> HttpResponse:
-        """Both steps of the checkout, without the picture and the programme."""
+        """Serve either step of the checkout, without the event's picture and programme."""
         return await self._event_pages.event(request)
 
     @html_page("POST", "/embed/{event}", "embeddedFormSent", Audience.EVERYBODY)
@@ -38,7 +38,7 @@ class EmbeddedPages:
 
     @html_page("GET", "/embed/{event}/seats", "embeddedSeats", Audience.EVERYBODY)
     async def seats(self, request: HttpRequest) -> HttpResponse:
-        """The ticket types and their free seats, with a link to the form."""
+        """Serve the list of ticket types and free seats. `EventPages` selects this layout by the URL path."""
         return await self._event_pages.event(request)
 
     @Operation(

@@ -59,7 +59,7 @@ class SeriesListRow(NamedTuple):
 
 
 class ListedEvent(NamedTuple):
-    """A card of the public list. `picture` is the URL of an uploaded one, which replaces `cover`."""
+    """An event or series in the public list."""
 
     starts: str
     url: str
@@ -68,6 +68,7 @@ class ListedEvent(NamedTuple):
     place: str
     note: str
     picture: str
+    """The URL of an uploaded picture. If it is empty, the generated SVG in `cover` is shown."""
     cover: Markup
 
 

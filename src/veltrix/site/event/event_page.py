@@ -1,12 +1,12 @@
-"""The checkout: the public page of an event with its tickets, then the buyer's details, then the order.
+"""The checkout: an event's public page with the ticket selection, then the buyer's details, then the order.
 
-Both steps have the event's address; the second is `?step=details`. They work without JavaScript: whenever
-more input is needed, a step is rendered again with the submitted values. A hidden Idempotency-Key in the
-details makes resubmitting safe.
+Both steps use the event's URL; the second adds `?step=details`. They work without JavaScript: whenever more
+input is needed, a step is rendered again with the submitted `values` (see `common/forms.py`). A hidden
+idempotency key in the details form makes resubmitting safe.
 
-Pages that are the same for everybody come from `PageCache`, and have no key: their script makes one. So the
-details are cached only if the script asks for them, with `js=1`. A buyer with a code or an unpaid order gets
-pages of their own: see `reservations`.
+Pages without personal data come from `PageCache` and contain no key, so their script generates one. The
+details step is therefore cached only if the script requests it with `js=1`. Visitors with an access code or a
+reservation (an unpaid order in `request.last_order`; see `reservations`) get uncached pages.
 """
 
 from __future__ import annotations
@@ -181,7 +181,10 @@ class EventPages:
         return self._render(request, view, values, code=code, step=step)
 
     async def _view(self, request: HttpRequest, values: dict[str, str], *, recent: bool = False) -> EventView:
-        """The event as it is for the sender of these values, whose reserved seats count as free."""
+        """Load the event, counting the visitor's own reserved seats as free.
+
+        `recent` allows a cached view.
+        """
         view = await (self._views.recent(request) if recent else self._views.view(request))
         request.last_order = await self._reservations.own_order(request, view.event.id, values)
         if recent and request.last_order is not None:
@@ -190,7 +193,7 @@ class EventPages:
 
     @html_page("GET", "/reserved/{event}", "reservationNotice", Audience.EVERYBODY)
     async def reservation_notice(self, request: HttpRequest) -> HttpResponse:
-        """The notice about this tab's unpaid order, for the script of a page that lacks it."""
+        """Serve the notice about the visitor's unpaid order, which a script inserts into cached pages."""
         key = request.headers.get(b"idempotency-key", b"").decode("latin-1")
         query = lenient_query(request.scope)
         proof = {"key": key, "replaces": query.get("replaces", "")}
@@ -239,7 +242,7 @@ class EventPages:
         else:
             values = await self._pages.fields(request)
         view = await self._view(request, values, recent=RERENDER_FIELD in values)
-        if request.few_dates == 0:
+        if request.few_dates == 0:  # the event sells passes for a series with no dates left
             return self._render(request, view, values, status=409)
         added = apply_quantities(values, view.event.spec)
         code = await self._codes.check(request, view, values)
@@ -275,7 +278,9 @@ class EventPages:
         self, request: HttpRequest, view: EventView, values: dict[str, str], code: AccessCodeCheck,
         tickets: list[str],
     ) -> HttpResponse:  # fmt: skip
-        """Submit a complete form, unless the buyer would get or pay something else than it showed."""
+        """Submit a complete form, or show it again if price or availability differ from what the buyer
+        saw.
+        """
         own_order = request.last_order
         if (
             own_order is not None
@@ -306,8 +311,8 @@ class EventPages:
                 view = await self._view(request, values)  # free seats may have changed
                 code = await self._codes.check(request, view, values)
                 latest = quote_form(view, values, tickets, code.applied, self._pages.formatter(request))
-                is_dearer = problem.code == Refusal.PRICE_REFUSED and latest.total_minor > shown_minor
-                if problem.code != "key_reused" and (is_dearer or _has_other_steps(latest, tickets)):
+                costs_more = problem.code == Refusal.PRICE_REFUSED and latest.total_minor > shown_minor
+                if problem.code != "key_reused" and (costs_more or _has_other_steps(latest, tickets)):
                     return self._render(request, view, values, status=409, notice=_PRICE_NOTICE, code=code)
             if problem.code == Refusal.ACCESS_CODE_USED_UP and code.applied is not None:
                 return self._render(
@@ -382,7 +387,7 @@ class EventPages:
     def _would_lose_reservation(
         self, request: HttpRequest, view: EventView, code: AccessCodeCheck, tickets: Sequence[str]
     ) -> bool:
-        """Whether the buyer has a reservation, and would not get these tickets instead."""
+        """Return whether the buyer would give up an existing reservation without getting the new tickets."""
         if request.last_order is None or not is_reservation(request.last_order):
             return False
         language, now_ms = self._pages.language(request), self._ports.clock.now_ms()
@@ -408,22 +413,22 @@ class EventPages:
         Raises `Problem`: key_reused if the form's key was used for another accepted request. If that request
         was refused, the visitor has corrected the form, and it is submitted with the next key.
         """
-        entry = await self._event_cache.find(view.event.id)
-        event = max(view.event, entry.event, key=lambda candidate: candidate.version)
+        cached_event = await self._event_cache.find(view.event.id)
+        event = max(view.event, cached_event.event, key=lambda candidate: candidate.version)
         has_ordered = await self._reservations.browser_order(request, event.id) is not None
         wait_s = self._settings.current.line_shown_after_s
         for _ in range(KEY_ATTEMPTS_MAX):
-            envelope = await self._envelope(request, values, event, entry)
-            await self._register_handler.limit_total(entry, envelope, shown_minor)
+            envelope = await self._envelope(request, values, event, cached_event)
+            await self._register_handler.limit_total(cached_event, envelope, shown_minor)
             changed = asks or bool(self._changed_terms(request, values, event))
-            if has_ordered and await self._reservations.is_key_spent(entry, values):
+            if has_ordered and await self._reservations.is_key_spent(cached_event, values):
                 values["key"] = next_idempotency_key(values["key"])
                 continue
             own_order = request.last_order
             if own_order is not None and is_reservation(own_order) and not await self._is_repeated(envelope):
                 if changed:
                     return None
-                if not await self._reservations.release(request, own_order, entry):
+                if not await self._reservations.release(request, own_order, cached_event):
                     link = self._links.signer.link(own_order.id, own_order.holder)
                     return self._pages.redirect(request, f"/r/{link}/paid")
                 request.last_order, values["again"] = None, "yes"
@@ -434,7 +439,9 @@ class EventPages:
                 return None
             try:
                 outcome = await request.patience.retry(
-                    partial(self._gateway.append_and_wait, envelope, entry.partition, wait_s, request.trace)
+                    partial(
+                        self._gateway.append_and_wait, envelope, cached_event.partition, wait_s, request.trace
+                    )
                 )
             except Problem as problem:
                 if problem.code != "key_reused":
@@ -446,7 +453,7 @@ class EventPages:
                 continue
             if isinstance(outcome, DecidedCommand):
                 return self._pages.redirect_to_order(request, outcome)
-            return self._redirect_to_queue(request, envelope, outcome, entry.event)
+            return self._redirect_to_queue(request, envelope, outcome, cached_event.event)
         raise Problem("key_reused")
 
     def _redirect_to_queue(
@@ -511,7 +518,7 @@ class EventPages:
         )
 
     async def _envelope(
-        self, request: HttpRequest, values: dict[str, str], event: Event, entry: CachedEvent
+        self, request: HttpRequest, values: dict[str, str], event: Event, cached_event: CachedEvent
     ) -> Envelope:
         """The command for the form. Raises `Problem`."""
         key, form = values.get("key", ""), event.spec.form
@@ -523,9 +530,9 @@ class EventPages:
         body = register_body_from_form(values, event.spec, self._pages.language(request), locale)
         request_identity = RequestIdentity(REGISTER, PUBLIC, key[:256], False, Actor.REGISTRANT)
         envelope = await self._register_handler.build_envelope(
-            request_identity, entry, body, Source.PUBLIC, locale
+            request_identity, cached_event, body, Source.PUBLIC, locale
         )
-        await self._register_handler.limit_unpaid(request, entry, envelope, body.contact.email)
+        await self._register_handler.limit_unpaid(request, cached_event, envelope, body.contact.email)
         return envelope
 
     def _render(
@@ -533,8 +540,10 @@ class EventPages:
         status: int = 200, notice: str = "", code: AccessCodeCheck = NO_CODE, *, step: str = _DETAILS,
         everybody: bool = False, seat_map: SeatMap | None = None,
     ) -> HttpResponse:  # fmt: skip
-        """Render a step with `values` in its form; the tickets instead of the details if those cannot be
-        ordered. `everybody`: render for the cache, without a key."""
+        """Render a checkout step, falling back to the ticket step if the selection cannot be ordered.
+
+        With `everybody`, the page is rendered for the shared cache and has no idempotency key.
+        """
         event, fmt = self._pages.translated(request, view.event), self._pages.formatter(request)
         values = _with_invitee(values, request.invitee)
         page_view = offered_page(request, event, view, values, code.applied, fmt)
@@ -615,7 +624,7 @@ class EventPages:
 
 
 def _has_other_steps(current: Quote, tickets: Sequence[str]) -> bool:
-    """Whether a price step has run out for one of these tickets."""
+    """Return whether any ticket has moved to another price step, such as from early bird to regular."""
     return any(
         line.category.addon_to is None and line.category.key != tickets[line.ticket] for line in current.lines
     )
@@ -628,8 +637,11 @@ def _shown_total_minor(
     applied: AppliedCode | None,
     fmt: Formatter,
 ) -> int:
-    """The total that the page showed. For forms of earlier releases, what the selection costs with as many
-    uses of the code as they showed."""
+    """Return the total that the buyer saw.
+
+    Forms from earlier releases have no `total` field. Their total is recomputed, using the number of
+    remaining access code uses that the form recorded.
+    """
     if (total_minor := whole_number(values.get("total", ""))) is not None:
         return total_minor
     if applied is not None and applied.left is not None:
