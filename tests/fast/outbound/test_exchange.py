@@ -1,4 +1,7 @@
-"""`Exchange`, the minimal HTTP/1.1 client protocol for webhooks: response parsing and connection reuse."""
+"""Tests of response parsing and connection reuse in `Exchange`, the minimal HTTP/1.1 client for webhooks.
+
+A local server sends canned bytes. The second argument of `send` is a timeout in seconds.
+"""
 
 from __future__ import annotations
 
@@ -122,7 +125,7 @@ async def test_cancelled_request_makes_the_connection_unusable():
         b"HTTP/1.1 200 OK\r\nx: " + b"y" * (limits.OUTBOUND_HEAD_MAX_BYTES + 1),
     ],
 )  # fmt: skip
-async def test_malformed_response_raises_unanswered(response):
+async def test_malformed_response_raises_no_response(response):
     async with connected(response) as exchange:
         with pytest.raises(NoResponse):
             await exchange.send(REQUEST, 15.0)
@@ -156,7 +159,7 @@ PARTS = st.one_of(
 
 
 @given(st.lists(PARTS, max_size=12), st.booleans())
-def test_arbitrary_bytes_give_a_valid_response_or_raise_unanswered(parts, breaks):
+def test_arbitrary_bytes_give_a_valid_response_or_raise_no_response(parts, breaks):
 
     async def play() -> None:
         exchange = Exchange()

@@ -89,6 +89,11 @@ async def test_payments_webhooks_alerts_and_sign_in_take_the_same_route(
 
 
 async def post_through_proxy(network, allowed, *addresses, host="hooks.example"):
+    """Send a POST through the proxy while `host` resolves to `addresses`.
+
+    `allowed` lists the permitted private networks.
+    """
+
     async def resolve(name, port):
         resolved = addresses if name == host else ["127.0.0.1"]
         return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (address, port)) for address in resolved]
@@ -132,8 +137,8 @@ async def test_a_refusing_proxy_is_not_bypassed(network):
 @pytest.mark.parametrize(
     "url", ["socks5://a:hidden@proxy:1", "http://a:hidden@proxy/path", "http://a:hidden@"]
 )
-def test_an_unusable_proxy_is_refused_without_its_password(url, tmp_path):
-    """Configuration errors are logged."""
+def test_invalid_proxy_url_error_omits_the_password(url, tmp_path):
+    """Configuration errors are logged, so they must not contain secrets."""
     with pytest.raises(InvalidSetting) as refusal:
         ProxyUrl().parse(url, tmp_path)
     assert "hidden" not in str(refusal.value)

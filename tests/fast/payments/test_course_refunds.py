@@ -1,6 +1,8 @@
-"""Refunds for courses that have already begun, and for money handled outside Veltrix.
+"""Tests of refunds for courses that have already begun, and for money handled outside Veltrix.
 
-Simulated time starts on 4 March 2031.
+The course costs €180 for eight weekly evenings from 10 March. Simulated time starts on 4 March 2031, so after
+43 days two evenings (€45) remain. `shop.double` is a fake Stripe or Mollie. Tasks are the items on the
+organizer's to-do list.
 """
 
 import pytest
@@ -22,6 +24,7 @@ COURSE = {
 
 
 async def _ask_to_cancel(shop):
+    """Open the console's dialog for cancelling the event, and return the session."""
     owner, path = await member(shop), f"/console/events/{shop.event}"
     await owner.open(path)
     owner.page = await owner.client.post(
@@ -33,7 +36,7 @@ async def _ask_to_cancel(shop):
 @pytest.mark.parametrize(("choice", "refunds"), [("remaining", [4500]), ("1", [18000]), ("", [])])
 @in_simulated_time
 async def test_cancelling_a_begun_course_suggests_the_remaining_days(choice, refunds):
-    """The course is cancelled after six of its eight evenings."""
+    """The form's choices refund the remaining days, everything ("1") or nothing ("")."""
     async with restorable_shop(**COURSE) as shop:
         ada = await shop.buy("Ada")
         await advance_to_task_review(43 * DAY_MINUTES)

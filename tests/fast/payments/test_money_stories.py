@@ -1,9 +1,9 @@
 """Randomized tests of money handling.
 
 A "story" is a seeded sequence of actions, such as orders, payments and refunds, and a "law" is an invariant
-that it must keep.
-
-This module runs a few seeds; `make stories` runs many.
+that it must keep. The seed also selects the kind of story: the `*_SEEDS` and multiples of the `*_EVERY`
+constants cover particular features. A mutant is a deliberate bug, patched into the source to prove that a law
+detects it. This module runs a few seeds; `make stories` runs many.
 """
 
 from dataclasses import replace

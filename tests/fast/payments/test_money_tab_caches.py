@@ -23,6 +23,7 @@ STALE_CACHES = {
     "journal": Patch("veltrix.payments.lists", "[event.id] = position, rows", "[event.id] = position, []"),
     "refunds": Patch("veltrix.payments.bank.refund_list", "in result.registrations]", "in ()]"),
 }
+"""Source patches (module, old text, new text) that each break one cache."""
 
 
 @asynccontextmanager

@@ -1,4 +1,8 @@
-"""Recording payments manually and from bank statements, and when they confirm a registration."""
+"""Tests of recording payments manually and from bank statements, and of when they confirm a registration.
+
+A ticket costs 2500 cents, and an order by bank transfer is "held" until it is paid. In the German statements,
+"vorgemerkt" means pending and "gebucht" means booked.
+"""
 
 from tests.support.payments.transfers import TERMS, order_by_transfer
 from tests.support.platform import person, running_platform

@@ -1,4 +1,9 @@
-"""Refunds for cancelled tickets and events follow the refund terms shown at purchase."""
+"""Tests that refunds for cancelled tickets and events follow the refund terms shown at purchase.
+
+Tickets cost €25 and are paid through a simulated provider. `STEPS` are terms that refund 50%, and
+`returning=False` forbids buyers to cancel. `/r/{link}` is the buyer's order page. A negative `due_minor` is
+owed to the buyer.
+"""
 
 import html
 import re
@@ -233,13 +238,13 @@ async def test_failed_refund_stays_listed_until_returned_in_another_way():
         payments = platform.service.features.online_payments
         submit, disturbed = payments.refunds._submit, []
 
-        async def with_a_notice(record, command, part):
+        async def submit_with_webhook(record, command, part):
             settled = await submit(record, command, part)
             if part.endswith("/failed") and not disturbed:
                 disturbed.append(await payments.due_now("acme", payment))
             return settled
 
-        payments.refunds._submit = with_a_notice
+        payments.refunds._submit = submit_with_webhook
         assert (await cancel_as_attendee(platform, link)).status_code == 200
         await wait_for_refund(provider, payment, 1250)
         await wait_for_refund_state(platform, event, f"{payment}-1", "on_its_way", "done")
@@ -287,14 +292,18 @@ async def test_refund_returned_in_another_way_counts_once(recorded, returned):
 
 @pytest.mark.parametrize("cause", ["given back", "paid again by transfer"])
 async def test_refund_is_scheduled_even_if_the_fact_listener_misses_it(cause):
+    """A listener normally wakes the refund worker when a registration changes.
+
+    With that listener removed, the request itself must schedule the work.
+    """
     async with online_shop(**STEPS) as (platform, provider, event):
         registration, link, payment = await buy_online(platform, provider, event)
         records = platform.service.features.online_payments.records
 
-        async def rests():
+        async def is_idle():
             return (await records.get("acme", payment)).document.due_ms > platform.clock.now_ms() + 3_600_000
 
-        await eventually(rests)
+        await eventually(is_idle)
         follower, learn = platform.service._facts, platform.service.features.online_payments.learn
         assert learn in follower._on_fact
         follower._on_fact = [listener for listener in follower._on_fact if listener != learn]
@@ -337,14 +346,14 @@ async def test_partial_bulk_refund_lowers_the_price_and_keeps_tickets_valid():
             await platform.organizer.post(f"/v1/events/{event}/actions", json=action | {"percent": 20})
         ).json()
 
-        async def is_now(status):
+        async def job_with_status(status):
             view = (await platform.organizer.get(f"/v1/jobs/{job['id']}")).json()
             return view["status"] == status and view
 
-        preview = await eventually(lambda: is_now("preview"))
+        preview = await eventually(lambda: job_with_status("preview"))
         assert (preview["total"], preview["give_back_minor"]) == (2, 1000)
         await platform.organizer.post(f"/v1/jobs/{job['id']}/begin", json={})
-        assert (await eventually(lambda: is_now("done")))["counts"] == {"done": 2}
+        assert (await eventually(lambda: job_with_status("done")))["counts"] == {"done": 2}
         await wait_for_refund(provider, payment, 500)
         for registration, due_minor in ((ada, 0), (bo, -500)):
 

@@ -1,6 +1,9 @@
-"""Once a network exceeds its allowance of unpaid seats, further orders must be confirmed by e-mail.
+"""Tests that orders must be confirmed by e-mail once a network exceeds its allowance of unpaid seats.
 
-A school class behind one IP address can thus buy all seats, but invented addresses cannot.
+A school class behind one IP address can thus buy all seats, but invented e-mail addresses cannot. The
+allowance is 30% of the capacity; further orders get a short provisional hold, up to 50%. By default `order`
+takes four seats, always from the same IP address. `host` bundles the platform, an event and the sent mails.
+"DE89" begins the organizer's IBAN, and "T1" a ticket code.
 """
 
 from __future__ import annotations

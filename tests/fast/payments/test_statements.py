@@ -1,4 +1,9 @@
-"""The balances and payment lists that the API and the console show to organizers and ticket holders."""
+"""Tests of the balances and payment lists that the API and the console show to organizers and ticket holders.
+
+Amounts are in cents, and a negative amount due is owed to the buyer. Money is "undecided" until the organizer
+keeps or refunds it. In requests, `seat` is a ticket's number, `move` changes its ticket type (`category`),
+and `mistaken` reverses a payment. A link is the holder's access token.
+"""
 
 from datetime import timedelta
 
@@ -155,6 +160,11 @@ async def test_a_transferred_ticket_takes_only_its_own_money():
 
 
 async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
+    """Ada pays €120 and cancels one ticket for a €20 fee.
+
+    She has received €5 of her €20 refund when Bob takes over. His cancellation adds €20 to the €15 owed to
+    her.
+    """
     async with running_console() as (platform, _, sign_in):
         event = await open_event(platform, **HALF)
         ada, link = await create_order(platform, event, 3)

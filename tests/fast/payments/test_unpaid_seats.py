@@ -1,7 +1,8 @@
-"""Limits on unpaid seats per network and per mailbox prevent hoarding, and the organizer can release
-suspicious orders.
+"""Tests of the limits on unpaid seats per network and per mailbox, and of releasing suspicious orders.
 
-Also covers the limit on provider polls that buyers trigger.
+By default `order` takes four €25 seats from the IP address `HOME`. A network may hold 30% of the seats
+unpaid, or 50% with orders that await confirmation by e-mail, which `NO_MAIL` disables. A mailbox includes all
+`+` variants of an address. The last tests cover the limit on payment provider polls that buyers trigger.
 """
 
 from __future__ import annotations
@@ -128,7 +129,9 @@ async def test_refused_bookings_and_rebookings_name_the_limit():
 
 @pytest.mark.parametrize(("seats", "percent"), [("20", 100), ("60", 67), ("500", 30)])
 async def test_default_limits_of_a_pay_at_door_event_fit_a_school_class(seats, percent):
-    """A class orders with one e-mail address from one network."""
+    """A class of up to 40 orders with one e-mail address from one network, so the network's share is
+    raised from 30% until 40 seats fit.
+    """
     async with running_console() as (platform, _, sign_in):
         member = await sign_in()
         await member.open("/console/events/new")

@@ -13,6 +13,7 @@ from veltrix.lab.calibration.guard import Activity, RushError, unless_rush
 from veltrix.lab.rehearsal.faults import BY_NAME
 from veltrix.planning.inputs import Recovery
 
+# Activity in one second, as (commands, CPU seconds): normal load, a rush of orders, a rush of page views.
 CALM, ORDERS, PAGES = (3, 0.05), (500, 0.0), (0, 0.9)
 
 
@@ -51,8 +52,8 @@ async def test_work_completes_under_normal_load():
     )
 
 
-def test_the_published_times_are_the_longest_of_the_manual():
-    """Change `Recovery` when the table is measured again."""
+def test_default_recovery_times_equal_the_longest_in_the_manual():
+    """Update the defaults of `Recovery` when the manual's table is measured again."""
     manual = (ROOT / "docs/operators/recovery.md").read_text("utf-8")
 
     def longest_s(faults):

@@ -1,7 +1,8 @@
-"""The capacity model of a ticket sale, tested with cases that can be computed by hand and with properties of
-seeded random cases.
+"""Tests of the capacity model of a ticket sale, with hand-computed cases and seeded random cases.
 
-The "decider" is the process that handles an event's orders sequentially.
+`simulate` takes the demand (`Situation`), the servers (`Setup`) and the seconds that each kind of request
+costs. An order takes two seats by default, and `Arrival(n)` spreads the visitors over n seconds. The
+"decider" is the process that handles an event's orders sequentially; events are sharded into partitions.
 """
 
 from __future__ import annotations

@@ -1,5 +1,8 @@
-"""The capacity planning API: predictions for a sale, and the server measurement (calibration) that they
-need.
+"""Tests of the capacity planning API: predictions for a sale, and the server benchmark that they need.
+
+The benchmark is called a measurement, and its result a calibration. `HeldCalibrator` is a fake benchmark that
+runs until the test finishes or fails it. The status "manual" means that only the operator can start a
+measurement.
 """
 
 import asyncio

@@ -1,6 +1,8 @@
-"""Capacity predictions for a sale: ranges, bottlenecks, verdicts and suggested changes.
+"""Tests of capacity predictions for a ticket sale: ranges, bottlenecks, verdicts and suggested changes.
 
-Also covers arrival patterns and storage of the calibration (the server's measured costs).
+`CALIBRATION` holds fixed sample costs for the server `SETUP`. A prediction "holds" if the server copes with
+the sale. An order takes two seats, and a draw is a lottery that replaces first come, first served. Arrival
+patterns and storage of the calibration are covered too.
 """
 
 from __future__ import annotations
@@ -166,7 +168,8 @@ def test_the_effect_of_a_draw_is_the_prediction_for_entering_it_over_a_day():
     assert (drawn.orders, drawn.sold_out_s, drawn.paid_s) == (RUSH.people, None, None)
 
 
-def test_only_a_cluster_survives_a_node():
+def test_only_a_cluster_has_a_recovery_time_for_a_node_failure():
+    """The expected seconds are recovery times that the planner takes as given."""
     single, cluster = (
         predict(RUSH, CALIBRATION, replace(SETUP, is_cluster=flag)).failure for flag in (False, True)
     )

@@ -24,6 +24,7 @@ def glyphs_of(page):
 
 
 async def test_check_in_key_prints_a_badge_only_for_the_tickets_event():
+    """A label of 90 by 55 mm measures 255.1 by 155.9 points."""
     async with running_platform() as platform:
         event, other = [await platform.open_event() for _ in range(2)]
         created = (await platform.register(event, person("Ada"))).json()
@@ -61,7 +62,8 @@ async def test_attendance_list_is_sorted_filtered_and_validates_parameters():
 async def test_a_large_event_is_printed_in_one_file(monkeypatch):
     """Large jobs are typeset in parts.
 
-    Sorting, skipped labels and page numbers must hold across the parts.
+    Sorting, skipped labels and page numbers must hold across the parts. The names contain "5 0 R)", which
+    resembles PDF syntax and must survive the merge.
     """
     monkeypatch.setattr(limits, "BADGES_TOGETHER", 11)  # two sheets of ten
     monkeypatch.setattr(limits, "LISTED_TOGETHER", 15)

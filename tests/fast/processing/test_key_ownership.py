@@ -1,5 +1,8 @@
-"""An encryption key is never destroyed while stored data uses it, but the unused keys of refused commands
-are.
+"""Tests that an encryption key is kept while stored data uses it, and that unused keys are destroyed.
+
+Personal data in a command is encrypted (`box`) under a key in the vault. A sweep destroys the keys of refused
+commands, but an invoice correction shares its key with the stored invoice. With `RECEIPTS`, an invoice is
+only requested (`invoice_wish`) until the order is paid.
 """
 
 from dataclasses import replace
@@ -30,6 +33,9 @@ RECEIPTS = SELLER | {"receipts": True}
 
 
 async def refusal_of(platform, event, command, version=None):
+    """Submit a system command, wait for the key cleanup that follows it, and return the reason for its
+    refusal.
+    """
     base = platform.service.base
     entry = await base.event_cache.latest(event)
     decided = await base.system_commands.submit_named(entry, command, "test", new_idempotency_key(), version)

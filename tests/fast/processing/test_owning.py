@@ -1,4 +1,8 @@
-"""The processing service retries acquiring its partitions, and can be stopped at any time."""
+"""Tests that the processing service retries acquiring ownership, and can be stopped at any time.
+
+The coordinator grants exclusive ownership of each partition of the command log, and of the ticker (the
+scheduler of timed commands).
+"""
 
 from __future__ import annotations
 
@@ -51,6 +55,9 @@ def memory_service(log: MemoryLog, coordinator: MemoryCoordinator) -> Processing
 
 
 async def test_failed_acquisition_is_retried() -> None:
+    """Even an invalid record advances the ledger's offset, which shows that the partition is being
+    processed.
+    """
     log, coordinator = MemoryLog(), FlakyCoordinator()
     processing = memory_service(log, coordinator)
     await processing.start()

@@ -1,6 +1,8 @@
-"""The partition processor reads commands from the log, decides them, commits to the ledger and replies.
+"""Tests of the partition processor, which reads commands from the log, decides them, commits and replies.
 
-These tests inject a failure at each step.
+The tests inject a failure at each step. The fake ledger (database) raises the errors in `script` or those
+returned by `refuse`, and records commit attempts in `tries`. Offsets 0 and 1 create and open the event.
+"partition/0b" is a second lock name, which lets a successor start without the first lock being released.
 
 An owner is "fenced" when a successor with a higher term takes over. A record is "quarantined" when it is
 skipped because it cannot be decided or stored.
@@ -108,6 +110,10 @@ async def test_owner_with_an_old_term_cannot_start(bench: ProcessingHarness):
 async def test_batch_with_an_unknown_commit_outcome_is_stored_once(
     bench: ProcessingHarness, when: str, starts: list[int]
 ):
+    """The connection breaks before or after the first commit.
+
+    `starts` lists the first offset of each commit attempt.
+    """
     _, last = await append_event(bench)
     bench.ledger.script.append((when, OutcomeUnknown("the connection broke")))
     processor = await bench.processor()
@@ -397,6 +403,10 @@ async def test_partition_with_unknown_rules_is_not_taken_over(bench: ProcessingH
 
 
 async def test_continuations_drain_a_long_waitlist(bench: ProcessingHarness):
+    """One decision promotes a limited number of people.
+
+    The processor appends continuation commands for the rest of the 300.
+    """
     event = bench.partition.create(event_spec(0, waitlist=Waitlist(1_000)))
     spec = bench.partition.event(event).spec
     bench.partition.submit(commands.ChangeEvent(with_capacity(spec, main=1), if_version=2), event)

@@ -1,7 +1,9 @@
-"""The relay publishes committed facts from the ledger to the feed, in order and at least once, and then marks
-its position in the ledger.
+"""Tests of the relay, which publishes committed facts (domain events) from the ledger database to the feed.
 
-It also destroys the keys of erased people.
+The relay publishes in order and at least once, and then marks its position in the ledger. It also destroys
+the encryption keys of erased people. `feed.out` lists the published sequence numbers, and `feed.script`
+injects errors before or after a publication. Creating and opening the event are facts 1 and 2, so the default
+five registrations end at fact 7.
 """
 
 from __future__ import annotations
@@ -110,6 +112,9 @@ async def test_successor_publishes_the_remaining_facts():
 
 
 async def test_relay_with_an_old_term_raises_fenced():
+    """A successor with a higher term has taken over the partition, so the ledger rejects the old owner's
+    writes.
+    """
     harness = ProcessingHarness()
     processor = await decide_registrations(harness)
     await harness.ledger.take_over(0, Term(epoch=9, revision=9), "successor", harness.log.identity)
@@ -132,7 +137,11 @@ async def test_more_facts_than_fit_in_memory_are_read_from_the_ledger(monkeypatc
 async def test_ledger_stores_a_bounded_number_of_publication_times(
     monkeypatch: pytest.MonkeyPatch, times_max: int, expected: list[int]
 ):
-    """A fact that is republished after a failed mark keeps its first publication time."""
+    """Three pages, ending at facts 3, 6 and 7, are published 10 ms apart.
+
+    With room for only two times, the last two pages share one. A fact that is republished after a failed mark
+    keeps its first publication time.
+    """
     monkeypatch.setattr(limits, "RELAY_BUFFER_MAX", 0)
     monkeypatch.setattr(limits, "RELAY_PAGE", 3)
     monkeypatch.setattr(limits, "RELAY_TIMES_MAX", times_max)
@@ -145,7 +154,7 @@ async def test_ledger_stores_a_bounded_number_of_publication_times(
         await publish(*arguments)
         harness.clock.ms += 10
 
-    async def taken_over_again(*_: Any) -> None:
+    async def restart_and_fail(*_: Any) -> None:
         harness.ledger.relayed = relayed  # type: ignore[method-assign] # fail only once
         head = await harness.ledger.head(0)
         assert head is not None
@@ -153,7 +162,7 @@ async def test_ledger_stores_a_bounded_number_of_publication_times(
         raise Unavailable("the ledger is away")
 
     harness.feed.publish = publish_slowly  # type: ignore[assignment, method-assign] # test stub
-    harness.ledger.relayed = taken_over_again  # type: ignore[assignment, method-assign] # test stub
+    harness.ledger.relayed = restart_and_fail  # type: ignore[assignment, method-assign] # test stub
     await drain(processor.relay)
     assert harness.feed.out == [*range(1, 8), *range(1, 8)]
     times = [(await harness.ledger.times(0, 0, seq))[1] for seq in (3, 6, 7)]
@@ -285,6 +294,10 @@ async def test_a_late_change_keeps_its_key_unless_its_person_was_erased(erased_f
 
 @pytest.mark.parametrize("erased", ["ann", "gina"])
 async def test_guests_late_change_is_erased_with_the_guest_but_not_with_the_contact(erased: str):
+    """Ann registers herself and her guest Gina.
+
+    From rules version 4, a guest's data has its own key. Gina's answers change after the erasure.
+    """
     harness = ProcessingHarness()
     (contact, _), (old, _), (new, _) = await harness.vault.reserve(3)
     harness.partition.submit(commands.AdoptRules(VERSION_4), actor=Actor.SYSTEM)

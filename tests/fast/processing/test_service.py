@@ -1,6 +1,12 @@
-"""The processing service acquires partitions, hands them over, stops cleanly and survives store failures.
+"""Tests that the processing service acquires and hands over partitions, stops cleanly and survives failures.
 
-A "grant" is the coordinator's permission to own a partition. Its "term" fences off earlier owners.
+The service decides the commands in each partition of the log, commits to the ledger (database), and publishes
+the resulting facts to the feed. A "grant" is the coordinator's permission to own a partition, and its "term"
+fences off earlier owners.
+
+The in-memory harness records metrics in `signals` and published sequence numbers in `feed.out`. Creating and
+opening the event are two facts, so n registrations give n + 2. Even a `garbage` record gets a decision and a
+reply.
 """
 
 from __future__ import annotations
@@ -360,19 +366,19 @@ async def test_owner_that_cannot_publish_releases_the_partition():
 
 
 async def test_interrupted_partition_is_diagnosed_until_it_recovers(monkeypatch: pytest.MonkeyPatch):
-    bench = ProcessingHarness()
-    service = bench.service()
+    harness = ProcessingHarness()
+    service = harness.service()
 
     async def fail(*_: Any) -> None:
-        bench.signals.tell("asked")
+        harness.signals.tell("asked")
         raise Unavailable("no primary")
 
     with monkeypatch.context() as outage:
-        outage.setattr(bench.ledger, "take_over", fail)
+        outage.setattr(harness.ledger, "take_over", fail)
         await service.start()
-        await bench.signals.until(lambda: len(bench.signals.of("asked")) >= 2)
+        await harness.signals.until(lambda: len(harness.signals.of("asked")) >= 2)
         during_outage = [(diagnosis.check, diagnosis.problem) for diagnosis in service.diagnose()]
-    await bench.decided(await append_registrations(bench))
+    await harness.decided(await append_registrations(harness))
     assert list(service.diagnose()) == []
     await stop_promptly(service)
     assert during_outage == [("deciding", "partition 0: nothing is decided: no primary")]

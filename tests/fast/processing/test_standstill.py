@@ -1,5 +1,7 @@
-"""`StandstillWatch` reports a partition that keeps failing at the same log record, until it makes progress
-again.
+"""Tests of `StandstillWatch`, which reports a partition of the command log that keeps failing at one record.
+
+The report needs repeated failures over `STANDSTILL_S`, and is cleared when the offset stored in the ledger
+(database) advances. The tests use in-memory stores and a manual clock.
 """
 
 from __future__ import annotations

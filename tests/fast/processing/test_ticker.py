@@ -1,7 +1,9 @@
-"""The ticker periodically appends the commands that are due: hold expiry, event end, reminders and adoption
-of new rules.
+"""Tests of the ticker, the scheduler that appends due commands to the log.
 
-It decides nothing itself.
+Its commands expire holds (temporary seat reservations), end events, trigger reminders and adopt a new version
+of the decision rules. `tick()` returns how many were due, not counting adoptions. The ticker decides nothing
+itself: `decide(harness, n)` processes the log up to offset n. Creating and opening an event takes offsets 0
+and 1.
 """
 
 from __future__ import annotations
@@ -27,7 +29,10 @@ from veltrix.ports.ledger import Due
 
 
 async def create_hold(harness: ProcessingHarness, people: int = 2) -> tuple[str, list[str]]:
-    """Create a one-seat event with a hold and a waitlist. Return the event and its registrations."""
+    """Create a one-seat event with a 60-second hold and a waitlist.
+
+    Return the event and its registrations.
+    """
     event = harness.partition.create(event_spec(1, holds=Holds(60), waitlist=Waitlist(5)))
     registrations = [harness.partition.registered(event) for _ in range(people)]
     await decide(harness, await harness.append_partition_commands())
@@ -166,6 +171,9 @@ async def test_hold_expires_when_its_event_ends_earlier_than_planned():
 
 
 async def test_unpaid_addon_expires_without_affecting_its_registration():
+    """The only dinner, an add-on to any ticket (`addon_to=()`), passes to the second person after seven
+    unpaid days.
+    """
     harness = ProcessingHarness()
     harness.partition.submit(ask.AdoptRules(NEWEST_RULES), actor=ask.Actor.SYSTEM)
     spec = event_spec(
@@ -350,6 +358,11 @@ async def test_ticker_cut_off_from_the_ledger_releases_its_grant(monkeypatch: py
 
 
 async def test_sweep_destroys_only_the_keys_of_old_refusals(monkeypatch: pytest.MonkeyPatch):
+    """Ann's first request is accepted.
+
+    Her two refused requests are 31 and 11 days old at the sweep, and only the older one loses its encryption
+    key.
+    """
     harness = ProcessingHarness()
     partition = Partition()
     event = partition.create(event_spec(one_per_email=True))

@@ -1,5 +1,8 @@
-"""After a wrong clock is fixed, the ticker corrects log time (the time at which commands are decided) and
-the deadlines of holds created meanwhile.
+"""Tests that the ticker (the scheduler of timed commands) repairs the effects of a wrong clock.
+
+Log time is the time at which commands are decided, and normally never goes back. Once the clock is fixed, the
+ticker corrects log time and the deadlines of the holds (seat reservations) created meanwhile. `clock.ms` is
+the true time, and `clock.wrong_ms` the error added to it.
 """
 
 from __future__ import annotations

@@ -42,6 +42,7 @@ WAYS_BY_COMMAND = {
     "UsePass": (Way.PASS,),
     "JoinOccurrence": DATE_CHANGES,
 }
+"""The commands that can give someone a ticket, and the ways in the matrix that exercise them."""
 OTHER_COMMANDS = {
     "change the event": "CreateEvent ChangeEvent OpenEvent CloseEvent CancelEvent EndEvent DeleteEvent",
     "change a day": "MoveDay CancelDay",
@@ -54,6 +55,7 @@ OTHER_COMMANDS = {
     "concern personal data": "ChangeAnswers ErasePerson RemoveAttendee AttributeKey",
     "concern the log": "AdoptRules CorrectTime MarkRestored",
 }
+"""Commands that the matrix need not cover, as space-separated names keyed by the reason."""
 OTHER_EVENT_SETTINGS = {
     "are only shown or stored": "slug description venue languages metadata join_url hides_details archived",
     "concern personal data": "attendee_names answers_kept_days",
@@ -63,12 +65,14 @@ OTHER_EVENT_SETTINGS = {
     "compare several orders, and a cell has one": "one_per_email one_application unpaid_limit",
     "generate access codes": "code_batches",
 }
+"""Event settings that the matrix need not cover, keyed by the reason."""
 OTHER_TYPE_SETTINGS = {
     "are only shown": "title summary",
     "divide the price without changing it": "tax_parts worth_minor",
     "vary a setting that the matrix has": "opens_at needs_approval group",
     "are set by the sale of a pass": "card",
 }
+"""Ticket type settings that the matrix need not cover, keyed by the reason."""
 
 
 def names_in(table):

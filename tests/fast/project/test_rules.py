@@ -1,4 +1,9 @@
-"""The project's custom source checks report violations and accept allowed code."""
+"""Tests that the project's custom lint rules report violations and accept allowed code.
+
+Each rule gets a source snippet and yields findings. "Outside world" means clocks, randomness, threads, the
+environment and files. "Late binding" means setting a callback after construction, and an "exemption" is a
+comment that silences the linter or type checker.
+"""
 
 from pathlib import PurePosixPath
 

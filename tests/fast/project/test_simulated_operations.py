@@ -1,6 +1,8 @@
-"""The simulator exercises every mutating API operation and every way to get a ticket.
+"""Checks that the simulator covers every mutating API operation and every way to get a ticket.
 
-An "errand" is a scripted sequence of API calls in lab/simulator/errands.toml.
+The simulator runs the platform under random traffic and faults. Its traffic comes from built-in clients
+(`FEATURES`) and from "errands", the scripted sequences of API calls in lab/simulator/errands.toml. `Way`
+lists the ways to get a ticket.
 """
 
 from tests.support.matrix.axes import DRAWS, Way
@@ -42,6 +44,6 @@ def test_every_changing_operation_is_simulated_or_has_a_reason():
 
 
 def test_every_way_to_a_ticket_is_simulated():
-    """A new way in the matrix needs an errand."""
+    """A new member of `Way` needs an errand or a feature in the table above."""
     assert {way for ways in WAYS_BY_ERRAND_OR_FEATURE.values() for way in ways} == set(Way)
     assert WAYS_BY_ERRAND_OR_FEATURE.keys() <= script().errands.keys() | FEATURES.keys()

@@ -1,4 +1,6 @@
-"""Applies the project rules (rules.py) to every file; test_rules.py shows that the rules can fail."""
+"""Applies the project's custom lint rules to every file in the repository. test_rules.py tests the rules
+themselves.
+"""
 
 import re
 import subprocess
@@ -99,12 +101,12 @@ def findings_by_rule(pytestconfig: pytest.Config) -> Mapping[str, list[str]]:
 
 
 def report(findings: list[str]) -> None:
-    """Fail with all findings, one a line."""
+    """Fail the test if there are findings, listing one per line."""
     if findings:
         pytest.fail("\n".join(findings), pytrace=False)
 
 
-def test_the_outside_world_comes_through_ports(findings_by_rule):
+def test_core_packages_use_system_resources_only_through_adapters(findings_by_rule):
     """Core packages must not use clocks, randomness, threads, the environment or files directly."""
     report(findings_by_rule["outside world"])
 
@@ -177,7 +179,7 @@ def test_every_test_is_in_a_suite():
     report(findings)
 
 
-def test_every_test_states_its_claim(findings_by_rule):
+def test_every_test_name_has_at_least_three_words(findings_by_rule):
     report(findings_by_rule["claims"])
 
 

@@ -64,6 +64,7 @@ async def test_changes_by_organizers_are_recorded():
 
 
 async def test_entries_name_the_member_and_are_hidden_from_readers_and_other_organizers():
+    """The filter `by` matches part of a name in any case, so "the OWN" finds "The owner"."""
     async with running_console() as (platform, _, sign_in):
         event = await platform.open_event()
         owner = await sign_in()

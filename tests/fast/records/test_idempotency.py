@@ -1,5 +1,7 @@
-"""`Idempotency-Key` for operations that do not go through the command log: concurrency, failures, scope
-and expiry.
+"""Tests of the `Idempotency-Key` header: concurrency, failures, scope and expiry.
+
+Registrations are deduplicated by the command log. The operations tested here store an idempotency record
+instead. Most tests use the creation of an API key (`POST /v1/keys`) as their example.
 """
 
 import asyncio
@@ -28,6 +30,9 @@ def forget_keys(platform):
 
 
 def outcome(response):
+    """Return the status code with the problem type, or with "true" for a replayed response and "" for a
+    new one.
+    """
     problem = response.json().get("type", "").rpartition(":")[2] if response.content else ""
     return response.status_code, problem or response.headers.get("idempotent-replayed", "")
 

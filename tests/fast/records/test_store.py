@@ -1,4 +1,7 @@
-"""`RecordStore`: paged reads and concurrent updates."""
+"""Tests of paged reads and concurrent updates in `RecordStore`, the store for typed, encrypted documents.
+
+`records.new` takes the organizer ("acme"), an id, the value and the creation time in milliseconds.
+"""
 
 import asyncio
 

@@ -1,4 +1,8 @@
-"""Waitlists for add-ons, and filtering registrations by add-on and payment status."""
+"""Tests of waitlists for add-ons, and of filtering registrations by add-on and payment status.
+
+An add-on is a ticket type (`category`) with `addon_to`, where an empty list allows it with any ticket. It
+follows its ticket in the registration's `seats`. A pool is a capacity that ticket types draw from.
+"""
 
 from __future__ import annotations
 

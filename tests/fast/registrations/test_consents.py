@@ -1,4 +1,8 @@
-"""Consents (form questions of kind `permission`, such as for photos) are optional and can be withdrawn."""
+"""Tests that consents, such as for photos, are optional and can be withdrawn.
+
+They are form questions of kind `permission`; the kind `consent` is a checkbox for accepting terms. A question
+with the scope `seat` is asked per ticket, so "news.1" belongs to ticket 1.
+"""
 
 from __future__ import annotations
 

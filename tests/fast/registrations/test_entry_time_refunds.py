@@ -11,7 +11,11 @@ from tests.support.platform import person, running_platform
 
 @pytest.mark.parametrize(("rules", "entry_price_minor"), [(12, 3200), (13, 4800)])
 async def test_refunding_another_day_keeps_the_price_of_an_entry_time(rules, entry_price_minor):
-    """Only the ticket for all three days loses a third of its price. Rules 12 reduced both."""
+    """The order has a €60 ticket for all three days and a €48 timed-entry ticket.
+
+    Refunding the last day takes a third off the first ticket only. Version 12 of the decision rules wrongly
+    reduced both. The final prices are read from the response to a small payment.
+    """
     sale = BASE | FEATURES["entry time"] | Sale(mixed_party=True)
     async with running_platform(rules_version=rules) as platform:
         event = (

@@ -1,4 +1,8 @@
-"""Exports of registrations as XLSX workbooks and CSV files."""
+"""Tests of exporting registrations as XLSX workbooks and CSV files.
+
+`by=seat` gives one row per ticket. The format `excel` is CSV adapted for spreadsheets, and `readable` is a
+workbook with translated labels. A ticket costs €25.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Ticket types that admit several people (group tickets, such as a table) or nobody (donations)."""
+"""Tests of ticket types that admit several people (group tickets, such as a table) or nobody (donations).
+
+A group ticket becomes one entry in `seats` per person, and one of them carries the price. The API calls
+ticket types `categories`. In the order form, `n.<key>` is the quantity of a ticket type.
+"""
 
 from __future__ import annotations
 
@@ -34,6 +38,7 @@ GALA = {
 
 
 async def order(platform, event, *categories, name="Ada"):
+    """Order one of each given ticket type. Return the registration's API path and its tickets."""
     response = await platform.register(
         event, person(name) | {"seats": [{"category": key} for key in categories]}
     )
@@ -194,6 +199,7 @@ async def test_a_donation_changes_neither_the_numbers_nor_the_count_of_tickets()
 
 
 async def test_a_buyer_of_several_tables_sees_which_table_is_given_back():
+    """The seating plan (`hall`) has tables 1 and 2 with four seats each."""
     async with running_platform() as platform:
         event = await platform.open_event(**GALA | {"hall": "[main]\n#1-2: 1-4"})
         path, _ = await order(platform, event, "table", "table")
@@ -215,6 +221,7 @@ async def test_a_discount_code_applies_to_a_donation_only_if_it_names_the_donati
 
 
 ONE_ENTRY_TIME = EVENING | GALA | {"programme": [item("entry", "19:00", "std", count=1, capacity=2)]}
+"""The gala with a single timed-entry slot for two standard tickets."""
 
 
 async def test_a_waiting_donation_is_cancelled_with_the_last_ticket_of_its_order():

@@ -1,4 +1,8 @@
-"""The history of a registration."""
+"""Tests of `GET /v1/registrations/{id}/history`, which shows organizers a registration's changes and mails.
+
+A notice is a planned or sent mail. `record_mail_notices` creates the notices for the changes so far, without
+sending them.
+"""
 
 import pytest
 

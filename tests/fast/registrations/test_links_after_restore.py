@@ -17,6 +17,7 @@ from veltrix.domain.identifiers import received_id
 
 CY = {"contact": person("Cy")["contact"]}
 LOST_VERSIONS = range(2, 6)
+"""Holder versions that transfers after the backup could have issued. The buyer has version 1."""
 
 
 async def create_registration(platform, seats=1):
@@ -25,6 +26,7 @@ async def create_registration(platform, seats=1):
 
 
 async def status_of(platform, link):
+    """Return the link's HTTP status: 200 if valid, 410 if replaced, and 404 if unknown."""
     return (await platform.public.get(f"/v1/registrations/{link}")).status_code
 
 

@@ -145,7 +145,7 @@ async def test_transferred_ticket_is_exported_under_its_new_holder_until_erasure
 
 
 async def test_csv_has_a_column_for_each_question():
-    """CSV has named columns, also the form's; Excel gets its byte order mark."""
+    """The `excel` format is CSV that starts with a byte order mark."""
     async with running_platform() as platform:
         form = {
             "questions": [{"key": "diet", "label": "Diet?"}, {"key": "ok", "label": "OK?", "kind": "boolean"}]

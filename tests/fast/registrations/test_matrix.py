@@ -1,4 +1,9 @@
-"""Run every way of obtaining a ticket against a matrix of features and intervening changes."""
+"""Tests that every way to get a ticket (waitlist, import, box office and so on) matches the normal checkout.
+
+A cell of the matrix combines one way with event features and a change made in the meantime. `wrong_cells`
+runs the cells and compares them with the independent model in tests/support/matrix. Without pytest's `--full`
+option, only a sample runs.
+"""
 
 import pytest
 

@@ -1,6 +1,9 @@
-"""Correcting a mistyped e-mail address.
+"""Tests of correcting a mistyped e-mail address.
 
-The stranger who owns the wrong address loses all links, and any refund account they entered is discarded.
+The stranger who owns the wrong address loses all links (HTTP 410), and any refund account they entered is
+discarded. `signer.link(id, n)` is the link of the nth holder, and an order link is what a buyer keeps after a
+ticket transfer. Owed refunds are listed as (name, cents, IBAN, refund file id). Version 10 of the decision
+rules is that of release 0.7.0.
 """
 
 import re
@@ -38,6 +41,10 @@ def mailed_link(platform):
 
 
 async def cancel_as_stranger(platform):
+    """Let the stranger cancel Ada's paid order and enter their own IBAN.
+
+    Return the client, the order's API path and the link.
+    """
     refund_client = RefundFileClient(platform, await platform.open_event(**TERMS, **FULL_REFUND_TERMS))
     ada = await refund_client.paid("Ada", IBAN)
     link = platform.signer.link(ada["id"], 1)

@@ -1,7 +1,9 @@
-"""Deadlines of bank transfers: payment is due before the event starts, and an overdue reservation is kept for
-a grace period or until a bank statement covers its deadline.
+"""Tests of payment deadlines for bank transfers.
 
-Simulated time starts on 4 March 2031.
+Buyers have 10 days to pay. `transfers_in_time` also makes the payment due before the event starts. An overdue
+reservation is kept for `transfer_grace_days`, or until an imported bank statement reaches past its deadline.
+Simulated time starts on 4 March 2031, so the usual deadline is 14 March. A task is an item on the organizer's
+to-do list.
 """
 
 import pytest
@@ -31,7 +33,11 @@ def _payment(order, day="2031-03-06", amount="25.00"):
 )
 @in_simulated_time
 async def test_a_transfer_is_offered_while_it_can_arrive(hours, settings, is_offered):
-    """The limit applies neither to organizers nor to events without `transfers_in_time`."""
+    """Bank transfer is offered until 72 hours before the start.
+
+    The limit applies neither to organizers nor to events without `transfers_in_time`. (`n.std=1` selects one
+    standard ticket.)
+    """
     async with restorable_shop() as shop:
         event = await shop.platform.open_event(**settings, **starting_in(shop, hours=hours))
         page = await shop.platform.public.get(f"/e/{event}?n.std=1&step=details")
@@ -73,14 +79,19 @@ async def test_the_grace_period_ends_after_a_week_or_before_the_start(days, due,
 )
 @in_simulated_time
 async def test_a_statement_ends_the_reservations_whose_deadline_it_covers(rows, status):
+    """Ada has paid and Bob has not.
+
+    Only a statement with a row after 14 March shows that his money is missing. Future dates and files with an
+    unreadable amount prove nothing.
+    """
     async with restorable_shop(**CALENDAR) as shop:
         ada, bob = [await order_by_transfer(shop.platform, shop.event, name) for name in ("Ada", "Bob")]
         await advance_to_task_review(12 * DAY_MINUTES)
-        treasurer, file = StatementImporter(shop.platform), statement(_payment(ada), *rows)
-        preview = await treasurer.send(file, "?dry_run=true")
+        importer, file = StatementImporter(shop.platform), statement(_payment(ada), *rows)
+        preview = await importer.send(file, "?dry_run=true")
         assert preview["summary"].get("released", 0) == (status == "expired")
         assert (await tasks_of_kind(shop, "transfers_overdue"))[0]["count"] == 2
-        await treasurer.send(file)
+        await importer.send(file)
         assert [(await _read(shop, order))["status"] for order in (ada, bob)] == ["confirmed", status]
 
 
@@ -163,7 +174,10 @@ async def test_console_enables_transfer_deadlines_for_new_events_from_rules_12(r
 
 @in_simulated_time
 async def test_late_course_booking_is_due_before_the_first_day_a_transfer_can_reach():
-    """The course began on 5 March, and its next day is too close."""
+    """The course meets on 5, 12 and 19 March.
+
+    Ada orders on the 11th, too late to pay before the 12th. Bob orders on the 17th, too late for any day.
+    """
     days = {"starts_at": "2031-03-05T18:00", "ends_at": "2031-03-05T20:00", "rule": "FREQ=WEEKLY;COUNT=3"}
     times = {"starts_at": days["starts_at"], "ends_at": "2031-03-19T20:00"}
     async with restorable_shop(**CALENDAR, **times, days=days) as shop:

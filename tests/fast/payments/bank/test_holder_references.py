@@ -1,4 +1,9 @@
-"""Each holder of a registration has a payment reference of their own, which says who has paid."""
+"""Tests that a bank payment is attributed to the right person after a ticket has changed hands.
+
+Ada orders a €25 ticket and transfers it to Bo. From version 11 of the decision rules, each holder has their
+own payment reference (the text to quote in a bank transfer). `owed()` lists refunds as (name, cents, IBAN,
+refund file).
+"""
 
 import pytest
 
@@ -13,7 +18,10 @@ BUYER = {"name": "Ada", "street": "1 Road", "postal_code": "10115", "city": "Ber
 
 
 async def transfer_to_bo(platform, *, invoiced, paid_minor=0):
-    """Transfer Ada's registration to Bo. Return the office, the original registration and both page paths."""
+    """Transfer Ada's registration to Bo.
+
+    Return a refund client, the original registration, and the paths of Ada's and Bo's order pages.
+    """
     refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
     ada = await order_by_transfer(platform, refund_client.event, "Ada")
     path = f"/v1/registrations/{ada['id']}"
@@ -49,10 +57,10 @@ async def test_payment_reference_identifies_the_payer(invoiced, payer, euros):
         assert references["Ada"] != references["Bo"]
         if invoiced:
             assert reference_on(await page(platform, adas_page)) == references["Ada"]
-        other, treasurer = "Bo" if payer == "Ada" else "Ada", StatementImporter(platform)
-        await treasurer.results(f"2031-01-02,{euros}.00,{other},{IBAN},{references[payer]}")
-        for question in await treasurer.questions():
-            assert (await treasurer.answer(question)).is_success
+        other, importer = "Bo" if payer == "Ada" else "Ada", StatementImporter(platform)
+        await importer.results(f"2031-01-02,{euros}.00,{other},{IBAN},{references[payer]}")
+        for question in await importer.questions():
+            assert (await importer.answer(question)).is_success
         await refund_client.refund(ada)
         assert await refund_client.owed() == [(payer, euros * 100, IBAN, None)]
         shown = [f"… {IBAN[-4:]}" in await page(platform, path) for path in (adas_page, bos_page)]

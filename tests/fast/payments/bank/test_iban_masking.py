@@ -30,9 +30,9 @@ def test_only_ibans_with_valid_check_digits_are_masked(text, masked):
 
 
 async def create_bank_data(platform):
-    """Create paying and entered accounts, a refund file and an unmatched payment.
+    """Store IBANs in payments, a manually entered refund account, a refund file and an unmatched payment.
 
-    Return values for path parameters.
+    Return the ids to substitute for each path parameter of the routes.
     """
     refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
     ada, bo = await refund_client.paid("Ada", PAYING), await refund_client.paid("Bo", PAYING)

@@ -1,4 +1,8 @@
-"""Statement imports never mistake the organizer's own account for the payer's, and account for every row."""
+"""Tests that bank statement imports never mistake the organizer's IBAN for the payer's, and report every row.
+
+The payer's IBAN matters because refunds are sent to it, in a SEPA refund file. The samples imitate banks'
+CSV, CAMT and MT940 exports. `OWN_IBAN` is the account in the default event settings.
+"""
 
 import io
 import random
@@ -85,7 +89,7 @@ async def test_no_refund_goes_to_an_account_of_the_organizer(own, is_stored):
 
 
 async def store(platform, registration_view, account, *, entered):
-    """Store an account as release 0.7.0 did."""
+    """Store a refund account as release 0.7.0 did. `entered` means typed in, not read from a statement."""
     registration = await platform.ledger.registration(registration_view["id"])
     accounts = platform.service.base.stores.refund_accounts
     await accounts.save_for_registration(

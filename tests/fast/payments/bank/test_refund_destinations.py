@@ -1,4 +1,9 @@
-"""Pages and the API show where each part of a refund goes, and a returned refund is owed again."""
+"""Tests of how pages and the API show pending bank refunds and the accounts that receive them.
+
+A refund goes to the account that paid, unless someone enters another one. Refunds are collected in a SEPA
+file for the bank, which is "outdated" once one of its transfers should no longer be sent. Tickets cost €25,
+and `member` is a staff member's console session.
+"""
 
 import re
 
@@ -13,6 +18,7 @@ STRANGER_ACCOUNT = {"account_holder": "Somebody", "iban": OTHER}
 
 
 async def destinations(platform, registration):
+    """Return (IBAN, cents, is outdated) for each part of the registration's refund."""
     view = (await platform.organizer.get(f"/v1/registrations/{registration['id']}/refund-account")).json()
     return [(part["account"]["iban"], part["amount_minor"], part["outdated"]) for part in view["refunds"]]
 
@@ -65,6 +71,10 @@ async def test_a_refund_to_two_accounts_names_both():
 
 @pytest.mark.parametrize("sent_under", [10, 11])
 async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
+    """`sent_under` is the version of the decision rules when the file is sent.
+
+    Bo's refund is the second of its two transfers.
+    """
     async with running_console(rules_version=sent_under) as (platform, _, sign_in):
         refund_client, member = (
             RefundFileClient(platform, await platform.open_event(**TERMS)),
@@ -146,8 +156,11 @@ async def test_saving_an_unchanged_address_changes_nothing():
         assert member.page.status_code == 200
 
 
-async def test_only_the_undecided_part_is_called_undecided():
-    """An overpayment is owed whatever the organizer decides about the ticket."""
+async def test_console_separates_overpayment_from_refund_awaiting_a_decision():
+    """Ada paid €33 for a €25 ticket.
+
+    The extra €8 is owed whether or not the organizer decides to refund the ticket.
+    """
     async with running_console() as (platform, _, sign_in):
         refund_client, member = (
             RefundFileClient(platform, await platform.open_event(**TERMS)),

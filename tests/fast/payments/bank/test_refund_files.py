@@ -1,6 +1,8 @@
-"""Refund files are SEPA credit transfer files (pain.001) that the organizer uploads to the bank.
+"""Tests of refund files: SEPA credit transfer files (pain.001) that the organizer uploads to the bank.
 
-They must be valid and never refund anyone twice.
+The files must be valid and never refund anyone twice. `RefundFileClient` calls the organizer's API for an
+event with €25 tickets, and lists owed refunds as (name, cents, IBAN, file id). From version 11 of the
+decision rules, a file reserves its money so that it cannot also be refunded by hand.
 """
 
 from __future__ import annotations

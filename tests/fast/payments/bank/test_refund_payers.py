@@ -1,8 +1,9 @@
-"""A refund by bank transfer goes once to the person who paid.
+"""Tests that a bank refund goes once to the person who paid, and is flagged unless it uses the paying
+account.
 
-It uses the paying account, or else is flagged.
-
-From rules version 11, a refund file reserves its money in the journal. Release 0.7.0 uses version 10.
+Refunds are collected in a SEPA refund file. From version 11 of the decision rules, the file reserves its
+money; release 0.7.0 uses version 10. Money for a cancelled ticket is "undecided" until the organizer keeps or
+refunds it. Tickets cost €25, and owed refunds are listed as (name, cents, IBAN, file id).
 """
 
 import msgspec
@@ -32,6 +33,7 @@ async def open_office(platform):
 
 
 async def link_of(platform, registration):
+    """Return the order page token of the registration's current holder."""
     return platform.signer.link(
         registration["id"], (await platform.ledger.registration(registration["id"])).holder
     )
@@ -97,6 +99,7 @@ async def test_file_reserves_its_money_until_it_is_sent_or_discarded():
     ],
 )
 async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step, expected, states, appended):
+    """The request fails before or after its command is appended to the log."""
     async with running_platform() as platform:
         refund_client, gateway = await open_office(platform), platform.service.base.submitter.gateway
         ada = await refund_client.paid("Ada", IBAN)

@@ -1,6 +1,8 @@
-"""A refund that the bank returns appears as a credit in the next statement.
+"""Tests of refunds that the bank returns, which appear as a credit in the next bank statement.
 
-It must not count as a payment, and its account is not reused.
+The credit must not count as a payment, and the failed IBAN is not reused. The import raises a "question" (an
+unmatched payment) for the organizer to confirm. Owed refunds are listed as (name, cents, IBAN, refund file
+id).
 """
 
 import pytest
@@ -13,17 +15,19 @@ from tests.support.platform import running_platform
 from tests.support.site.passing_on import transfer_harness
 
 
-async def send_file(harness):
-    path = f"{harness.path}/refund-files/{(await harness.make())['id']}"
-    assert (await harness.platform.organizer.post(f"{path}/sent")).is_success
+async def send_file(refund_client):
+    """Create a SEPA refund file, mark it as sent, and return its API path."""
+    path = f"{refund_client.path}/refund-files/{(await refund_client.make())['id']}"
+    assert (await refund_client.platform.organizer.post(f"{path}/sent")).is_success
     return path
 
 
 async def send_refund(platform):
-    harness = RefundFileClient(platform, await platform.open_event(**TERMS))
-    ada = await harness.paid("Ada", IBAN)
-    await harness.refund(ada)
-    return harness, ada, await send_file(harness)
+    """Refund Ada's €25 ticket. Return the client, her registration and the refund file's path."""
+    refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
+    ada = await refund_client.paid("Ada", IBAN)
+    await refund_client.refund(ada)
+    return refund_client, ada, await send_file(refund_client)
 
 
 async def mark_returned(platform, file):
@@ -36,6 +40,7 @@ async def enter_account(platform, registration, iban):
 
 
 def credit(registration=None, iban=IBAN, day="2031-02-03"):
+    """Return the statement row of a returned transfer (German: Rücküberweisung)."""
     reference = registration["payment"]["reference"] if registration else ""
     return f"{day},25.00,Ada Löwe,{iban},Rueckueberweisung {reference} Evening"
 
@@ -44,76 +49,77 @@ def credit(registration=None, iban=IBAN, day="2031-02-03"):
 async def test_a_returned_refund_is_owed_once(marked, has_reference):
     """The organizer may also mark the refund as returned, before or after the import."""
     async with running_console() as (platform, _, sign_in):
-        harness, ada, file = await send_refund(platform)
-        treasurer, member = StatementImporter(platform), await sign_in()
+        refund_client, ada, file = await send_refund(platform)
+        importer, member = StatementImporter(platform), await sign_in()
         row = credit(ada, "") if has_reference else credit()
         if marked == "before":
             await mark_returned(platform, file)
-        assert [await treasurer.results(row) for _ in range(2)] == [["returned_refund"]] * 2
-        (question,) = await treasurer.questions()
+        assert [await importer.results(row) for _ in range(2)] == [["returned_refund"]] * 2
+        (question,) = await importer.questions()
         text = await member.open("/console/finances")
         assert ("a refund that the bank returned" in text, ">Assign<" in text) == (True, False)
         await member.send({"action": "record", "payment": question["id"]})
         if marked == "after":
             await mark_returned(platform, file)
-        assert await harness.owed() == [("Ada", 2500, None, None)]
+        assert await refund_client.owed() == [("Ada", 2500, None, None)]
         assert (await platform.organizer.get(f"{file}/transfers")).json()["items"][0]["returned"]
-        assert (await treasurer.results(row), await treasurer.questions()) == (["known"], [])
+        assert (await importer.results(row), await importer.questions()) == (["known"], [])
 
 
 async def test_each_credit_returns_its_own_refund():
     """The first credit arrives after the refund was sent again."""
     async with running_platform() as platform:
-        harness, ada, file = await send_refund(platform)
-        treasurer = StatementImporter(platform, harness.event)
+        refund_client, ada, file = await send_refund(platform)
+        importer = StatementImporter(platform, refund_client.event)
         await mark_returned(platform, file)
         await enter_account(platform, ada, OTHER)
-        await send_file(harness)
+        await send_file(refund_client)
         for day, due_minor in (("2031-02-03", 0), ("2031-02-20", -2500)):
-            assert await treasurer.results(credit(ada, "", day)) == ["returned_refund"]
-            assert (await treasurer.answer(*await treasurer.questions())).is_success
-            assert await harness.due(ada) == due_minor
+            assert await importer.results(credit(ada, "", day)) == ["returned_refund"]
+            assert (await importer.answer(*await importer.questions())).is_success
+            assert await refund_client.due(ada) == due_minor
 
 
 async def test_other_credits_from_the_account_are_payments():
     """One credit predates the refund, one has another reference, and the organizer assigns the third."""
     async with running_platform() as platform:
-        harness, ada, _ = await send_refund(platform)
-        bo, cy = [await order_by_transfer(platform, harness.event, name) for name in ("Bo", "Cy")]
-        treasurer = StatementImporter(platform)
-        results = await treasurer.results(credit(ada, day="2020-01-01"), credit(bo), credit())
+        refund_client, ada, _ = await send_refund(platform)
+        bo, cy = [await order_by_transfer(platform, refund_client.event, name) for name in ("Bo", "Cy")]
+        importer = StatementImporter(platform)
+        results = await importer.results(credit(ada, day="2020-01-01"), credit(bo), credit())
         assert results == ["too_much", "recorded", "returned_refund"]
-        (question,) = [item for item in await treasurer.questions() if item["reason"] == "returned_refund"]
-        await treasurer.answer(question, parts=[{"registration": cy["id"], "amount_minor": 2500}])
-        assert (await treasurer.paid(bo, cy), await harness.owed()) == ([2500, 2500], [])
+        (question,) = [item for item in await importer.questions() if item["reason"] == "returned_refund"]
+        await importer.answer(question, parts=[{"registration": cy["id"], "amount_minor": 2500}])
+        assert (await importer.paid(bo, cy), await refund_client.owed()) == ([2500, 2500], [])
 
 
 async def test_the_account_of_a_returned_refund_must_be_entered_anew():
     """The first iteration covers the paying account, and the second an entered account."""
     async with running_platform() as platform:
-        harness, ada, file = await send_refund(platform)
+        refund_client, ada, file = await send_refund(platform)
         for _ in range(2):
             await mark_returned(platform, file)
-            assert (await harness.make())["type"].endswith("no_refund_by_file")
+            assert (await refund_client.make())["type"].endswith("no_refund_by_file")
             page = (await platform.public.get(f"/r/{platform.signer.link(ada['id'], 1)}?lang=en")).text
             assert ('name="iban"' in page, "DE89 … 3000" in page) == (True, False)
             await enter_account(platform, ada, IBAN)
             await mark_returned(platform, file)
-            assert await harness.owed() == [("Ada", 2500, IBAN, None)]
-            file = await send_file(harness)
+            assert await refund_client.owed() == [("Ada", 2500, IBAN, None)]
+            file = await send_file(refund_client)
 
 
 async def test_the_mail_about_a_returned_refund_asks_for_an_account():
-    async with transfer_harness() as scene:
-        harness, (ada, _) = (
-            RefundFileClient(scene.platform, scene.event),
-            await scene.register("std", invoice=False),
+    """Ada overpays her €40 ticket by €5, and the bank returns that refund."""
+    async with transfer_harness() as mail_harness:
+        refund_client, (ada, _) = (
+            RefundFileClient(mail_harness.platform, mail_harness.event),
+            await mail_harness.register("std", invoice=False),
         )
-        await scene.pay(ada, 4000)
-        await scene.pay(ada, 500)
-        await enter_account(scene.platform, {"id": ada}, IBAN)
-        file = await send_file(harness)
-        await scene.mails()
-        await mark_returned(scene.platform, file)
-        text = (await scene.mails())["ada"]
+        await mail_harness.pay(ada, 4000)
+        await mail_harness.pay(ada, 500)
+        await enter_account(mail_harness.platform, {"id": ada}, IBAN)
+        file = await send_file(refund_client)
+        await mail_harness.mails()
+        await mark_returned(mail_harness.platform, file)
+        text = (await mail_harness.mails())["ada"]
         assert ("Please enter an account" in text, "do not need to do anything" in text) == (True, False)

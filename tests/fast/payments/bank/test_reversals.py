@@ -19,20 +19,24 @@ from veltrix.web.problems import Problem
 ROW = f"2026-04-20,25.00,Kim Miller,{IBAN},Concert"
 
 
-async def assign(treasurer, registration):
-    (question,) = await treasurer.questions()
+async def assign(importer, registration):
+    (question,) = await importer.questions()
     parts = [{"registration": registration["id"], "amount_minor": question["amount_minor"]}]
-    assert (await treasurer.answer(question, parts=parts)).is_success
+    assert (await importer.answer(question, parts=parts)).is_success
 
 
 async def wrongly_assigned(platform):
-    treasurer = StatementImporter(platform)
+    """Create €25 orders for Ada and Bo, and assign Kim's transfer to Ada.
+
+    Return the importer and both orders.
+    """
+    importer = StatementImporter(platform)
     ada, bo = [
         await order_by_transfer(platform, await platform.open_event(**TERMS), name) for name in ("Ada", "Bo")
     ]
-    assert await treasurer.results(ROW) == ["no_reference"]
-    await assign(treasurer, ada)
-    return treasurer, ada, bo
+    assert await importer.results(ROW) == ["no_reference"]
+    await assign(importer, ada)
+    return importer, ada, bo
 
 
 async def reverse(platform, registration, key="", path="payments", **body):
@@ -50,21 +54,21 @@ async def payments_of(platform, registration):
 
 async def test_reversed_transfer_can_be_reassigned_repeatedly_across_events():
     async with running_platform() as platform:
-        treasurer, ada, bo = await wrongly_assigned(platform)
+        importer, ada, bo = await wrongly_assigned(platform)
         for wrong, right in ((ada, bo), (bo, ada), (ada, bo)):
             key = new_idempotency_key()
             assert [(await reverse(platform, wrong, key)).status_code for _ in range(2)] == [200, 200]
             assert (await EventPaymentsClient(platform, "").balance(wrong))[1:] == (0, 2500)
-            (question,) = await treasurer.questions()
+            (question,) = await importer.questions()
             fields = [
                 question[name] for name in ("reason", "amount_minor", "day", "payer", "account", "text")
             ]
             assert fields == ["reversed", 2500, "2026-04-20", "Kim Miller", IBAN, "Concert"]
-            assert await treasurer.results(ROW) == ["reversed"]
-            await assign(treasurer, right)
+            assert await importer.results(ROW) == ["reversed"]
+            await assign(importer, right)
             assert (await reverse(platform, wrong, key)).status_code == 200
-            assert (await treasurer.results(ROW), await treasurer.questions()) == (["known"], [])
-            assert await treasurer.paid(wrong, right) == [0, 2500]
+            assert (await importer.results(ROW), await importer.questions()) == (["known"], [])
+            assert await importer.paid(wrong, right) == [0, 2500]
         refund_client = RefundFileClient(platform, bo["event"])
         await refund_client.refund(bo)
         assert await refund_client.owed() == [("Bo", 2500, IBAN, None)]
@@ -72,23 +76,23 @@ async def test_reversed_transfer_can_be_reassigned_repeatedly_across_events():
 
 async def test_an_older_payment_is_reversed_by_its_id():
     async with running_platform() as platform:
-        treasurer, ada, _ = await wrongly_assigned(platform)
+        importer, ada, _ = await wrongly_assigned(platform)
         await RefundFileClient(platform, ada["event"]).pay(ada, 1000)
         transfer, by_hand = await payments_of(platform, ada)
         for refused in ({"payment": by_hand["id"]}, {"payment": "pay_unknown"}, {}):
             assert (await reverse(platform, ada, **refused)).json()["type"].endswith("payment_refused")
-        assert await treasurer.questions() == []
+        assert await importer.questions() == []
         assert (await reverse(platform, ada, payment=transfer["id"])).is_success
         assert [payment["id"] for payment in await payments_of(platform, ada)] == [by_hand["id"]]
         assert (await reverse(platform, ada, amount_minor=-1000)).is_success
-        assert [question["amount_minor"] for question in await treasurer.questions()] == [2500]
+        assert [question["amount_minor"] for question in await importer.questions()] == [2500]
 
 
 @pytest.mark.parametrize("appended", [False, True])
 async def test_an_interrupted_reversal_counts_the_money_once(monkeypatch, appended):
     """The money is either still recorded or unmatched, never both."""
     async with running_platform() as platform:
-        treasurer, ada, _ = await wrongly_assigned(platform)
+        importer, ada, _ = await wrongly_assigned(platform)
         submitter = platform.service.base.submitter
         submit = submitter.submit
 
@@ -101,16 +105,16 @@ async def test_an_interrupted_reversal_counts_the_money_once(monkeypatch, append
         monkeypatch.setattr(type(submitter), "submit", staticmethod(interrupted))
         assert (await reverse(platform, ada)).status_code == 503
         expected = ([0], 1) if appended else ([2500], 0)
-        assert (await treasurer.paid(ada), len(await treasurer.questions())) == expected
+        assert (await importer.paid(ada), len(await importer.questions())) == expected
 
 
 async def test_a_transfer_is_not_reversed_while_a_rollback_is_possible(monkeypatch):
     """Release 0.7.0 could not read the resulting unmatched payment."""
     async with running_platform(rules_version=10) as platform:
-        treasurer, ada, _ = await wrongly_assigned(platform)
+        importer, ada, _ = await wrongly_assigned(platform)
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
         assert (await reverse(platform, ada)).json()["type"].endswith("upgrade_in_progress")
-        assert (await treasurer.paid(ada), await treasurer.questions()) == ([2500], [])
+        assert (await importer.paid(ada), await importer.questions()) == ([2500], [])
 
 
 async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
@@ -118,38 +122,38 @@ async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
         _, events = await create_rebookable_series(platform, categories=EVENT["categories"], **TERMS)
         dates = (await book(platform, booking(events[:2], payment="at_door"))).json()["dates"]
         first, second = ({"id": platform.signer.read_link(date["link"]).registration} for date in dates)
-        treasurer, member = StatementImporter(platform), await sign_in()
-        await treasurer.results(ROW.replace("25.00", "50.00"))
-        await assign(treasurer, first)
-        assert await treasurer.paid(first, second) == [2500, 2500]
+        importer, member = StatementImporter(platform), await sign_in()
+        await importer.results(ROW.replace("25.00", "50.00"))
+        await assign(importer, first)
+        assert await importer.paid(first, second) == [2500, 2500]
         assert "Undo payment of €50" in await member.open(
             f"/console/events/{events[1]}/people/{second['id']}"
         )
         await member.send({"action": "take_back", "amount": "25.00"})
         assert member.confirmation.startswith("Undo the payment of €50 ")
-        assert await treasurer.paid(first, second) == [0, 0]
-        assert [question["amount_minor"] for question in await treasurer.questions()] == [5000]
+        assert await importer.paid(first, second) == [0, 0]
+        assert [question["amount_minor"] for question in await importer.questions()] == [5000]
         assert "Kim Miller" in await member.open("/console/finances")
 
 
 @pytest.mark.parametrize("was_reversed", [False, True])
 async def test_dismissed_transfer_is_reported_as_dismissed_on_reimport(was_reversed):
     async with running_platform() as platform:
-        treasurer = StatementImporter(platform)
+        importer = StatementImporter(platform)
         if was_reversed:
             await reverse(platform, (await wrongly_assigned(platform))[1])
-        await treasurer.results(ROW)
-        (question,) = await treasurer.questions()
-        await treasurer.answer(question, "dismiss")
-        assert (await treasurer.results(ROW), await treasurer.questions()) == (["dismissed"], [])
+        await importer.results(ROW)
+        (question,) = await importer.questions()
+        await importer.answer(question, "dismiss")
+        assert (await importer.results(ROW), await importer.questions()) == (["dismissed"], [])
 
 
 async def test_a_reversed_transfer_names_whom_it_was_taken_from():
     """For a transfer imported by release 0.7.0, the only other known details are amount and day."""
     async with running_console() as (platform, _, sign_in):
-        treasurer, ada, _ = await wrongly_assigned(platform)
+        importer, ada, _ = await wrongly_assigned(platform)
         await reverse(platform, ada)
-        (question,) = await treasurer.questions()
+        (question,) = await importer.questions()
         assert (question["taken_from"]["registration"], question["taken_from"]["name"]) == (ada["id"], "Ada")
         page = await (await sign_in()).open("/console/finances")
         after = page.partition("It was recorded for")[2].lstrip()
@@ -159,21 +163,21 @@ async def test_a_reversed_transfer_names_whom_it_was_taken_from():
 @pytest.mark.parametrize("was_reversed", [False, True])
 async def test_dismissed_transfer_can_be_reopened_with_its_account(was_reversed):
     async with running_console() as (platform, _, sign_in):
-        treasurer, member = StatementImporter(platform), await sign_in()
+        importer, member = StatementImporter(platform), await sign_in()
         if was_reversed:
             await reverse(platform, (await wrongly_assigned(platform))[1])
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
-        await treasurer.results(ROW)
-        (question,) = await treasurer.questions()
-        await treasurer.answer(question, "dismiss")
+        await importer.results(ROW)
+        (question,) = await importer.questions()
+        await importer.answer(question, "dismiss")
         assert "Kim Miller" not in await member.open("/console/finances")
         assert "Kim Miller" in await member.open("/console/finances?dismissed=true")
         await member.send({"action": "reopen", "payment": question["id"]})
-        assert await treasurer.results(ROW) == [question["reason"]]
+        assert await importer.results(ROW) == [question["reason"]]
         cy = await order_by_transfer(platform, refund_client.event, "Cy")
-        await assign(treasurer, cy)
-        assert (await treasurer.answer(question, "reopen")).status_code == 404
-        assert await treasurer.results(ROW) == ["known"]
+        await assign(importer, cy)
+        assert (await importer.answer(question, "reopen")).status_code == 404
+        assert await importer.results(ROW) == ["known"]
         await refund_client.refund(cy)
         assert await refund_client.owed() == [("Cy", 2500, IBAN, None)]
 

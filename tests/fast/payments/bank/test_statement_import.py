@@ -1,6 +1,8 @@
-"""Importing one bank statement for all events, and recognizing its payments in later files.
+"""Tests of importing one bank statement for all events, and of recognizing its payments in later files.
 
-A "question" is an unmatched payment that waits for the organizer's decision.
+Rows have the form `date,amount,name,IBAN,purpose`. The result for a row is "recorded", "known" (already
+imported), or the reason why it became a "question": an unmatched payment that waits for the organizer's
+decision. For example, "recorded_before" means a possible duplicate.
 """
 
 from __future__ import annotations
@@ -60,10 +62,10 @@ async def test_import_covers_all_events_reports_every_row_and_is_idempotent(plat
         "2026-04-20,-900.00,Landlord,,rent",
         f"2026-04-20,about 25,{ADA},{ada_reference}",
     )
-    treasurer = StatementImporter(platform)
-    dry_run = await treasurer.send(file, "?dry_run=true")
-    assert (await treasurer.paid(ada, bob), await treasurer.questions()) == ([0, 0], [])
-    report = await treasurer.send(file)
+    importer = StatementImporter(platform)
+    dry_run = await importer.send(file, "?dry_run=true")
+    assert (await importer.paid(ada, bob), await importer.questions()) == ([0, 0], [])
+    report = await importer.send(file)
     assert [(row["row"], row["result"], row.get("event", {}).get("id")) for row in report["payments"]] == [
         (2, "recorded", ada["event"]),
         (3, "recorded", bob["event"]),
@@ -73,17 +75,17 @@ async def test_import_covers_all_events_reports_every_row_and_is_idempotent(plat
     assert [(row["row"], row["reason"]) for row in report["ignored"]] == [(6, "outgoing"), (7, "unreadable")]
     counts = [report["summary"][name] for name in ("recorded", "questions", "skipped", "not_incoming")]
     assert (counts, report["summary"]) == ([2, 2, 1, 1], dry_run["summary"])
-    again = await treasurer.send(file)
+    again = await importer.send(file)
     assert [row["result"] for row in again["payments"]] == ["known", "known", "unmatched", "unmatched"]
     event_report = await StatementImporter(platform, bob["event"]).send(file)
     assert [row["result"] for row in event_report["payments"]][:2] == ["other_event", "known"]
 
-    questions = {question["payer"]: question for question in await treasurer.questions()}
-    assert len(await treasurer.questions()) == 2
-    assert (await treasurer.answer(questions["Cleo"])).is_success
-    assert (await treasurer.answer(questions["Dora"], "dismiss")).is_success
-    assert await treasurer.paid(ada, bob, cleo) == [5000] * 3
-    assert await treasurer.questions() == [], "the per-event questions must be closed too"
+    questions = {question["payer"]: question for question in await importer.questions()}
+    assert len(await importer.questions()) == 2
+    assert (await importer.answer(questions["Cleo"])).is_success
+    assert (await importer.answer(questions["Dora"], "dismiss")).is_success
+    assert await importer.paid(ada, bob, cleo) == [5000] * 3
+    assert await importer.questions() == [], "the per-event questions must be closed too"
     for event in ("", cleo["event"]):
         payments = (await StatementImporter(platform, event).send(file))["payments"]
         assert [row["result"] for row in payments][2:] == ["known", "dismissed"]
@@ -91,20 +93,20 @@ async def test_import_covers_all_events_reports_every_row_and_is_idempotent(plat
 
 async def test_equal_transfers_from_two_payers_are_both_recorded(platform):
     ada, reference = await create_order(platform)
-    treasurer = StatementImporter(platform, ada["event"])
+    importer = StatementImporter(platform, ada["event"])
     rows = [f"2026-04-20,25.00,{payer},{reference}" for payer in (ADA, BOB)]
-    assert [await treasurer.results(row) for row in rows] == [["recorded"], ["recorded"]]
-    assert await treasurer.results(*reversed(rows)) == ["known", "known"]
-    assert await treasurer.paid(ada) == [5000]
+    assert [await importer.results(row) for row in rows] == [["recorded"], ["recorded"]]
+    assert await importer.results(*reversed(rows)) == ["known", "known"]
+    assert await importer.paid(ada) == [5000]
 
 
 async def test_equal_rows_of_one_file_are_separate_transfers(platform):
     ada, reference = await create_order(platform)
-    treasurer, row = StatementImporter(platform), f"2026-04-20,25.00,{ADA},{reference}"
-    assert await treasurer.results(row) == ["recorded"]
-    assert await treasurer.results(row, row) == ["known", "recorded"]
-    assert await treasurer.results(row, row) == ["known", "known"]
-    assert await treasurer.paid(ada) == [5000]
+    importer, row = StatementImporter(platform), f"2026-04-20,25.00,{ADA},{reference}"
+    assert await importer.results(row) == ["recorded"]
+    assert await importer.results(row, row) == ["known", "recorded"]
+    assert await importer.results(row, row) == ["known", "known"]
+    assert await importer.paid(ada) == [5000]
 
 
 @pytest.mark.parametrize(
@@ -120,15 +122,15 @@ async def test_equal_rows_of_one_file_are_separate_transfers(platform):
 async def test_possible_duplicate_becomes_one_question(platform, similar, action, paid_minor):
     """The cases are swapped day and month, another text, another format, no day, and no reference."""
     ada, reference = await create_order(platform)
-    treasurer = StatementImporter(platform)
+    importer = StatementImporter(platform)
     first, second = f"2026-04-05,25.00,{ADA},{reference}", similar.format(reference)
-    assert await treasurer.results(first) == ["recorded"]
+    assert await importer.results(first) == ["recorded"]
     for _ in range(2):
-        assert await treasurer.results(second) == ["recorded_before"]
-    (question,) = await treasurer.questions()
-    assert (await treasurer.answer(question, action)).is_success
-    assert await treasurer.results(first, second) == ["known", "known"]
-    assert await treasurer.paid(ada) == [paid_minor]
+        assert await importer.results(second) == ["recorded_before"]
+    (question,) = await importer.questions()
+    assert (await importer.answer(question, action)).is_success
+    assert await importer.results(first, second) == ["known", "known"]
+    assert await importer.paid(ada) == [paid_minor]
 
 
 async def test_an_instalment_of_another_day_is_recorded(platform):
@@ -153,12 +155,12 @@ async def test_the_files_of_an_archive_may_overlap(platform):
 async def test_a_waiting_payment_is_not_recorded_by_a_later_file(platform):
     """Otherwise, answering the question would record the payment a second time."""
     ada, reference = await create_order(platform)
-    treasurer, path = StatementImporter(platform), f"/v1/registrations/{ada['id']}/payments"
+    importer, path = StatementImporter(platform), f"/v1/registrations/{ada['id']}/payments"
     await platform.organizer.post(path, json={"amount_minor": 2500})
-    assert await treasurer.results(row := f"2026-04-20,25.00,{ADA},{reference}") == ["recorded_before"]
+    assert await importer.results(row := f"2026-04-20,25.00,{ADA},{reference}") == ["recorded_before"]
     await platform.organizer.post(path, json={"amount_minor": -2500, "mistaken": True})
-    assert await treasurer.results(row) == ["recorded_before"]
-    assert await treasurer.paid(ada) == [0]
+    assert await importer.results(row) == ["recorded_before"]
+    assert await importer.paid(ada) == [0]
 
 
 async def test_a_refused_payment_is_never_called_known(platform):
@@ -236,34 +238,33 @@ async def test_a_repeated_import_does_not_store_an_erased_account(monkeypatch, r
 
 @pytest.mark.parametrize("sent_to", [None, 0, 2])
 async def test_old_reference_matches_after_two_rebookings(platform, sent_to):
+    """`sent_to` is the index of the event for which the statement is imported, or None for all events."""
     _, events = await create_rebookable_series(platform, **PRICED)
     first = await order_by_transfer(platform, events[0], "Ada", 2)
     rows = [f"2026-04-{day},25.00,{ADA},{first['payment']['reference']}" for day in (20, 21)]
-    treasurer = StatementImporter(platform, "" if sent_to is None else events[sent_to])
+    importer = StatementImporter(platform, "" if sent_to is None else events[sent_to])
     assert await StatementImporter(platform).results(rows[0]) == ["recorded"]
     second = await rebook(platform, first, events[1])
     third = await rebook(platform, second, events[2])
-    assert await treasurer.results(*rows) == ["known", "recorded"]
+    assert await importer.results(*rows) == ["known", "recorded"]
     assert await StatementImporter(platform).results(*rows) == ["known", "known"]
-    assert await treasurer.paid(first, second, third) == [0, 0, 5000]
+    assert await importer.paid(first, second, third) == [0, 0, 5000]
 
 
 async def test_a_question_follows_a_rebooking(platform):
     _, events = await create_rebookable_series(platform, **PRICED)
-    first, treasurer = (
+    first, importer = (
         await order_by_transfer(platform, events[0], "Ada"),
         StatementImporter(platform, events[0]),
     )
-    assert await treasurer.results(f"2026-04-20,24.00,{ADA},{first['payment']['reference']}") == [
-        "too_little"
-    ]
+    assert await importer.results(f"2026-04-20,24.00,{ADA},{first['payment']['reference']}") == ["too_little"]
     second = await rebook(platform, first, events[1])
-    (question,) = await treasurer.questions()
+    (question,) = await importer.questions()
     assert [(part["registration"], part["due_minor"]) for part in question["suggestion"]] == [
         (second["id"], 2500)
     ]
-    assert (await treasurer.answer(question)).is_success
-    assert await treasurer.paid(first, second) == [0, 2400]
+    assert (await importer.answer(question)).is_success
+    assert await importer.paid(first, second) == [0, 2400]
 
 
 @pytest.mark.parametrize("first_part_alone", [False, True])
@@ -274,12 +275,12 @@ async def test_one_transfer_for_two_events_is_one_question(platform, first_part_
         await create_order(platform, "Bob"),
     )
     row = f"2026-04-20,75.00,{ADA},{ada_reference} {bob_reference}"
-    for treasurer in [StatementImporter(platform, ada["event"])] * first_part_alone + [
+    for importer in [StatementImporter(platform, ada["event"])] * first_part_alone + [
         StatementImporter(platform)
     ]:
-        assert await treasurer.results(row) == ["several_references"]
-        (question,) = await treasurer.questions()
-        assert (await treasurer.answer(question)).is_success
+        assert await importer.results(row) == ["several_references"]
+        (question,) = await importer.questions()
+        assert (await importer.answer(question)).is_success
     assert await StatementImporter(platform).paid(ada, bob) == [2500, 5000]
     for event in ("", ada["event"], bob["event"]):
         assert await StatementImporter(platform, event).results(row) == ["known"]
@@ -306,23 +307,23 @@ async def test_a_payment_is_recorded_only_in_its_currency_and_for_its_organizer(
         platform, await platform.open_event(**TERMS, categories=categories), "Urs"
     )
     ada, ada_reference = await create_order(platform)
-    treasurer = StatementImporter(platform)
+    importer = StatementImporter(platform)
     file = (
         f"Date,Amount,Purpose\n2026-04-20,10.00,{swiss['payment']['reference']}\n"
         f"2026-04-20,10.00,{ada_reference}\n"
     )
-    rows = (await treasurer.send(file))["payments"]
+    rows = (await importer.send(file))["payments"]
     assert [(row["result"], row["currency"]) for row in rows] == [("recorded", "CHF"), ("recorded", "EUR")]
-    await treasurer.results("2026-04-20,7.00,Dora,,a gift")
-    (question,) = await treasurer.questions()
-    refused = await treasurer.answer(question, parts=[{"registration": swiss["id"], "amount_minor": 700}])
+    await importer.results("2026-04-20,7.00,Dora,,a gift")
+    (question,) = await importer.questions()
+    refused = await importer.answer(question, parts=[{"registration": swiss["id"], "amount_minor": 700}])
     assert refused.json()["errors"][0]["field"] == "/parts/0/registration"
 
     platform.organizer = platform.client(await platform.new_key("write", organizer="other"))
-    assert (await treasurer.answer(question, "dismiss")).status_code == 404
-    assert await treasurer.results(f"2026-04-20,40.00,{ADA},{ada_reference}") == ["no_reference"]
-    (question,) = await treasurer.questions()
-    refused = await treasurer.answer(question, parts=[{"registration": ada["id"], "amount_minor": 4000}])
+    assert (await importer.answer(question, "dismiss")).status_code == 404
+    assert await importer.results(f"2026-04-20,40.00,{ADA},{ada_reference}") == ["no_reference"]
+    (question,) = await importer.questions()
+    refused = await importer.answer(question, parts=[{"registration": ada["id"], "amount_minor": 4000}])
     assert refused.json()["errors"][0]["field"] == "/parts/0/registration"
 
 
@@ -330,30 +331,30 @@ async def test_a_course_is_one_debtor_and_takes_its_instalments_in_order():
     """The course counts once although each of its occurrences is a separate event."""
     async with invoicing_platform() as platform:
         order_path, ids, _ = await book_course_by_transfer(platform)
-        treasurer, reference = (
+        importer, reference = (
             StatementImporter(platform),
             reference_on((await platform.public.get(order_path)).text),
         )
-        await treasurer.results("2026-04-19,150.00,,,pottery")
-        (question,) = await treasurer.questions()
+        await importer.results("2026-04-19,150.00,,,pottery")
+        (question,) = await importer.questions()
         assert [(part["registration"], part["amount_minor"]) for part in question["suggestion"]] == [
             (ids[0], 15000)
         ]
-        await treasurer.results(*(f"2026-04-20,{euros}.00,{ADA},{reference}" for euros in (60, 90)))
+        await importer.results(*(f"2026-04-20,{euros}.00,{ADA},{reference}" for euros in (60, 90)))
         assert await balances(platform, ids) == [2500] * 6
 
 
 async def test_questions_beyond_the_limit_are_created_by_a_later_import(platform, monkeypatch):
     monkeypatch.setattr(limits, "PAYMENT_QUESTIONS_MAX", 1)
     await create_order(platform)
-    treasurer, file = (
+    importer, file = (
         StatementImporter(platform),
         statement("2026-04-20,7.00,Dora,,gift", "2026-04-20,8.00,Emil,,gift"),
     )
-    assert ["question" in row for row in (await treasurer.send(file))["payments"]] == [True, False]
-    await treasurer.answer((await treasurer.questions())[0], "dismiss")
-    await treasurer.send(file)
-    assert [question["payer"] for question in await treasurer.questions()] == ["Emil"]
+    assert ["question" in row for row in (await importer.send(file))["payments"]] == [True, False]
+    await importer.answer((await importer.questions())[0], "dismiss")
+    await importer.send(file)
+    assert [question["payer"] for question in await importer.questions()] == ["Emil"]
 
 
 async def test_reads_grow_with_events_plus_rows(platform, monkeypatch):

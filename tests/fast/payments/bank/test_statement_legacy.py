@@ -1,6 +1,8 @@
-"""Bank statement imports stay compatible with release 0.7.0, after an upgrade and after a rollback.
+"""Tests that bank statement imports stay compatible with release 0.7.0, after an upgrade or a rollback.
 
-A "question" is an unmatched payment that waits for the organizer's decision.
+Most tests import a row, rewrite the stored records in the old format, and import again. A "question" is an
+unmatched payment that waits for the organizer's decision. The result "known" means already imported, and
+"recorded_before" is a question about a possible duplicate.
 """
 
 from __future__ import annotations
@@ -91,8 +93,8 @@ async def test_payment_recorded_by_0_7_is_recognized_or_becomes_a_question(
     row = f"2026-04-20,25.00,{{}},{ada['payment']['reference']}"
     await treasurer.results(*map(row.format, before))
     await downgrade_records_to_0_7(treasurer.platform)
-    for sender in (StatementImporter(treasurer.platform), treasurer):
-        assert await sender.results(*map(row.format, after)) == results
+    for importer in (StatementImporter(treasurer.platform), treasurer):
+        assert await importer.results(*map(row.format, after)) == results
     assert await treasurer.paid(ada) == [2500 * len(before)]
     assert len(await treasurer.questions()) == results.count("recorded_before")
 
@@ -113,8 +115,8 @@ async def test_open_questions_of_0_7_are_not_asked_twice(treasurer):
     platform, row = treasurer.platform, "2026-04-20,25.00,Ada,,ticket"
     ada, all_events = await order_by_transfer(platform, treasurer.event, "Ada"), StatementImporter(platform)
     other = StatementImporter(platform, await platform.open_event(**TERMS, slug="spring"))
-    for sender in (treasurer, other):
-        await sender.results(row)
+    for importer in (treasurer, other):
+        await importer.results(row)
     await downgrade_records_to_0_7(platform)
     assert await all_events.results(row) == ["no_reference"]
     (question,) = await all_events.questions()
@@ -155,8 +157,8 @@ async def test_payment_recorded_for_one_event_is_known_for_all(treasurer, answer
     other, later = [
         StatementImporter(platform, await platform.open_event(**TERMS, slug=slug)) for slug in ("may", "june")
     ]
-    for sender in (treasurer, other):
-        await sender.results(row)
+    for importer in (treasurer, other):
+        await importer.results(row)
     await downgrade_records_to_0_7(platform)
     (leftover,) = await other.questions()
     await treasurer.answer((await treasurer.questions())[0])
@@ -166,23 +168,27 @@ async def test_payment_recorded_for_one_event_is_known_for_all(treasurer, answer
         assert await all_events.questions() == []
     elif first == "answer":
         await all_events.answer(leftover, parts=[{"registration": ada["id"], "amount_minor": 2500}])
-    assert [await sender.results(row) for sender in (later, all_events, other)] == [["known"]] * 3
+    assert [await importer.results(row) for importer in (later, all_events, other)] == [["known"]] * 3
     assert (await all_events.questions(), await all_events.paid(ada)) == ([], [2500])
 
 
 @pytest.mark.parametrize("is_reversed", [False, True])
 async def test_payment_dismissed_or_reversed_in_0_7_stays_open_for_other_events(is_reversed):
     async with running_platform(rules_version=10) as platform:
-        treasurer, other = [StatementImporter(platform, await platform.open_event(**TERMS)) for _ in range(2)]
-        ada = await order_by_transfer(platform, treasurer.event, "Ada")
-        for sender in (treasurer, other):
-            await sender.results("2026-04-20,25.00,Ada,,ticket")
+        event_importer, other = [
+            StatementImporter(platform, await platform.open_event(**TERMS)) for _ in range(2)
+        ]
+        ada = await order_by_transfer(platform, event_importer.event, "Ada")
+        for importer in (event_importer, other):
+            await importer.results("2026-04-20,25.00,Ada,,ticket")
         await downgrade_records_to_0_7(platform)
-        await treasurer.answer((await treasurer.questions())[0], "record" if is_reversed else "dismiss")
+        await event_importer.answer(
+            (await event_importer.questions())[0], "record" if is_reversed else "dismiss"
+        )
         if is_reversed:
             with pytest.MonkeyPatch.context() as patch:
                 patch.setattr("veltrix.payments.operations.is_imported_reference", lambda _: False)
                 body = {"amount_minor": -2500, "mistaken": True}
                 await platform.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
         await downgrade_records_to_0_7(platform)
-        assert (await treasurer.paid(ada), len(await other.questions())) == ([0], 1)
+        assert (await event_importer.paid(ada), len(await other.questions())) == ([0], 1)

@@ -1,6 +1,8 @@
-"""Parsing incoming payments from bank statements in CSV, XLSX, CAMT, MT940 and ZIP format.
+"""Tests of parsing incoming payments from bank statements in CSV, XLSX, CAMT, MT940 and ZIP format.
 
-A payment's `key` identifies it across repeated imports.
+A payment's `key` identifies it across repeated imports. A payment reference encodes an event and a ticket
+number, so `references` maps event ids to ticket numbers. Amounts are in minor units, and the parser is
+limited to 1,000 payments here.
 """
 
 import io
@@ -248,7 +250,7 @@ def test_the_direction_may_have_a_column_of_its_own(heading, credit, debit):
 
 
 def test_a_letter_in_another_column_is_no_direction():
-    """ "D" can be a country code as well as "debit"."""
+    """The letter D can be a country code as well as the abbreviation of "debit"."""
     assert amounts("Datum;Zweck;Betrag;Land\n04.05.2026;x;25,00;D\n") == [2500]
 
 

@@ -1,4 +1,9 @@
-"""After a restore, refunds by bank transfer wait until the organizer says whether they were sent."""
+"""Tests of the safeguards for bank transfers after a backup is restored.
+
+A refund that is owed in the backup may have been sent since. It is therefore "unconfirmed", and stays out of
+SEPA refund files until the organizer says whether it was sent. Tickets cost €25. Versions 10 and 11 of the
+decision rules record refunds differently, so some tests run under both.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +22,7 @@ SOON = {"payment": {"transfer": TERMS["payment"]["transfer"] | {"days": 2}}}
 
 
 async def confirm(refund_client, sent, *registrations):
+    """State whether the refunds of these registrations (by default, all) were already sent."""
     chosen = (
         {"registrations": [registration["id"] for registration in registrations]} if registrations else {}
     )
@@ -94,7 +100,9 @@ async def test_another_restore_asks_again():
 
 
 async def test_a_previous_holder_gets_no_second_mail():
-    """Mails to previous holders are derived from journal entries, not from the kind of fact."""
+    """Mails to previous holders are derived from the money journal's entries, so they must be suppressed
+    separately.
+    """
     async with running_platform() as platform:
         refund_client = RefundFileClient(platform, await platform.open_event(**TERMS))
         ada = await refund_client.paid("Ada", IBAN)
@@ -118,9 +126,9 @@ async def test_a_short_hold_is_extended_without_a_mail():
 
 
 async def test_a_bank_transfer_is_matched_by_an_invoice_number_with_a_range():
-    """After a restore, invoice numbers include a new range.
+    """Invoice numbers issued after a restore have an extra part, the range.
 
-    The number without it belongs to a lost invoice.
+    The plain PARTY-0003 would be an invoice lost in the restore, and must not match Cy's.
     """
     async with invoicing_platform(**TERMS) as (platform, event):
         await simulate_restore(platform)

@@ -1,4 +1,8 @@
-"""Bank payments that cannot be matched automatically become "questions", which the organizer resolves."""
+"""Tests of bank payments that cannot be matched automatically and become "questions" for the organizer.
+
+`EventPaymentsClient` imports statement rows of the form `purpose;amount`, and reports a balance as (status,
+cents paid, cents due). An unpaid order is "held". The provider `practice` is test mode, without real money.
+"""
 
 from __future__ import annotations
 
@@ -125,7 +129,10 @@ async def test_registration_is_suggested_by_invoice_number(desk: EventPaymentsCl
 
 
 async def test_erasure_removes_payer_and_text_from_a_question(desk: EventPaymentsClient):
-    """The amount stays, because the organizer still has that money."""
+    """The amount stays, because the organizer still has that money.
+
+    The test client derives the address 8@example.org from the length of the name.
+    """
     await desk.registered("Ada Löwe")
     await desk.send("Ada Löwe;20,00")
     (question,) = await desk.questions()
@@ -166,13 +173,13 @@ async def test_one_transfer_for_two_events_is_recorded_in_parts(desk: EventPayme
     other = EventPaymentsClient(desk.platform, await desk.platform.open_event(**TERMS, slug="spring"))
     ada = await order_by_transfer(desk.platform, desk.event, "Ada")
     bo = await order_by_transfer(desk.platform, other.event, "Bo", 2)
-    for event_desk, registration, owed_minor in ((desk, ada, 2500), (other, bo, 5000)):
-        await event_desk.send(f"{ada['payment']['reference']} {bo['payment']['reference']};75,00")
-        (question,) = await event_desk.questions()
+    for event_client, registration, owed_minor in ((desk, ada, 2500), (other, bo, 5000)):
+        await event_client.send(f"{ada['payment']['reference']} {bo['payment']['reference']};75,00")
+        (question,) = await event_client.questions()
         assert (question["reason"], question["amount_minor"]) == ("several_references", 7500)
         assert [part["amount_minor"] for part in question["suggestion"]] == [owed_minor]
-        assert (await event_desk.answer(question)).status_code == 200
-        assert await event_desk.balance(registration) == ("confirmed", owed_minor, 0)
+        assert (await event_client.answer(question)).status_code == 200
+        assert await event_client.balance(registration) == ("confirmed", owed_minor, 0)
 
 
 async def test_foreign_currency_is_listed_but_excluded_from_totals(desk: EventPaymentsClient):

@@ -1,5 +1,9 @@
-"""When an organizer changes the provider account or key, each payment stays with the account that received
-it.
+"""Tests that each payment stays with its provider account when the organizer changes the account or key.
+
+`shop.double` is a fake Stripe or Mollie, a buyer's `page` is their checkout there, and `shop.settle()` lets
+webhooks and background work finish. A ticket costs €25, of which a cancellation refunds €20. `shop.connect`
+switches to a new account and returns the previous fake. `balance` returns the lines of the workbook's
+"Provider balance" sheet, keyed by their first word.
 """
 
 import pytest
@@ -13,7 +17,11 @@ MARCH, APRIL = "2031-03", "2031-04"
 @pytest.mark.parametrize("unreadable", [(), ("account",)])
 @in_simulated_time
 async def test_a_second_account_has_its_own_balance_and_refunds(unreadable):
-    """If the key may not read the account's id, the earlier payments tell the accounts apart."""
+    """If the key may not read the account's id, the earlier payments tell the accounts apart.
+
+    The "Earlier" line is the €100 already in the second account, and "Of" is that account's share of the
+    closing balance.
+    """
     async with restorable_shop() as shop:
         ada = await shop.buy("Ada")
         await shop.skip_days(30)
@@ -59,6 +67,7 @@ async def test_a_new_key_of_the_same_account_continues_its_books(unreadable):
 
 @in_simulated_time
 async def test_money_at_a_removed_account_is_not_reported_as_a_difference():
+    """The "At" line deducts the €24.50 that remains at the removed account."""
     async with restorable_shop() as shop:
         await shop.buy("Ada")
         await shop.platform.organizer.delete("/v1/payment-account")

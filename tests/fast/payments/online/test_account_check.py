@@ -1,5 +1,7 @@
-"""The payment account check reports each misconfiguration at Stripe or Mollie without changing real money
-or the books.
+"""Tests that the payment account check reports each misconfiguration without moving or booking real money.
+
+`shop.double` is a fake Stripe or Mollie. A check's report includes the provider's responses, and `replay`
+runs the check again from those responses alone.
 """
 
 import json
@@ -36,6 +38,7 @@ FAULTS = [
     ("mollie", {"token_permissions": TOKEN - {"refunds.read"}}, "payouts", "refunds.read"),
     ("mollie", {"activated": {"paypal": mollie.DIGITS}}, "method/creditcard", "Activate it"),
 ]
+"""Cases of (provider, attributes to set on the fake, steps that fail, text expected in the advice)."""
 
 
 async def set_up(shop):

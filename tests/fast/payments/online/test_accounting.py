@@ -1,5 +1,7 @@
-"""Accounting for online payments: event totals, the breakdown of payouts, and reconciliation with the
-provider.
+"""Tests of accounting for online payments: event totals, the breakdown of payouts, and reconciliation.
+
+The provider is simulated, and keeps one `Page` per checkout. Amounts are in minor units. In a reconciliation,
+"here" means Veltrix and "there" the provider.
 """
 
 from __future__ import annotations
@@ -64,6 +66,7 @@ async def running_shop(**fields):
 
 @pytest.mark.parametrize("currency", ["EUR", "JPY", "KWD"])
 async def test_event_totals_export_and_payout_agree(currency):
+    """Two payments of 2505 less a refund of 1001 are 4009. The only known fee, 55, leaves 3954."""
     price = {"amount_minor": 2505, "currency": currency}
     async with running_shop(categories=[{"key": "std", "title": "Standard", "price": price}]) as shop:
         first = await shop.sell("Ada", 55)

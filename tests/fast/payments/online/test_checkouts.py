@@ -1,6 +1,8 @@
-"""Checkouts that are outdated or whose hold has expired.
+"""Tests of checkouts whose amount is outdated or whose hold (seat reservation) has expired.
 
-Stripe can close a checkout page, but Mollie cannot.
+Stripe can close a checkout page, but Mollie cannot. `shop.double` is a fake Stripe or Mollie, a buyer's
+`page` is their checkout there, and `shop.settle()` lets webhooks and background work finish. A ticket costs
+€25, of which a cancellation refunds €20. Rules version 10 is the decision logic of release 0.7.0.
 """
 
 import asyncio

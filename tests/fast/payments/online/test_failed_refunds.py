@@ -1,7 +1,9 @@
-"""A failed online refund is owed exactly once: under the newest rules, under rules version 10, and across the
-upgrade.
+"""Tests that a failed online refund is owed exactly once, and is never resent automatically.
 
-"Account" means the registration's record of payments and refunds in the ledger.
+They run against a simulated provider under the newest decision rules, under version 10 (release 0.7.0), and
+across the upgrade. By default Ada has paid for two fully refundable €40 tickets. A background worker sends
+refunds, whose ids are `<payment>-1`, `<payment>-2` and so on. "Account" means the registration's stored list
+of payments and refunds, which version 10 lacks.
 """
 
 from contextlib import asynccontextmanager
@@ -62,6 +64,7 @@ class Purchase:
         await wait_for_refund_state(self.platform, self.events[0], f"{self.payment}-1", "on_its_way", "done")
 
     async def fail(self):
+        """Make the provider report the first refund as failed."""
         await fail_first_refund(self.platform, self.provider, self.events[0], self.payment)
 
     async def wait_for_worker(self):
@@ -81,6 +84,7 @@ class Purchase:
         return [item["amount_minor"] for problem in problems for item in problem["refunds"] if item["owed"]]
 
     async def balance(self, registration=""):
+        """Return the cents paid and due. A negative amount due is owed to the buyer."""
         response = await self.platform.organizer.get(f"/v1/registrations/{registration or self.registration}")
         payment = response.json()["registration"]["payment"]
         return payment["paid_minor"], payment["due_minor"]
@@ -215,7 +219,10 @@ async def test_a_failed_refund_that_was_made_by_hand_is_not_paid_twice(rules):
 
 @both_rules
 async def test_a_failed_refund_of_undecided_money_is_owed(rules):
-    """By requesting the refund, the organizer decided that the money is owed."""
+    """Without refund terms, the organizer decides whether to refund a cancelled ticket.
+
+    Requesting the refund is that decision.
+    """
     async with paid_purchase(rules, refund_steps=[], returning=True) as ada:
         await cancel_as_attendee(ada.platform, ada.link, 2)
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 4000})

@@ -1,6 +1,8 @@
-"""Online payments from checkout to ticket, their refunds, and test mode (the provider `practice`).
+"""Tests of online payments from checkout to ticket, their refunds, and test mode (the provider `practice`).
 
-A provider's "notice" is its webhook.
+`online_shop` runs the platform with €25 tickets and a simulated provider, whose state for a payment is
+`provider.page_of(payment)`. Buyers return from the checkout to `/r/{link}/paid`. `provider.busy` and
+`provider.lost` are the numbers of upcoming requests to refuse or to leave without a response.
 """
 
 import pytest
@@ -252,6 +254,7 @@ async def test_payment_is_refused_without_a_valid_account():
 
 
 async def test_refund_of_a_transferred_ticket_goes_to_the_original_payment():
+    """Changing from the €99 VIP ticket to the €25 standard ticket refunds €74."""
     async with online_shop() as (platform, provider, event):
         buyer, link = await create_held_order(platform, event, category="vip")
         payment = (await start_online_payment(platform, link))["id"]

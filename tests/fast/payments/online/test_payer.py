@@ -1,4 +1,9 @@
-"""After a ticket transfer, refunds and their mails go to the person who paid, not to the current holder."""
+"""Tests that refunds and their mails go to the payer after a ticket transfer, and of the refund terms shown.
+
+Ada pays €25 through a simulated provider and transfers the ticket to Bo. `STEPS` are refund terms of 50%.
+Version 10 of the decision rules did not record the payer, who then gets a separate, direct mail;
+`series_mails` lists those mails.
+"""
 
 import html
 import re
@@ -55,7 +60,11 @@ async def refund_part(platform, registration, payment, minor=1000):
 @pytest.mark.parametrize("updates", [False, True])
 @pytest.mark.parametrize("whole", [True, False])
 async def test_payer_is_mailed_about_refunds_of_a_transferred_ticket(whole, updates):
-    """Rules 10 did not record the payer. The mail must not name the new holder."""
+    """The mail must not name the new holder.
+
+    `whole` transfers the registration instead of one ticket, and `updates` upgrades the rules before the
+    refund.
+    """
     async with online_shop(rules_version=10) as (platform, provider, event):
         registration, _, payment = await buy_online(platform, provider, event)
         first_refund = await refund_part(platform, registration, payment, 100)

@@ -1,4 +1,8 @@
-"""Regression tests for race conditions in online payments, all found by the simulator."""
+"""Regression tests for race conditions in online payments.
+
+A hold is the seat reservation of an unpaid €25 order. `provider.busy = n` makes the simulated provider refuse
+its next n requests, and `advance` runs the background worker's next step for one payment.
+"""
 
 from tests.support.clock import wall_clock
 from tests.support.payments.shop import (

@@ -1,5 +1,8 @@
-"""The indexes of waiting and failed refunds stay consistent with the payment record after crashes and
-races.
+"""Tests that the indexes of waiting and failed refunds match the payment record after crashes and races.
+
+A refund waits while the organizer's balance at the provider is too low, and is owed again if it fails.
+`shop.double` is a fake Stripe or Mollie, a buyer's `page` is their checkout there, and `shop.settle()` lets
+webhooks and background work finish. A ticket costs €25, of which a cancellation refunds €20.
 """
 
 import asyncio

@@ -1,5 +1,10 @@
-"""Conditions of the organizer's account at Stripe or Mollie: refunds that wait for balance, refunds made
-in the provider's dashboard, currency conversion, manual payouts and API read quotas.
+"""Tests of refunds that wait for funds at the provider, dashboard refunds, conversion, payouts and read
+quotas.
+
+`shop.double` is a fake Stripe or Mollie, a buyer's `page` is their checkout there, and `shop.settle()` lets
+webhooks and background work finish. A ticket costs €25, of which a cancellation refunds €20. A dashboard
+refund is one that the organizer makes on the provider's website, bypassing Veltrix. Rules version 10 is the
+decision logic of release 0.7.0.
 """
 
 from __future__ import annotations
@@ -55,6 +60,7 @@ async def page_of(shop, buyer):
 
 
 async def payout_parts(shop):
+    """Return the event's amounts in the only payout by kind, and the payout's unexplained remainder."""
     (payout,) = (await shop.get("/v1/payouts"))["items"]
     details = await shop.get(f"/v1/payouts/{payout['id']}")
     parts = {part["kind"]: part["amount_minor"] for part in details["parts"] if part["event"] == shop.event}

@@ -21,7 +21,11 @@ from veltrix.payments.online.provider_limits import UnpayablePrice, refused_pric
     ],
 )
 def test_unpayable_price_is_reported_with_its_reason(provider, price, reason):
-    """ "least" means below the minimum amount, and "coin" means finer than the provider's smallest unit."""
+    """Prices are in minor units.
+
+    The reason "least" means below the minimum amount, and "coin" means finer than the provider's smallest
+    unit. The provider "practice" is test mode.
+    """
     refusal = refused_price(provider, [(10_000, "EUR"), price])
     assert (refusal and refusal.why) == reason
     assert refusal is None or isinstance(refusal, UnpayablePrice)

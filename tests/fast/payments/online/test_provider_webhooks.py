@@ -1,4 +1,9 @@
-"""A payment provider's webhook is processed regardless of when it arrives."""
+"""Tests that a payment provider's webhook is processed regardless of when it arrives.
+
+A webhook makes Veltrix poll the payment's status (`provider.look`). `online_shop` runs the platform with €25
+tickets and a simulated provider, whose state for a payment is `provider.page_of(payment)`. Buyers return from
+the checkout to `/r/{link}/paid`.
+"""
 
 from unittest.mock import AsyncMock
 
@@ -81,8 +86,11 @@ async def test_poll_of_a_paid_payment_is_postponed_while_throttled(monkeypatch):
 @pytest.mark.parametrize(
     ("name", "suffix", "checks"), [("mollie", "", 0), ("mollie", "x", 1), ("stripe", "", 1)]
 )
-async def test_the_url_identifies_only_mollies_own_webhook(name, suffix, checks):
-    """Any other id is looked up at the provider, and no signature check is skipped."""
+async def test_webhook_skips_verification_only_for_the_known_mollie_id(name, suffix, checks):
+    """`checks` counts the calls that ask the provider's adapter to identify the webhook.
+
+    An unknown Mollie id needs a lookup, and Stripe always needs its signature check.
+    """
     provider = SimulatedProvider()
     async with running_platform(payment_providers={name: provider}) as platform:
         secret = {"mollie": "live_1", "stripe": "rk_live_1"}[name]

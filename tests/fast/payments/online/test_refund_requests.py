@@ -1,4 +1,8 @@
-"""Idempotency and error messages of `POST /v1/registrations/{id}/refunds`."""
+"""Tests of idempotency and error messages of `POST /v1/registrations/{id}/refunds`.
+
+`online_shop` runs the platform with €25 tickets and a simulated provider, whose state for a payment is
+`provider.page_of(payment)`. Buyers return from the checkout to `/r/{link}/paid`.
+"""
 
 from tests.support.payments.shop import (
     create_held_order,
@@ -32,7 +36,7 @@ async def test_a_repetition_with_another_api_key_is_marked_as_replayed():
 
 
 async def test_if_match_does_not_refuse_the_repetition_of_an_interrupted_refund(monkeypatch):
-    """The refund itself has changed the version."""
+    """The first attempt has changed the registration's ETag, so the retry carries a stale one."""
     async with online_shop() as (platform, provider, event):
         path, payment = await buy_ticket(platform, provider, event)
         payments = platform.service.features.online_payments

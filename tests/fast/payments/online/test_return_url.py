@@ -1,4 +1,8 @@
-"""The `return_url` of an online payment sends the buyer back to an external shop."""
+"""Tests that the `return_url` of an online payment sends the buyer back to an external shop.
+
+`online_shop` runs the platform with €25 tickets and a simulated provider, whose state for a payment is
+`provider.page_of(payment)`. Buyers return from the checkout to `/r/{link}/paid`.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,7 @@ async def test_buyer_is_redirected_to_the_shop_with_only_the_result(result):
         assert response.headers["referrer-policy"] == "no-referrer"
 
 
-async def test_a_link_returns_only_to_a_website_of_the_organizer():
+async def test_buyer_may_set_a_return_url_only_on_the_organizers_websites():
     """Otherwise any buyer could use the platform as an open redirect."""
     async with online_shop() as (platform, provider, event):
         _, link = await create_held_order(platform, event)

@@ -1,7 +1,11 @@
-"""Reconciliation with the payment provider after a restore, or after a refund in the provider's dashboard.
+"""Tests of reconciliation with the payment provider after a restore or a refund in the provider's dashboard.
 
-Missing payments and refunds are recorded ("taken over"), and the rest is reported as open items. A `RECORDS`
-restore resets the payment records but keeps the log.
+Missing payments and refunds are recorded ("taken over"), and the rest is reported as open items for the
+organizer. A `RECORDS` restore resets the payment records but keeps the command log.
+
+`shop.double` is a fake Stripe or Mollie, a buyer's `page` is their checkout there, and `shop.settle()` lets
+webhooks and background work finish. A ticket costs €25, of which a cancellation refunds €20. A booking covers
+several dates of a series with one payment. Rules version 10 is the decision logic of release 0.7.0.
 """
 
 from __future__ import annotations
@@ -88,7 +92,7 @@ async def test_restore_records_provider_activity_since_the_backup(provider, rule
         assert (shop.refunds(gus), await shop.unaccounted(), await shop.differences()) == ([2500], [], [])
         report = await shop.restore()
         assert (open_payment_items(report), report.counts["refunds_taken_over"]) == ([], 0)
-        assert report.passed or rules_version == 10  # the pin has an item of its own
+        assert report.passed or rules_version == 10  # old rules are an open item too
 
 
 @RULES
@@ -321,7 +325,10 @@ async def test_a_refund_of_several_dates_leaves_out_what_the_dashboard_has_refun
 
 @in_simulated_time
 async def test_a_refund_in_the_dashboard_corrects_the_invoice_of_a_booking():
-    """Without the correction, the invoice would demand the refunded amount again."""
+    """Without the correction, the invoice would demand the refunded amount again.
+
+    Invoices are listed as (is credit note, cents).
+    """
     async with restorable_shop() as shop:
         await shop.platform.organizer.put("/v1/invoice-details", json=SELLER)
         dates = await paid_booking(shop, invoice=COMPANY)
@@ -520,7 +527,10 @@ async def test_the_refunded_dates_of_one_payment_are_one_item():
 
 @in_simulated_time
 async def test_a_lost_booking_is_paid_again_by_assignment():
-    """The payment is divided among the new dates. No excess is refunded unless the request accepts it."""
+    """The €75 payment is divided among the new dates.
+
+    Assigning it to one €25 order is refused, because the request accepts an excess of only €49.99.
+    """
     async with restorable_shop() as shop:
         events = await paid_dates(shop.platform, [5] * 3)
 

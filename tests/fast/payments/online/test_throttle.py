@@ -127,6 +127,9 @@ async def test_a_buyer_who_has_paid_does_not_wait_behind_checkouts():
 
 
 def test_wait_estimate_follows_queue_position_and_observed_rate():
+    """After 40 of 100 buyers were served at one per second, 60 remain, and 19 of them are ahead of
+    `pay_59`.
+    """
     clock = ManualClock()
     throttle = ProviderThrottle(clock)
     per_buyer_s = 1 / RateLimit().buyers_per_s

@@ -1,4 +1,9 @@
-"""Server-sent event streams of an event's free seats, and of a pending request's position in the queue."""
+"""Tests of the server-sent event streams of free seats, and of a pending request's position in the queue.
+
+`StreamClient.events` holds the received (name, id, data) tuples, and ": beat" is the heartbeat comment. The
+hub tracks open streams, which read from the ledger (database). The default event has three seats and allows
+ten tickets per order.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,8 @@
-"""Server-sent event streams of an event's facts (recorded changes) for its organizer, and of one
-registration for its holder.
+"""Tests of the server-sent event streams for an event's organizer and for a registration's holder.
+
+Organizers receive facts (recorded changes), whose ids are `<partition>-<sequence number>`. Facts arrive
+through the feed, with the ledger (database) as the fallback. Holders receive their registration and its
+notices (mails). `StreamClient.events` holds (name, id, data) tuples, and ": beat" is the heartbeat comment.
 """
 
 from __future__ import annotations

@@ -1,5 +1,8 @@
-"""Disputes (chargebacks) track their status at the payment provider, and their money is booked in the
-journal.
+"""Tests that disputes (chargebacks) follow their status at the payment provider and are booked correctly.
+
+`shop.double` is a fake Stripe or Mollie, a buyer's `page` is their checkout there, and `shop.settle()` lets
+webhooks and background work finish. A ticket costs €25, of which a cancellation refunds €20. Tasks are the
+items on the organizer's to-do list.
 """
 
 import pytest
@@ -37,7 +40,8 @@ async def totals(shop):
 @pytest.mark.parametrize(("action", "status"), [("cancel", "cancelled"), ("enough", "confirmed")])
 @in_simulated_time
 async def test_after_a_loss_the_organizer_decides_about_the_tickets(provider, action, status):
-    """Until the decision, the tickets stay valid and no mail is sent.
+    """Until the organizer cancels the order or waives the debt ("enough"), the tickets stay valid and no mail
+    is sent.
 
     A chargeback never counts as a refund.
     """

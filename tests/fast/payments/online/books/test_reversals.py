@@ -1,6 +1,10 @@
-"""Payments made with a provider's test key ("test money") stay out of books, invoices and overviews.
+"""Tests that payments made with a provider's test key ("test money") stay out of the accounts and invoices.
 
-If an earlier release booked them, they are reversed.
+If an earlier release booked them, they are reversed. `shop.double` is a fake Stripe or Mollie, a buyer's
+`page` is their checkout there, and `shop.settle()` lets webhooks and background work finish. A ticket costs
+€25, of which a cancellation refunds €20. `shop.connect` switches to a new provider account and returns the
+previous fake. `balance` returns the lines of the workbook's "Provider balance" sheet, keyed by their first
+word.
 """
 
 import pytest
@@ -96,7 +100,7 @@ async def test_real_money_in_a_test_order_is_booked_and_invoiced():
 
 @pytest.mark.parametrize("history", ["paid", "refunded", "disputed", "lost"])
 @in_simulated_time
-async def test_stored_test_money_is_reversed_in_the_open_month_on_stripes_evidence(history):
+async def test_legacy_payment_with_a_stripe_test_id_is_reversed_in_the_open_month(history):
     """The closed month stays as it was, and the invoice gets a credit note."""
     async with restorable_shop() as shop:
         test_buyer = await shop.buy("Trial")

@@ -1,5 +1,9 @@
-"""The monthly workbook, the Finances page and the event's payment list reconcile with the payment
-provider's statement, or show the difference.
+"""Tests that the monthly accounting workbook and the Finances page reconcile with the provider's statement.
+
+`shop.double` is a fake Stripe or Mollie, a buyer's `page` is their checkout there, and `shop.settle()` lets
+webhooks and background work finish. A ticket costs €25, of which a cancellation refunds €20. The fee per
+payment is €0.50 at Stripe and €0.01 at Mollie. Time starts in March 2031, and exporting a past month closes
+it. `balance` returns the lines of the workbook's "Provider balance" sheet, keyed by their first word.
 """
 
 from decimal import Decimal
@@ -18,7 +22,11 @@ MARCH, APRIL = "2031-03", "2031-04"
 @pytest.mark.parametrize(("provider", "fees"), [("stripe", 16), ("mollie", 0.02)])
 @in_simulated_time
 async def test_the_workbook_leads_from_opening_to_closing_balance(provider, fees):
-    """The account is older than the first event, another shop uses it, and its lists have several pages."""
+    """The account opens with €100, another shop adds €12 less a €1 fee (the "Money" line), and the provider's
+    lists have two items per page.
+
+    Before fees, March closes at 100 + 50 - 20 - 25 + 11 = 116.
+    """
     async with restorable_shop(provider) as shop:
         double = shop.double
         double.move("charge", double.units(10_000))
@@ -212,7 +220,7 @@ async def test_a_conversion_leaves_one_currency_and_enters_the_other(provider, c
 
 @in_simulated_time
 async def test_a_long_statement_stays_within_the_providers_rate():
-    """The requests for single payments count too."""
+    """At most 30 requests are sent per second, including those for single payments."""
     async with restorable_shop("mollie") as shop:
         for _ in range(60):
             shop.double.sell_in_other_shop("order")
