@@ -1,4 +1,4 @@
-"""Renders the manual's Markdown. Links and anchors are those of Git hosts, so the files need no changes."""
+"""Renders the manual's Markdown as HTML. Anchors follow Git hosts' conventions, so links work in both."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from veltrix.manual import MANUAL
 
 _HEADING: Final = re.compile(r"<h([1-6])>(.*?)</h\1>")
 _ALIGNMENT: Final = re.compile(r'(<t[hd]) style="text-align: \w+"')
-"""The content security policy forbids inline styles."""
+"""Matches the inline style of table cells, which the content security policy forbids."""
 
 
 @dataclass(frozen=True, slots=True)

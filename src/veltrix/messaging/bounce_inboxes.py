@@ -36,6 +36,10 @@ class Inbox(msgspec.Struct):
 
 
 class BounceInboxes:
+    """Polls each organizer's IMAP inbox in the background, and passes bounce reports to the
+    `BounceHandler`.
+    """
+
     def __init__(
         self,
         ports: Ports,
@@ -65,10 +69,12 @@ class BounceInboxes:
         self.work.wake()
 
     async def fault(self, organizer: str) -> AccountFault | None:
+        """Return why the last read of the organizer's inbox failed, or None."""
         record = await self._records.get(organizer, _ID)
         return None if record is None else record.value.fault
 
     async def _read(self, record: Record[Inbox]) -> Record[Inbox] | None:
+        """Process one page of reports, and schedule the next poll. `due_ms=0` ends the polling."""
         organizer, inbox = record.document.organizer, record.value
         account = await self._accounts.find(organizer)
         if account is None or account.imap is None:
@@ -82,7 +88,7 @@ class BounceInboxes:
                 record, Inbox(login, position, page), due_ms=now_ms + limits.IMAP_POLL_MS
             )
         for report in page.reports:
-            with suppress(UnusableReport, Problem):  # about a mail that the organizer sent in another way
+            with suppress(UnusableReport, Problem):  # the inbox also gets reports on mail not sent by Veltrix
                 await self._handler.process(report, organizer)
         due_ms = now_ms if page.has_more else now_ms + limits.IMAP_POLL_MS
         return await self._records.change(record, Inbox(login, page.position), due_ms=due_ms)

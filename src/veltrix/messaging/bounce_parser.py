@@ -79,16 +79,20 @@ class Said(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class BounceReport:
-    """A parsed report. It identifies the bounced mail by signed `tokens` in the envelope sender, or by the
-    notice ids that it quotes (`notices`). `has_failed`: the mail will not arrive. `is_over_limit`: the cause
-    is a sending limit of the account."""
+    """A parsed delivery report or complaint."""
 
     said: Said
+    """The kind of report."""
     status: str = ""
+    """The enhanced status code, such as 5.1.1, or empty."""
     tokens: tuple[str, ...] = ()
+    """The signed tokens from quoted envelope senders, which identify the bounced mail."""
     notices: tuple[str, ...] = ()
+    """The notice ids (Veltrix's ids of sent mails) that the report quotes."""
     has_failed: bool = False
+    """Whether delivery has failed for good, rather than being delayed."""
     is_over_limit: bool = False
+    """Whether the cause is a sending limit of the mail account."""
 
 
 @dataclass(slots=True)

@@ -115,6 +115,7 @@ class BounceHandler:
             raise invalid_body(FieldFault("", REPORT_FAULT_CODES[error.fault])) from None
 
     async def _replay_report(self, request: HttpRequest, organizer: str) -> Taken:
+        """Return the response to a repeated request, without processing the report again."""
         report = parse_bounce_report(await request.body(limits.REPORT_MAX_BYTES))
         delivery = await self._find_delivery(report, organizer)
         notice = delivery.notice
@@ -147,15 +148,20 @@ class BounceHandler:
         return Taken(notice.id, report.said, report.status, suppressed)
 
     def _action_after_failure(self, report: BounceReport, delivery: Delivery) -> AdminAction:
-        """Give the mail up, or retry it after a sending limit. The account's other mail is not paused,
-        because any recipient can write such a report."""
+        """Return the task that tells the notification service to drop the mail, or to retry after a sending
+        limit.
+
+        The account's other mails are not paused, because any recipient could forge such a report.
+        """
         notice, kind, detail = delivery.notice, AdminActionKind.DROP, f"it came back: {report.status}"
-        wanted = Wanted(ids=(notice.id,))
+        notice_filter = Wanted(ids=(notice.id,))
         if report.is_over_limit and delivery.attempts < limits.SENDING_LIMIT_ATTEMPTS:
             kind, detail = AdminActionKind.REPLAY, f"bounce: sending limit {report.status}".rstrip()
-            wanted = Wanted(ids=(notice.id,), statuses=frozenset({NoticeStatus.ACCEPTED}))
+            notice_filter = Wanted(ids=(notice.id,), statuses=frozenset({NoticeStatus.ACCEPTED}))
         request = f"bounce {notice.id} {delivery.attempts}"
-        return AdminAction(kind, notice.organizer, self.clock.now_ms(), wanted, detail, request=request)
+        return AdminAction(
+            kind, notice.organizer, self.clock.now_ms(), notice_filter, detail, request=request
+        )
 
     async def _find_delivery(self, report: BounceReport, organizer: str | None) -> Delivery:
         """Return the delivery that the report refers to, or raise `Problem`.
@@ -166,8 +172,8 @@ class BounceHandler:
         ids = [notice_id for notice_id in token_ids if notice_id is not None] or list(
             report.notices[:_REFERENCES_MAX]
         )
-        wanted = Wanted(organizer=organizer, ids=tuple(ids))
-        for delivery in await self.deliveries.search(wanted, None, _REFERENCES_MAX) if ids else ():
+        notice_filter = Wanted(organizer=organizer, ids=tuple(ids))
+        for delivery in await self.deliveries.search(notice_filter, None, _REFERENCES_MAX) if ids else ():
             if not delivery.notice.to_endpoint:
                 return delivery
         raise Problem("unknown_notice")
@@ -205,7 +211,7 @@ class BounceHandler:
         ]
         payload = next((candidate for candidate in payloads if candidate.key_id == notice.key_id), None)
         if payload is None and registration.person == notice.recipient:
-            payload = registration.box  # changed since, by the same person
+            payload = registration.box  # the same contact has edited their encrypted details since
         if payload is None:
             return None
         keys = await self.vault.keys([payload.key_id])

@@ -1,7 +1,11 @@
-"""GET /v1/changes: an organizer's facts and other changes as one list, merged by time.
+"""GET /v1/changes: lists everything that changed for an organizer, merged by time.
 
-The sources are the log's partitions and the `RecordChangeLog`. Each source only grows at its end, and the
-cursor has a position in each. So a change that is committed late is never skipped, whatever its time.
+The list has several sources. Each partition of the log contributes its facts (committed state changes, such
+as a confirmed registration) and the further changes derived from each fact. The `RecordChangeLog` contributes
+changes that are stored outside the log, such as disputes.
+
+Each source is append-only, and the cursor holds a position for each source. So a change that is committed
+late is never skipped, whatever its timestamp.
 """
 
 from __future__ import annotations
@@ -36,9 +40,14 @@ from veltrix.web.requests import HttpRequest
 from veltrix.web.signatures import Query
 
 _HISTORY, _RECORDS, _FIRST_PARTITION = range(3)
-"""The numbers in a cursor: a checksum of the organizer and the last restore, then the sources' positions."""
+"""Indexes into a cursor's list of numbers: a checksum of the organizer and the last restore, the position
+in the `RecordChangeLog`, and then one position per partition.
+"""
 _POSITIONS_PER_FACT: Final = 1024
-"""A page can end between a fact and its changes, so each of these has a position in the partition."""
+"""The number of cursor positions reserved for each fact.
+
+A page can end between a fact and the changes derived from it, so each change needs its own position.
+"""
 
 
 class ChangePage(msgspec.Struct):
@@ -51,6 +60,8 @@ class ChangePage(msgspec.Struct):
 
 
 class _Entry(NamedTuple):
+    """A change read from one source. `source` is that source's index in the cursor."""
+
     at_ms: int
     source: int
     position: int
@@ -112,23 +123,28 @@ class ChangeListOperations:
         cursor = await self._start_position(organizer, query, last_seqs)
         sources = [
             self._record_entries(organizer, cursor),
-            *(self._fact_entries(organizer, cursor, *end, limit) for end in enumerate(last_seqs)),
+            *(
+                self._fact_entries(organizer, cursor, *partition_and_seq, limit)
+                for partition_and_seq in enumerate(last_seqs)
+            ),
         ]
-        upcoming = {entry: source for source in sources if (entry := await anext(source, None))}
+        source_by_next_entry = {entry: source for source in sources if (entry := await anext(source, None))}
         changes = list[ChangeEvent]()
-        while upcoming and len(changes) < limit:
-            oldest = min(upcoming)
+        while source_by_next_entry and len(changes) < limit:
+            oldest = min(source_by_next_entry)
             changes.append(msgspec.json.decode(oldest.webhook_body, type=ChangeEvent))
             cursor.advance(oldest.source, oldest.position)
-            source = upcoming.pop(oldest)
+            source = source_by_next_entry.pop(oldest)
             if entry := await anext(source, None):
-                upcoming[entry] = source
+                source_by_next_entry[entry] = source
         items = [
             change for change in changes if request.organizer_key.sees(change.data.event or change.subject)
         ]
         resume_cursor = encode_feed_cursor(cursor)
         registrations = await self._registrations(items) if "expand" in query else UNSET
-        return ChangePage(items, resume_cursor if upcoming else None, resume_cursor, registrations)
+        return ChangePage(
+            items, resume_cursor if source_by_next_entry else None, resume_cursor, registrations
+        )
 
     async def _published_seq(self, partition: int, *, strong: bool) -> int:
         """Return the sequence number of the last published fact, which no failover undoes.
@@ -151,18 +167,24 @@ class ChangeListOperations:
         A restore reuses positions, so it invalidates all cursors.
         """
         restore = await self._restores.last()
-        history = zlib.crc32(f"{organizer} {restore and restore.restored_ms}".encode())
+        history_checksum = zlib.crc32(f"{organizer} {restore and restore.restored_ms}".encode())
         if query.get("cursor"):
             cursor = decode_feed_cursor(query["cursor"])
-            if cursor.last_seq(_HISTORY) != history:
+            if cursor.last_seq(_HISTORY) != history_checksum:
                 raise Problem("bad_cursor")
             return cursor
-        positions = [history]
+        positions = [history_checksum]
         if "since" in query:
             if (since_ms := parse_instant(query["since"])) is None:
                 raise invalid_query("since", "no_time")
             _, number = await self._change_log.last(organizer, (since_ms, ""))
-            positions += [number, *[await self._position_at(since_ms, *end) for end in enumerate(last_seqs)]]
+            positions += [
+                number,
+                *[
+                    await self._position_at(since_ms, *partition_and_seq)
+                    for partition_and_seq in enumerate(last_seqs)
+                ],
+            ]
         return FeedPosition(seqs=positions)
 
     async def _position_at(self, since_ms: int, partition: int, last_seq: int) -> int:
@@ -192,18 +214,18 @@ class ChangeListOperations:
         source, base_url = _FIRST_PARTITION + partition, self._links.base_url
         seq, size = cursor.last_seq(source) // _POSITIONS_PER_FACT, 2
         while seq < last_seq and (facts := await self._queries.facts_of(organizer, partition, seq, size)):
-            for numbered in facts:
-                if numbered.seq > last_seq or not is_public(numbered.fact):
+            for numbered_fact in facts:
+                if numbered_fact.seq > last_seq or not is_public(numbered_fact.fact):
                     continue
-                for index in range(len(changes_of(numbered)) + 1):
-                    position = (numbered.seq - 1) * _POSITIONS_PER_FACT + index + 1
+                for index in range(len(changes_of(numbered_fact)) + 1):
+                    position = (numbered_fact.seq - 1) * _POSITIONS_PER_FACT + index + 1
                     if position > cursor.last_seq(source):
                         body = (
-                            encode_fact_change(numbered, index, base_url)
+                            encode_fact_change(numbered_fact, index, base_url)
                             if index
-                            else encode_public_fact(numbered, base_url)
+                            else encode_public_fact(numbered_fact, base_url)
                         )
-                        yield _Entry(numbered.log_time_ms, source, position, body)
+                        yield _Entry(numbered_fact.log_time_ms, source, position, body)
             seq, size = facts[-1].seq, min(2 * size, limit)
 
     async def _registrations(self, changes: Sequence[ChangeEvent]) -> list[RegistrationOut]:

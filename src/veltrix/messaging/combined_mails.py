@@ -30,6 +30,8 @@ _PURPOSE: Final = "combined mail"
 
 
 class MailboxProof(NamedTuple):
+    """The content of the link's token: access to one address's tickets with one organizer."""
+
     organizer: str
     email: str
     until_ms: int
@@ -48,6 +50,8 @@ class CombinedMail(DirectMail):
 
 @dataclass(frozen=True, slots=True)
 class CombinedMails:
+    """Sends combined mails and verifies the tokens in their links."""
+
     ports: Ports
     secret_key: bytes
     links: Links

@@ -37,7 +37,7 @@ class DeliverabilityChecker:
         self._reading = asyncio.Lock()
 
     async def is_deliverable(self, organizer: str, email: str) -> bool:
-        """Whether no obstacle is known for this address. False if the lookup fails."""
+        """Return whether mail is expected to reach this address. Return False if the lookup fails."""
         if await self._states.of(organizer) is not MailState.WORKING:
             return False
         addresses = email_hashes(self._signer, organizer, email)
@@ -60,7 +60,9 @@ class DeliverabilityChecker:
             batch, self._pending, self._lookup = list(self._pending), {}, None
             suppressed = await self._notification.notification_settings.suppressed(batch)
             bounced = await self._notification.deliveries.bounced(batch)
-        return bounced | {recipient for recipient, stopped in suppressed.items() if EVERY_CATEGORY in stopped}
+        return bounced | {
+            recipient for recipient, categories in suppressed.items() if EVERY_CATEGORY in categories
+        }
 
     async def mail_trouble(self, organizer: str, email: str) -> DeliveryProblem:
         """Return the reason, if any, why the organizer's mail does not reach this address."""

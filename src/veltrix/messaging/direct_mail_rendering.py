@@ -1,4 +1,8 @@
-"""Renders direct mails: those that a feature or page sends itself, because no fact causes them."""
+"""Renders direct mails from their templates.
+
+Most mails are rendered by the notification service in reaction to a fact (a committed state change). A direct
+mail, such as an invitation, is instead created by the feature or page that needs it.
+"""
 
 from __future__ import annotations
 
@@ -17,23 +21,25 @@ _OPTIONAL: Final = ("url", "card", "amount", "amount_label")
 
 @dataclass(frozen=True)
 class DirectMail:
-    """The base class of direct mails, with one subclass per kind.
+    """The base class of direct mails, with one subclass per kind of mail.
 
-    A subclass's fields are the variables of its template, with amounts and times
-    already formatted in `language`. The entries of `calendar` are attached, and the branding is that of
-    `event`, if there is one. A mail that `replaces` a notice uses the organizer's text for that notice.
-
-    The layout shows these attributes, if a mail has them: the `url` of the button, an event's `card`, and a
-    large `amount` if there is an `amount_label`, which is a text of `mails/amounts`.
+    A subclass's fields are the variables of its template, with amounts and times already formatted in
+    `language`. The shared layout also shows these optional attributes of a subclass: `url` (the target of the
+    button), `card` (a box that summarizes an event), and `amount` (in large type, and only with an
+    `amount_label`, which names a text in `mails/amounts`).
     """
 
     kind: ClassVar[NoticeKind]
     has_one_calendar_file: ClassVar[bool] = False
     language: str
     replaces: ReplacedNotice | None = field(default=None, kw_only=True)
+    """The standard notification that this mail replaces. The organizer's custom text for it is then used."""
     calendar: Sequence[CalendarEntry] = field(default=(), kw_only=True)
+    """The calendar entries to attach."""
     event: str = field(default="", kw_only=True)
+    """The id of the event whose branding is used; empty for the organizer's branding."""
     unsubscribe: str = field(default="", kw_only=True)
+    """The unsubscribe URL, if the mail has one."""
 
 
 def render_mail(

@@ -1,6 +1,8 @@
-"""Sends direct mails: mails that a feature sends itself, without a fact in the ledger.
+"""Sends direct mails, such as invitations.
 
-They are rendered here and queued as encrypted admin actions for the notification service.
+Most mails are rendered by the notification service in reaction to a committed state change. A direct mail is
+instead requested by a feature, rendered here, encrypted, and stored as an admin action (a queued task for the
+notification service), which then delivers it.
 """
 
 from __future__ import annotations
@@ -50,7 +52,7 @@ class DirectMailer:
         self._notification = notification
 
     async def language(self, locale: str, spec: EventSpec, organizer: str, event_id: str) -> str:
-        """The language of a mail for this locale, among those that the event offers, with the region."""
+        """Return the mail language that best fits `locale` among the event's languages, with its region."""
         branding = await self._brandings.find(organizer, event_id)
         language = written_language(locale, spec, branding.languages)
         if spec.languages and language not in spec.languages:
@@ -68,11 +70,13 @@ class DirectMailer:
         *,
         by: str = "",
     ) -> int | None:
-        """Queue a mail in an organizer's name, with their contact and imprint. Erasing the recipient also
-        deletes it, and so does erasing the person with the address `by`, who asked for it.
+        """Queue a mail in an organizer's name, with the organizer's contact details and imprint.
 
-        `once` is an idempotency key for this address. Mails about the same `order` are sent in sequence.
-        Returns the mail's number for `status`, or None if it cannot be sent.
+        `once` is an idempotency key, scoped to the recipient. Mails with the same `order` id are sent in
+        sequence. `by` is the e-mail address of the person who requested the mail. Erasing the personal data
+        of that person or of the recipient deletes the mail.
+
+        Return the admin action's number, which `status` accepts, or None if the address is invalid.
         """
         if mailable_email(email) is None:
             return None
@@ -86,7 +90,7 @@ class DirectMailer:
     async def send_to_member(
         self, member: Member, email: str, name: str, mail: DirectMail, once: str
     ) -> None:
-        """Queue a mail in Veltrix's name. Removing the member also deletes it."""
+        """Queue a mail from Veltrix itself to a team member. Removing the member deletes the mail."""
         if mailable_email(email) is not None:
             encoded, request = self._encode(render_mail(mail, name), email), once and f"{once} {member.id}"
             action = self._action(member.organizer, mail.kind, encoded, member.address, request)

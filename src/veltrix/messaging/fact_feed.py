@@ -1,6 +1,8 @@
-"""GET /v1/facts: lets organizers poll for facts with a cursor, as an alternative to webhooks. It returns the
-same CloudEvents, without gaps. The cursor encodes the last sequence number read from each partition of the
-log."""
+"""GET /v1/facts: lets organizers poll for facts with a cursor, as an alternative to webhooks.
+
+A fact is a committed state change, such as a confirmed registration. The feed returns the same CloudEvents as
+webhooks do, without gaps. The cursor encodes the last sequence number read from each partition of the log.
+"""
 
 from __future__ import annotations
 
@@ -40,14 +42,12 @@ class FactPage(msgspec.Struct):
 
 @dataclass(slots=True)
 class FeedPosition:
-    """A client's position: the last sequence number of each partition, and the partition to read first
-    (`turn`).
-
-    Partitions are read round-robin, so that a busy one does not block the others.
-    """
+    """A client's position in the feed, decoded from its cursor."""
 
     turn: int = 0
+    """The partition to read first. It rotates, so that a busy partition does not starve the others."""
     seqs: list[int] = field(default_factory=list)
+    """The last sequence number read from each partition."""
 
     def last_seq(self, partition: int) -> int:
         """The last sequence number that was read from a partition."""
@@ -118,18 +118,19 @@ class FactFeedOperations:
         limit: int,
         scanned: int,
     ) -> tuple[int, bool]:
-        """Read from a partition. Returns how many facts were read, and whether there are more.
+        """Append a partition's next visible facts to `items`, and advance `position`.
 
-        Only published facts are shown: a committed one may not have reached every replica yet.
+        Return how many facts were read, and whether more remain. Only published facts are shown, because a
+        fact that is merely committed may not have reached every replica yet.
         """
         queries, key = self._queries, request.organizer_key
         head = await queries.head(partition)
-        last = 0 if head is None else head.relayed_seq
+        last_published_seq = 0 if head is None else head.relayed_seq
         read_count = 0
-        while position.last_seq(partition) < last:
+        while position.last_seq(partition) < last_published_seq:
             page_limit = min(
                 limits.RELAY_PAGE,
-                last - position.last_seq(partition),
+                last_published_seq - position.last_seq(partition),
                 limits.FACTS_SCANNED_MAX - scanned - read_count,
             )
             if page_limit <= 0 or len(items) >= limit:
@@ -137,15 +138,15 @@ class FactFeedOperations:
             page = await queries.facts(partition, position.last_seq(partition), page_limit)
             if not page:
                 return read_count, False
-            for numbered in page:
+            for numbered_fact in page:
                 if len(items) >= limit:
                     return read_count, True
                 read_count += 1
-                position.advance(partition, numbered.seq)
-                fact = numbered.fact
+                position.advance(partition, numbered_fact.seq)
+                fact = numbered_fact.fact
                 visible = fact.organizer == key.organizer and key.sees(fact.event)
                 if visible and is_public(fact):
-                    items.append(public_fact(numbered, self._settings.current.base_url))
+                    items.append(public_fact(numbered_fact, self._settings.current.base_url))
         return read_count, False
 
 
@@ -156,7 +157,7 @@ def encode_feed_cursor(position: FeedPosition) -> str:
 
 
 def decode_feed_cursor(text: str | None) -> FeedPosition:
-    """Decode a cursor; without one, the beginning. Raises `Problem` bad_cursor."""
+    """Decode a cursor. An empty cursor means the start of the feed. Raises `Problem` bad_cursor."""
     if not text:
         return FeedPosition()
     try:

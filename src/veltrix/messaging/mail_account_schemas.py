@@ -40,6 +40,7 @@ _PROVIDERS: Final = {
     r"smtp\.mail\.me\.com": MailBudget(per_day=1_000),
     r"ssl0\.ovh\.net|smtp\.mail\.ovh\.net": MailBudget(per_hour=200),
 }
+"""The default sending limits of well-known providers, by a pattern for the SMTP host."""
 
 
 class SendingLimits(msgspec.Struct, forbid_unknown_fields=True):
@@ -160,15 +161,15 @@ def _parse_server(
 
     `ports` lists the default encryption first and the alternative second.
     """
-    usual, other, _ = ports
+    default_security, alternative_security, _ = ports
     security = body.security
     if security is UNSET:
-        security = other if body.port == ports[other] else usual
+        security = alternative_security if body.port == ports[alternative_security] else default_security
     return _parse_host(body.host), ports[security] if body.port is UNSET else body.port, security
 
 
 def _parse_host(text: str) -> str:
-    """An IP address, or a host name in ASCII; empty if the text is neither."""
+    """Return the text as a normalized IP address or ASCII host name, or "" if it is neither."""
     host = text.strip().lower().removesuffix(".")
     try:
         if ":" in host and "%" not in host:

@@ -1,4 +1,8 @@
-"""API operations on an organizer's own mail account, and on whether their mail works."""
+"""API operations on an organizer's own SMTP account and on the status of their outgoing mail.
+
+Without an account, the organizer's mail goes through the installation's mail server. If there is no such
+server either, mails are only written to files, and `catch_up` can send the tickets later.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +58,9 @@ _FIELDS: Final = {
     AccountFault.OAUTH_UNREACHABLE: "/microsoft/tenant",
     AccountFault.OAUTH_PERMISSION: "/microsoft/client_id",
 }
+"""The request field to which each failure of an account check is attributed."""
 _WORDED_FOR_SMTP: Final = (AccountFault.UNKNOWN_HOST, AccountFault.CERTIFICATE, AccountFault.ENCRYPTION)
+"""Failures whose error texts describe an SMTP server. IMAP checks report a generic error instead."""
 
 
 class MailTestIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -168,7 +174,9 @@ class MailAccountOperations:
     async def save(self, request: HttpRequest, organizer: str, body: MailAccountIn) -> MailAccountOut:
         settings = self._settings.current
         account = parse_account(body, await self._accounts.find(organizer), settings.private_domains)
-        await self._gateway.require_rules(0, Since.MAIL_ACCOUNTS)  # release 0.7.0 would not send its queue
+        # Release 0.7.0 would not send the account's queued mail, so the upgrade must be complete.
+        # Accounts belong to no log partition, so the version is checked on partition 0.
+        await self._gateway.require_rules(0, Since.MAIL_ACCOUNTS)
         await self._check(organizer, account)
         if not await self._accounts.save(organizer, account):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)

@@ -1,4 +1,9 @@
-"""Tells jobs that send many mails when to wait, so that tickets and other mail go first."""
+"""Backpressure for jobs that send bulk mail, so that tickets and other urgent mail go first.
+
+A job queues each batch as an admin action (a numbered task for the notification service), and asks
+`MailBacklog` before it queues the next. A target is the mail account or server that sends the mail, and its
+budget is the number of mails allowed per minute, hour and day.
+"""
 
 from __future__ import annotations
 

@@ -77,6 +77,7 @@ class MailForecastOperations:
         return MailForecast(SendingLimits.of(budget), format_timestamp(due_ms) if due_ms > now_ms else None)
 
     async def _count_waiting(self, organizer: str, target: str, priority: Priority) -> int:
+        """Count the mails waiting for the sending limits. For bulk mail, add what jobs have yet to queue."""
         queued = await self._store.over_budget(target)
         if priority is not Priority.BULK:
             return queued

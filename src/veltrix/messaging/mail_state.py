@@ -1,5 +1,8 @@
-"""Determines, for all pages and API operations, whether an organizer's mail is working, failing or not set
-up.
+"""Determines whether an organizer's outgoing mail is working, failing or not set up.
+
+Pages and API operations show this state. It is derived from the circuit breaker that the notification service
+stores for each target (an organizer's mail account, or the deployment's mail server). A closed breaker means
+that mail works.
 """
 
 from __future__ import annotations
@@ -52,10 +55,14 @@ class MailStates:
         self._cache.invalidate(ANYBODY)
 
     async def of_deployment(self) -> MailState:
-        """The state of mails that use no organizer's account. Raises the ports' errors."""
+        """Return the state of the deployment's own mail server. Raises `PortError`.
+
+        The notification service reports in the pseudo-target `TRANSPORT` whether it only writes mails to
+        files (`SPOOL`). Without that report, this process's settings decide.
+        """
         targets = await self._notification.deliveries.targets([EMAIL, TRANSPORT])
-        announced = [target.why != SPOOL for target in targets if target.name == TRANSPORT]
-        if not (announced[0] if announced else self._settings.current.mail_leaves):
+        transport_sends_mail = [target.why != SPOOL for target in targets if target.name == TRANSPORT]
+        if not (transport_sends_mail[0] if transport_sends_mail else self._settings.current.mail_leaves):
             return MailState.NOT_SET_UP
         is_paused = any(target.state is not TargetState.CLOSED for target in targets)
         return MailState.FAILING if is_paused else MailState.WORKING
@@ -83,6 +90,7 @@ class MailStates:
         return await self._of_accounts(organizers) if organizers else state
 
     async def _of_accounts(self, organizers: list[str]) -> MailState:
+        """Return `FAILING` if the accounts of all these organizers are paused, and otherwise `WORKING`."""
         targets = await self._notification.deliveries.targets([account_target(name) for name in organizers])
         paused = sum(target.state is not TargetState.CLOSED for target in targets)
         return MailState.FAILING if paused == len(organizers) else MailState.WORKING

@@ -206,10 +206,10 @@ class MailTemplateOperations:
         """Save a template after checking that it renders for every kind of recipient."""
         draft = self._valid_draft(request, body.subject, body.text, body.html)
         notification_settings = self._notification_ports.notification_settings
-        accepted = request.if_match()
+        accepted_versions = request.if_match()
         for _ in range(_SAVE_ATTEMPTS):
             latest = await notification_settings.template(organizer, draft.kind, draft.locale)
-            if accepted is not None and (latest.version if latest else 0) not in accepted:
+            if accepted_versions is not None and (latest.version if latest else 0) not in accepted_versions:
                 raise Problem("precondition_failed")
             if latest is None:
                 await self._check_limit(organizer)
@@ -289,11 +289,15 @@ class MailTemplateOperations:
         request_identity = self._submitter.request(
             request, f"POST /v1/templates/{draft.kind}/{draft.locale}/test"
         )
-        identity = request_id(organizer, request_identity)
+        idempotency_id = request_id(organizer, request_identity)
         message = self._previews.mail(
-            draft, event, recipient, identity.replace("cmd_", "tst_"), await self._branding(request, event)
+            draft,
+            event,
+            recipient,
+            idempotency_id.replace("cmd_", "tst_"),
+            await self._branding(request, event),
         )
-        number = await send_test_mail(
+        action_number = await send_test_mail(
             self._clock,
             self._signer,
             self._submitter.random_bytes,
@@ -301,9 +305,9 @@ class MailTemplateOperations:
             key,
             recipient,
             message,
-            identity,
+            idempotency_id,
         )
-        return action_response(Ordered(number), request)
+        return action_response(Ordered(action_number), request)
 
     async def _draft_to_preview(self, request: HttpRequest, body: PreviewBody) -> tuple[Draft, str]:
         """The draft to render, and its source: the request (`draft`), the saved template (`yours`), or
@@ -380,7 +384,10 @@ async def send_test_mail(
     mail: bytes,
     request: str,
 ) -> int:
-    """Queue a rendered test mail for the notification service. Returns the admin action's number."""
+    """Queue a rendered test mail as a task for the notification service, and return the task's number.
+
+    `request` is the id of the API request, and serves as the idempotency key.
+    """
     encrypted = encrypt_secret(
         msgspec.msgpack.encode((recipient, mail)),
         notification.secret_key,

@@ -101,27 +101,30 @@ class MessageIn(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Message(msgspec.Struct):
-    """A stored message.
-
-    `turn` is its revision, which lets the job of an older revision see that it is obsolete. `job` is the job
-    that sends it. `number` identifies the admin action that holds its text, once sending has begun. `reason`
-    says why it was stopped automatically. `request` is a hash of the first request body.
-    `after_cancellation`: the event was already cancelled when the message was last saved; None if version
-    0.7.0 or older saved it.
-    """
+    """A stored message with its sending state."""
 
     body: MessageIn
     changed_ms: int
     request: str = ""
+    """A hash of the request body that created the message. It detects a reused Idempotency-Key."""
     status: MessageStatus = MessageStatus.DRAFT
     turn: int = 0
+    """The revision, which each edit increments. A sending job for an older revision stops."""
     job: str = ""
+    """The id of the background job that sends the message."""
     number: int = 0
+    """The number of the notification service's task that stores the text; 0 until sending begins."""
     began_ms: int = 0
     ended_ms: int = 0
     people: int = 0
+    """The number of recipients, set when sending ends."""
     reason: str = ""
+    """Why the message was stopped automatically: `cancelled`, `late` or `failed`."""
     after_cancellation: bool | None = None
+    """Whether the event was already cancelled when the message was last saved.
+
+    None if release 0.7.0 or older saved it.
+    """
 
 
 class MessageDeliveries(msgspec.Struct):
@@ -204,7 +207,10 @@ def message_out(record: Record[Message], event: Event) -> MessageOut:
 
 
 def deliveries_out(status_counts: Mapping[NoticeStatus, int], unsent: int = 0) -> MessageDeliveries:
-    """Group the counts of notice statuses into those that organizers see."""
+    """Group the counts of internal delivery statuses into the totals that the API shows.
+
+    `unsent` is the number of accepted mails that were only written to files.
+    """
     given_up = (NoticeStatus.REFUSED, NoticeStatus.DEAD, NoticeStatus.EXPIRED)
     waiting = (NoticeStatus.PENDING, NoticeStatus.ATTEMPTING, NoticeStatus.UNKNOWN)
     return MessageDeliveries(
@@ -227,8 +233,10 @@ def message_due_ms(send: Send, event: Event) -> int:
 
 
 def recipient_filter(body: MessageIn) -> dict[str, str]:
-    """The query parameters that select a message's recipients. By default only active registrations match,
-    without applications."""
+    """Return the query parameters that select a message's recipients.
+
+    By default they match all active registrations except undecided applications.
+    """
     return {"status": ",".join(sorted(ACTIVE - {RegistrationStatus.APPLIED})), **body.to}
 
 

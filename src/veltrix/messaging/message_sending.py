@@ -1,8 +1,11 @@
-"""Sends an organizer's message to attendees: a background job selects the recipients and hands them to the
-notification service in batches.
+"""The background job that sends an organizer's message to attendees.
 
-Other mail has priority: the next batch waits while the mail queue has a backlog. Steps are idempotent,
-because the notification service keeps one notice for each message and recipient.
+The job passes work to the notification service as admin actions (numbered, stored tasks). The first action
+stores the encrypted text, and each later action lists a batch of recipients. The next batch waits while the
+mail queue has a backlog, so that other mail has priority.
+
+Steps are idempotent, because the notification service keeps only one notice (delivery record) per message and
+recipient. A "date" in this module is one event of a recurring series.
 """
 
 from __future__ import annotations
@@ -62,25 +65,28 @@ _POLLS_MAX: Final = 60
 
 
 class MessageParams(msgspec.Struct):
-    """The id of the message, and the `Message.turn` that this job sends."""
+    """The parameters of a sending job: the message's id, and the revision (`turn`) to send."""
 
     message: str
     turn: int
 
 
 class MessageProgress(msgspec.Struct, omit_defaults=True):
-    """The stored progress of a sending job.
-
-    `polls` counts the waits for the message to be saved. `portion` is the size of the next batch,
-    `last_arrival` the arrival number of the last recipient, and `last_action` the number of the admin action
-    that queued the last batch. `event_index` counts the finished past events.
-    """
+    """The stored progress of a sending job."""
 
     polls: int = msgspec.field(default=0, name="looks")
+    """How often the job has waited for the message to be saved."""
     portion: int = 0
+    """The size of the next batch; 0 before the first batch."""
     last_arrival: int | UnsetType = msgspec.field(default=UNSET, name="after")
+    """The arrival number (position in request order) of the last registration handled.
+
+    UNSET or -1 at the start of an event.
+    """
     last_action: int = msgspec.field(default=0, name="action")
+    """The number of the admin action that queued the last batch."""
     event_index: int = msgspec.field(default=0, name="place")
+    """The index of the current past event, for a message to past attendees."""
     dates: list[str] = []
     """The remaining events of a message to several dates, the current one first."""
 
@@ -157,7 +163,7 @@ class MessageSender:
         return changed or await self.records.get(organizer, record.id) or record
 
     async def unqueued(self, record: Record[Message]) -> int:
-        """How many registrations the job has not reached yet."""
+        """Return how many registrations the sending job has not handled yet."""
         is_sending = record.value.status is MessageStatus.SENDING
         job = (
             await self._jobs.records.get(record.document.organizer, record.value.job) if is_sending else None
@@ -165,7 +171,11 @@ class MessageSender:
         return 0 if job is None else max(0, job.value.total - job.value.done)
 
     async def step(self, context: _Context) -> int | None:
-        """Wait until the message is due, begin sending, or send the next batch."""
+        """Run one step of the job: wait until the message is due, begin sending, or send the next batch.
+
+        Return the time of the next step in epoch ms, 0 to continue immediately, or None if the job is
+        finished. The methods that implement the steps return the same values.
+        """
         params = context.params
         record = await self.records.get(context.organizer, params.message)
         if record is None or record.value.turn < params.turn:
@@ -214,6 +224,7 @@ class MessageSender:
         return now_ms
 
     async def _queue_text(self, record: Record[Message], event: Event) -> int:
+        """Store the encrypted text in an admin action, and return the action's number."""
         body = record.value.body
         drafts = message_drafts(body.texts)
         if body.earlier:
@@ -245,10 +256,10 @@ class MessageSender:
         progress, message = context.progress, record.value
         if message.body.dates:
             if not progress.dates:
-                others = await self.series.other_dates(
+                other_dates = await self.series.other_dates(
                     context.key, event, message.body.dates, message.body.to
                 )
-                progress.dates = [date.id for date in (event, *others)]
+                progress.dates = [date.id for date in (event, *other_dates)]
             view = await self._ports.queries.event(progress.dates[0])
             if view is None:
                 return await self._next_date(context, record)
@@ -259,7 +270,7 @@ class MessageSender:
         context.job.total = context.job.done + len(ids) - start
         if start == len(ids):
             return await self._next_date(context, record)
-        registration_ids, recipients, readers = list[str](), list[str](), dict[str, list[str]]()
+        registration_ids, recipients, pin_recipients = list[str](), list[str](), dict[str, list[str]]()
         for index, registration_id in enumerate(ids[start : start + batch_size]):
             if index % _READS_BETWEEN_PAUSES == 0:
                 await context.give_way()
@@ -269,7 +280,7 @@ class MessageSender:
             addressees = everyone(registration, NoticeKind.MESSAGE)[: None if message.body.guests else 1]
             if len(recipients) + len(addressees) > limits.ACTION_IDS_MAX:
                 break
-            readers[registration_id] = _recipients_of(addressees)
+            pin_recipients[registration_id] = _recipients_of(addressees)
             if message.body.dates:
                 addressees = await self.series.unmailed(event.organizer, record.id, registration, addressees)
             recipients += _recipients_of(addressees)
@@ -277,7 +288,7 @@ class MessageSender:
             progress.last_arrival = registration.undrawn_arrival
             context.count("sent")
         if message.body.pinned:
-            await self.pins.pin(record.id, event, readers)
+            await self.pins.pin(record.id, event, pin_recipients)
         notice_filter = Wanted(event=event.id, ids=tuple(registration_ids))
         progress.last_action = await self._queue_action(
             event, notice_filter, str(message.number), tuple(recipients)
@@ -307,12 +318,12 @@ class MessageSender:
         if not batch:
             progress.event_index, progress.last_arrival = event_index + 1, -1
             return 0
-        entry = await self._event_cache.find(event.id)
+        cached_event = await self._event_cache.find(event.id)
         attendees = list[OptedInContact]()
         for offset in range(0, len(batch), limits.EARLIER_READ_AT_ONCE):
             await context.give_way()
             part = batch[offset : offset + limits.EARLIER_READ_AT_ONCE]
-            attendees += await self.past_attendees.recipients(entry, past_events, event_index, part)
+            attendees += await self.past_attendees.recipients(cached_event, past_events, event_index, part)
         last = await queries.registration(batch[-1])
         if last is not None:
             progress.last_arrival = last.undrawn_arrival
@@ -371,6 +382,11 @@ class MessageSender:
         payload: bytes = b"",
         request: str = "",
     ) -> int:
+        """Queue an admin action for a message, and return its number.
+
+        For a batch, `target` is the number of the action that stores the text, and `addresses` identifies one
+        recipient for each registration id in `notice_filter`.
+        """
         action = AdminAction(
             AdminActionKind.MESSAGE, event.organizer, self._ports.clock.now_ms(), notice_filter, target,
             addresses, payload, KIND, request=request,
@@ -384,7 +400,7 @@ class MessageSender:
 
 
 async def read_message(ports: NotificationPorts, organizer: str, number: int) -> MessageContent | None:
-    """The text of a message whose sending has begun; None if it was stopped or deleted."""
+    """Return the message text stored in admin action `number`, or None if the text was deleted."""
     actions = await ports.notification_settings.actions(number - 1, 1)
     if not actions or actions[0].kind is not AdminActionKind.MESSAGE or not actions[0].payload:
         return None
@@ -434,5 +450,5 @@ def _stop_reason(message: Message, event: Event, now_ms: int) -> str:
 
 
 def _recipients_of(addressees: Sequence[Addressee]) -> list[str]:
-    """Return each addressee's keyed hash, or the key id of a holder without a hash."""
+    """Return an id for each addressee: the hash of their address, or else their encryption key's id."""
     return [addressee.recipient or addressee.key_id for addressee in addressees]

@@ -248,16 +248,16 @@ class MessageOperations:
         waiting = deliveries_out(status_counts).waiting
         sending = record.value.status is MessageStatus.SENDING
         if not sending and not (record.value.status is MessageStatus.SENT and waiting):
-            # Stopped first, so that its job does not begin it meanwhile.
+            # Mark the message as stopped before deleting it, so that its job cannot begin sending.
             stopped = msgspec.structs.replace(record.value, status=MessageStatus.STOPPED)
             if await self._records.change(record, stopped) is None:
                 raise Problem("overloaded").retry_after(1)
             await self._sender.stop(record)
             await self._records.remove(event.organizer, record.id)
             return
-        now_ms, people = self._ports.clock.now_ms(), sum(status_counts.values())
+        now_ms, recipient_count = self._ports.clock.now_ms(), sum(status_counts.values())
         stopped = msgspec.structs.replace(
-            record.value, status=MessageStatus.STOPPED, ended_ms=now_ms, people=people
+            record.value, status=MessageStatus.STOPPED, ended_ms=now_ms, people=recipient_count
         )
         if await self._records.change(record, stopped) is None:
             raise Problem("overloaded").retry_after(1)
@@ -287,17 +287,21 @@ class MessageOperations:
             branding = await self._brandings.find(event.organizer, event.id)
             draft = draft_for_past_attendees(event, self._links.event_page(event.id), drafts[0])
             mail = self._previews.preview(draft, past_events[0].event, branding)
-            people, complete = await self._sender.past_attendees.count(entry, past_events)
-            return MessagePreview(mail.subject, mail.text, mail.html, people, complete)
+            recipient_count, complete = await self._sender.past_attendees.count(entry, past_events)
+            return MessagePreview(mail.subject, mail.text, mail.html, recipient_count, complete)
         if body.registration is None:
             branding = await self._brandings.find(event.organizer, event.id)
             mail = self._previews.preview(drafts[0], event, branding)
         else:
             mail = await self._preview_for_registration(body.registration, event, body)
-        others = await self._sender.series.other_dates(key, event, body.dates, body.to) if body.dates else []
+        other_occurrences = (
+            await self._sender.series.other_dates(key, event, body.dates, body.to) if body.dates else []
+        )
         total, complete = 0, True
-        for date in (event, *others):
-            query = people_query(self._links.signer, date, recipient_filter(MessageIn(body.texts, body.to)))
+        for occurrence in (event, *other_occurrences):
+            query = people_query(
+                self._links.signer, occurrence, recipient_filter(MessageIn(body.texts, body.to))
+            )
             matches = await self._people.find(replace(query, limit=1))
             total, complete = total + matches.total, complete and matches.complete
         return MessagePreview(mail.subject, mail.text, mail.html, total, complete)
@@ -322,12 +326,12 @@ class MessageOperations:
             raise invalid_body(*faults)
         self._validate(event, body.texts, {})
         request_identity = self._submitter.request(request, f"POST /v1/events/{event.id}/message-test")
-        identity = request_id(event.organizer, request_identity)
+        idempotency_id = request_id(event.organizer, request_identity)
         branding = await self._brandings.find(event.organizer, event.id)
         mail = self._previews.mail(
-            message_drafts(body.texts)[0], event, recipient, identity.replace("cmd_", "tst_"), branding
+            message_drafts(body.texts)[0], event, recipient, idempotency_id.replace("cmd_", "tst_"), branding
         )
-        number = await send_test_mail(
+        action_number = await send_test_mail(
             self._ports.clock,
             self._links.signer,
             self._submitter.random_bytes,
@@ -335,9 +339,9 @@ class MessageOperations:
             key,
             recipient,
             mail,
-            identity,
+            idempotency_id,
         )
-        return action_response(Ordered(number), request)
+        return action_response(Ordered(action_number), request)
 
     async def _preview_for_registration(
         self, registration_id: str, event: Event, body: MessagePreviewBody
@@ -355,25 +359,35 @@ class MessageOperations:
         return self._previews.message(message_drafts(body.texts), event, registration, reader, branding)
 
     async def _validate_and_schedule(
-        self, request: HttpRequest, entry: CachedEvent, message_id: str, message: Message
+        self, request: HttpRequest, cached_event: CachedEvent, message_id: str, message: Message
     ) -> Message:
-        """Validate a message, schedule it if it has a time, and return it ready to be stored. Raises
-        `Problem`."""
+        """Validate a message, schedule it if it has a sending time, and return it ready to be stored.
+
+        Raises `Problem` if the message is invalid, or uses a feature that is unavailable until a rolling
+        upgrade is complete (`require_rules`).
+        """
         body, now_ms = message.body, self._ports.clock.now_ms()
-        self._validate(entry.event, body.texts, body.to, *validate_send_time(body.send, entry.event, now_ms))
+        self._validate(
+            cached_event.event,
+            body.texts,
+            body.to,
+            *validate_send_time(body.send, cached_event.event, now_ms),
+        )
         if body.pinned is not UNSET or body.dates:
-            await self._submitter.gateway.require_rules(entry.partition, Since.MESSAGE_PINS_AND_DATES)
+            await self._submitter.gateway.require_rules(cached_event.partition, Since.MESSAGE_PINS_AND_DATES)
         if "slot" in body.to:
-            await self._submitter.gateway.require_rules(entry.partition, Since.SLOT_FILTER)
+            await self._submitter.gateway.require_rules(cached_event.partition, Since.SLOT_FILTER)
         if needs_journal_rules(body.to):
-            await self._submitter.gateway.require_rules(entry.partition, Since.JOURNAL)
-        await self._sender.past_attendees.load_events(request.organizer_key, entry.event, body.earlier or ())
+            await self._submitter.gateway.require_rules(cached_event.partition, Since.JOURNAL)
+        await self._sender.past_attendees.load_events(
+            request.organizer_key, cached_event.event, body.earlier or ()
+        )
         status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
-        cancelled = entry.event.status is EventStatus.CANCELLED
+        cancelled = cached_event.event.status is EventStatus.CANCELLED
         message = msgspec.structs.replace(
             message, status=status, changed_ms=now_ms, after_cancellation=cancelled
         )
-        return await self._sender.schedule(request.organizer_key, message_id, message, entry.event)
+        return await self._sender.schedule(request.organizer_key, message_id, message, cached_event.event)
 
     def _validate(self, event: Event, texts: Texts, to: Group, *other_faults: FieldFault) -> None:
         """Raise `Problem` if the texts or the recipient filter are invalid, or further faults are given."""
@@ -389,8 +403,8 @@ class MessageOperations:
 
     async def _load_if_match(self, request: HttpRequest) -> Record[Message]:
         """Load the message and check the If-Match header. Raises `Problem`."""
-        record, accepted = await self._load(request), request.if_match()
-        if accepted is not None and record.document.version not in accepted:
+        record, accepted_versions = await self._load(request), request.if_match()
+        if accepted_versions is not None and record.document.version not in accepted_versions:
             raise Problem("precondition_failed")
         return record
 
@@ -403,17 +417,19 @@ class MessageOperations:
         return record
 
     async def _out(self, record: Record[Message], event: Event) -> MessageOut:
-        body, number = message_out(record, event), record.value.number
-        if number:
-            body.unsent = await self._notification.deliveries.unsent_count(MESSAGE_PARTITION, number)
+        body, action_number = message_out(record, event), record.value.number
+        if action_number:
+            body.unsent = await self._notification.deliveries.unsent_count(MESSAGE_PARTITION, action_number)
         return body
 
     async def _response(
         self, record: Record[Message], event: Event, status: int = 200
     ) -> JsonResponse[MessageView]:
-        number = record.value.number
+        action_number = record.value.number
         status_counts = (
-            await self._notification.deliveries.statuses(MESSAGE_PARTITION, number) if number else {}
+            await self._notification.deliveries.statuses(MESSAGE_PARTITION, action_number)
+            if action_number
+            else {}
         )
         body = await self._out(record, event)
         body.people = max(body.people, sum(status_counts.values()))

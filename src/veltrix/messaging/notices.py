@@ -1,6 +1,9 @@
-"""API operations on notices, the stored records of mail and webhook deliveries: list them with their
-attempts, replay them, and release or drop those that are held because they may already have arrived. Changes
-are queued as admin actions for the notification service."""
+"""API operations on notices. A notice is the stored record of one mail or webhook to one recipient.
+
+Organizers can list notices with their delivery attempts, and replay them. They can also release or drop held
+notices, which are not retried automatically because they may already have arrived. These changes are queued
+as admin actions (tasks for the notification service), and the `Ordered` response holds the action's number.
+"""
 
 from __future__ import annotations
 
@@ -292,7 +295,7 @@ def notice_filter_from_body(organizer: str | None, body: NoticesChosen) -> Wante
 
 
 def with_replay_defaults(notice_filter: Wanted) -> Wanted:
-    """Apply the default statuses of a replay; see `NoticesChosen`."""
+    """Restrict a replay to dead notices, unless it names statuses, ids, an endpoint or a registration."""
     if (
         notice_filter.statuses
         or notice_filter.ids

@@ -66,13 +66,16 @@ class PastAttendeeOperations:
     ) -> EarlierReach:
         ids = list(filter(None, query.get("events", "").split(",")))
         try:
-            chosen = await self._past_attendees.load_events(key, entry.event, ids)
+            selected_events = await self._past_attendees.load_events(key, entry.event, ids)
         except Problem:
             raise invalid_query("events", "no_earlier_event") from None
-        people, complete = await self._past_attendees.count(entry, chosen) if chosen else (0, True)
+        people, complete = (
+            await self._past_attendees.count(entry, selected_events) if selected_events else (0, True)
+        )
         return EarlierReach(await self._selectable_events(request, entry.event.id), people, complete)
 
     async def _selectable_events(self, request: HttpRequest, current_event: str) -> list[EarlierEvent]:
+        """Return the organizer's other events that have a news opt-in and that the API key may see."""
         key, after, events = request.organizer_key, "", []
         for _ in range(limits.EARLIER_SEARCHED_MAX // _PAGE):
             page = await self._queries.events(key.organizer, after, _PAGE)

@@ -35,6 +35,7 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 NEWS_QUESTION: Final = "news"
 _VARIABLE: Final = re.compile(r"\{\{\s*(\w+)\s*\}\}")
 _MARKUP: Final = re.compile(r"\{(?=[{%#])")
+"""Matches the start of template syntax. An invisible word joiner disables it in inserted values."""
 _COUNT_CACHE_SIZE: Final = 100
 
 
@@ -70,23 +71,27 @@ class PastAttendees:
     async def load_events(self, key: ApiKey, event: Event, ids: Sequence[str]) -> list[CachedEvent]:
         """Load past events, the latest first. Raises `Problem` for an event that the key cannot see, that is
         `event` itself, or that has no opt-in question."""
-        entries = []
+        cached_events = []
         for index, event_id in enumerate(dict.fromkeys(ids)):
-            entry = None
+            cached_event = None
             if key.sees(event_id) and event_id != event.id:
                 try:
-                    entry = await self._event_cache.find(event_id)
+                    cached_event = await self._event_cache.find(event_id)
                 except Problem:
-                    entry = None
-            if entry is None or entry.event.organizer != event.organizer or not asks_for_news(entry.event):
+                    cached_event = None
+            if (
+                cached_event is None
+                or cached_event.event.organizer != event.organizer
+                or not asks_for_news(cached_event.event)
+            ):
                 raise invalid_body(FieldFault(f"/earlier/{index}", "no_earlier_event"))
-            entries.append(entry)
-        return sorted(entries, key=lambda past_event: past_event.event.spec.starts_ms(), reverse=True)
+            cached_events.append(cached_event)
+        return sorted(cached_events, key=lambda past_event: past_event.event.spec.starts_ms(), reverse=True)
 
-    async def opted_in_ids(self, entry: CachedEvent) -> Sequence[str]:
+    async def opted_in_ids(self, cached_event: CachedEvent) -> Sequence[str]:
         """The ids of an event's active registrations that opted in, in order of arrival."""
         query = PeopleQuery(
-            Filter(entry.event.id, ACTIVE), answer=(NEWS_QUESTION, "true"), undrawn_order=True
+            Filter(cached_event.event.id, ACTIVE), answer=(NEWS_QUESTION, "true"), undrawn_order=True
         )
         while True:
             matches = await self._people.find(query)  # waits briefly while the search index is loading
@@ -96,10 +101,11 @@ class PastAttendees:
     async def recipients(
         self, event: CachedEvent, past_events: Sequence[CachedEvent], event_index: int, ids: Sequence[str]
     ) -> list[OptedInContact]:
-        """Of the registrations `ids` of one past event, the contacts who should get a message about `event`.
+        """Return the contacts who should get a message about `event`, among the registrations `ids`.
 
-        Contacts who are registered for `event` are left out. So are those who attended a more recent one of
-        the past events, because their latest answer counts.
+        The registrations belong to `past_events[event_index]`. A contact who is already registered for
+        `event` is skipped. A contact who is also registered for a more recent past event is skipped too,
+        because only their latest answer to the opt-in question counts.
         """
         queries = self._queries
         registrations = [
@@ -113,8 +119,12 @@ class PastAttendees:
             person = data.person
             if person is None or not person.email or person.answers.get(NEWS_QUESTION) is not True:
                 continue
-            others = (event, *past_events[:event_index])
-            if not [other for other in others if await self._is_registered(other, person.email)]:
+            later_events = (event, *past_events[:event_index])
+            if not [
+                later_event
+                for later_event in later_events
+                if await self._is_registered(later_event, person.email)
+            ]:
                 contacts.append(OptedInContact(registration, person.email, person.name, person.locale))
         return contacts
 
@@ -123,19 +133,22 @@ class PastAttendees:
 
         If there are too many to remove duplicates, registrations are counted instead.
         """
-        key, now_s = tuple(entry.event.id for entry in (event, *past_events)), self._clock.monotonic_s()
-        cached = self._count_cache.pop(key, None)
+        cache_key, now_s = (
+            tuple(cached_event.event.id for cached_event in (event, *past_events)),
+            self._clock.monotonic_s(),
+        )
+        cached = self._count_cache.pop(cache_key, None)
         if cached is None or cached[0] + limits.EARLIER_COUNT_FRESH_S < now_s:
             cached = now_s, await self._count_uncached(event, past_events)
         if len(self._count_cache) >= _COUNT_CACHE_SIZE:
             del self._count_cache[next(iter(self._count_cache))]
-        self._count_cache[key] = cached
+        self._count_cache[cache_key] = cached
         return cached[1]
 
     async def _count_uncached(
         self, event: CachedEvent, past_events: Sequence[CachedEvent]
     ) -> tuple[int, bool]:
-        ids = [await self.opted_in_ids(entry) for entry in past_events]
+        ids = [await self.opted_in_ids(cached_event) for cached_event in past_events]
         if sum(map(len, ids)) > limits.EARLIER_COUNTED_MAX:
             return sum(map(len, ids)), False
         address_hashes = set[str]()
@@ -146,9 +159,9 @@ class PastAttendees:
                 address_hashes |= await self._deliverable_hashes(event.event.organizer, contacts)
         return len(address_hashes), True
 
-    async def _is_registered(self, entry: CachedEvent, email: str) -> bool:
+    async def _is_registered(self, cached_event: CachedEvent, email: str) -> bool:
         """Whether this address is the contact of an active registration for the event."""
-        query = Filter(entry.event.id, ACTIVE, person=entry.hashes.person(email))
+        query = Filter(cached_event.event.id, ACTIVE, person=cached_event.hashes.person(email))
         return bool(await self._queries.registrations(query, -1, 1))
 
     async def _deliverable_hashes(self, organizer: str, contacts: Sequence[OptedInContact]) -> set[str]:

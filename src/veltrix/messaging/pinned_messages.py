@@ -1,6 +1,7 @@
-"""Pinned messages: organizers' messages that are also shown on their recipients' pages.
+"""Pinned messages: organizers' messages that are also shown on their recipients' ticket pages.
 
-A pin records only the recipients, so deleting or stopping its message removes the message from all pages.
+A pin is stored per message and registration, and lists the recipients' ids. It has no copy of the text, so
+deleting or stopping the message removes it from all pages.
 """
 
 from __future__ import annotations
@@ -65,12 +66,16 @@ class PinnedMessages:
         return messages
 
 
-def _reader_ids(registration: Registration, number: int | None) -> set[str]:
-    """Return the keyed hash, or else the key id, of the contact or of the holder of ticket `number`."""
-    if number is None:
+def _reader_ids(registration: Registration, ticket_number: int | None) -> set[str]:
+    """Return the recipient id of a ticket's holder, or of the contact if `ticket_number` is None.
+
+    The id is the hash of the person's address (`person`), or else the key id of their encrypted personal data
+    (`box`). `registration.seats` holds the tickets.
+    """
+    if ticket_number is None:
         return {registration.person or registration.box.key_id}
     return {
         ticket.person or ticket.box.key_id
         for ticket in registration.seats
-        if ticket.number == number and ticket.box
+        if ticket.number == ticket_number and ticket.box
     }

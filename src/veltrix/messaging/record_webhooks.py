@@ -1,7 +1,8 @@
-"""Queues webhooks about records that are stored outside the log: series, disputes and invitations.
+"""Queues webhooks about records that are stored outside the log, such as series, disputes and invitations.
 
-The webhooks are stored as admin actions for the notification service. A record stores its unannounced changes
-and stays due until they are queued, so a crash only causes `queue` to be repeated.
+Each webhook is stored as an admin action (a task for the notification service). The calling feature keeps a
+change in its record as pending until the webhook is queued. A crash therefore only repeats the call to
+`queue`, which is idempotent.
 """
 
 from __future__ import annotations
@@ -21,11 +22,14 @@ from veltrix.ports.system import Clock
 from veltrix.records.change_log import RecordChangeLog
 
 _LISTED_KINDS: Final = ("dispute.", "refund.", "series.")
-"""The kinds that also appear in the change list. Invitations and tasks are only tracked for subscribers."""
+"""Prefixes of the kinds that also appear in GET /v1/changes. Other kinds are only sent as webhooks."""
 
 
 def rules_for(kind: str) -> int:
-    """The rules version from which every process can read the actions of this kind."""
+    """Return the rules version (the deployment's feature level) that webhooks of this kind require.
+
+    Processes of older releases cannot read their admin actions.
+    """
     return Since.TASK_WEBHOOKS if kind == ChangeKind.TASKS_WAITING else Since.RECORD_WEBHOOKS
 
 
@@ -46,13 +50,19 @@ class RecordWebhooks:
         ]
 
     async def queue(self, kind: ChangeKind, subject: str, once: str, data: ChangeData) -> None:
-        """Queue a change for the subscribed endpoints. `once` is its idempotency key within the subject."""
+        """Queue a webhook about the record with the id `subject` for all subscribed endpoints.
+
+        `once` is an idempotency key that distinguishes changes of the same record.
+        """
         await self.queue_all(data.organizer, kind, {subject: data}, once)
 
     async def queue_all(
         self, organizer: str, kind: ChangeKind, changes: Mapping[str, ChangeData], once: str = ""
     ) -> None:
-        """Queue one change per subject for the subscribed endpoints."""
+        """Queue webhooks for several changes, which are keyed by record id.
+
+        No webhook is queued until the deployment, as seen on partition 0, has the required rules version.
+        """
         if not changes:
             return
         record_changes = [
@@ -64,9 +74,9 @@ class RecordWebhooks:
         if kind.startswith(_LISTED_KINDS):
             for change in record_changes:
                 await self._change_log.append(change)
-        targets = await self.endpoints_for(organizer, kind)
-        head = await self._queries.head(0) if targets else None
-        if head is None or head.rules_version < rules_for(kind):
+        endpoint_ids = await self.endpoints_for(organizer, kind)
+        partition_head = await self._queries.head(0) if endpoint_ids else None
+        if partition_head is None or partition_head.rules_version < rules_for(kind):
             return
         actions, now_ms = list[AdminAction](), self._clock.now_ms()
         for change in record_changes:
@@ -80,6 +90,6 @@ class RecordWebhooks:
                     payload=payload,
                     request=f"{change.id} {target}",
                 )
-                for target in targets
+                for target in endpoint_ids
             ]
         await self._settings.add_actions(actions)

@@ -1,4 +1,8 @@
-"""Finds the recipients of a message to several dates of a series, so that each person gets one mail."""
+"""Finds the recipients of a message to several dates of a series. A date is one event of the series.
+
+A person who is registered for several dates must get only one mail. So the first date that reaches an address
+stores a claim for it, and later dates skip the address.
+"""
 
 from __future__ import annotations
 
@@ -32,11 +36,18 @@ class SeriesRecipients:
     async def other_dates(
         self, key: ApiKey, event: Event, dates: MessageDates, to: Mapping[str, str]
     ) -> list[Event]:
-        """Return the series' other dates that the API key may see, the earliest first."""
+        """Return the series' other dates that the API key may see, the earliest first.
+
+        `to` is the message's recipient filter. Dates for which the filter is invalid are skipped.
+        """
         series_ids, events = await self._series.series_ids_by_event(event.organizer), []
-        for other, series in series_ids.items():
-            is_wanted = series == series_ids.get(event.id) and other != event.id and key.sees(other)
-            view = await self._ports.queries.event(other) if is_wanted else None
+        for other_event_id, series_id in series_ids.items():
+            is_wanted = (
+                series_id == series_ids.get(event.id)
+                and other_event_id != event.id
+                and key.sees(other_event_id)
+            )
+            view = await self._ports.queries.event(other_event_id) if is_wanted else None
             if view is None or not view.event.spec.is_date or view.event.status is EventStatus.DRAFT:
                 continue
             if dates is MessageDates.ALL or not has_passed(view.event, self._ports.clock.now_ms()):
@@ -48,9 +59,10 @@ class SeriesRecipients:
     async def unmailed(
         self, organizer: str, message: str, registration: Registration, addressees: Sequence[Addressee]
     ) -> list[Addressee]:
-        """The addressees who do not get the message for another date. A retry returns the same ones.
+        """Claim the addressees for the registration's date, and return all that no other date has claimed.
 
-        Events hash addresses with their own keys, so the addresses are decrypted to compare them.
+        A retry returns the same addressees. Each event hashes addresses with its own key, so the personal
+        data (`box`) of the contact and of the tickets (`seats`) is decrypted to compare addresses.
         """
         payloads = {
             payload.key_id: payload
@@ -65,7 +77,7 @@ class SeriesRecipients:
         for addressee, person in zip(addressees, people, strict=True):
             if person is None or not person.email:
                 continue
-            claim_id = email_hashes(self._signer, message, person.email)[0]  # useless outside this message
+            claim_id = email_hashes(self._signer, message, person.email)[0]  # specific to this message
             await self._claims.add(
                 self._claims.new(organizer, claim_id, registration.event, now_ms, expires_ms=expires_ms)
             )

@@ -1,6 +1,9 @@
-"""Suppressions: addresses to which an organizer sends no mail, or none of one category. Has the API
-operations, and the service that they share with the command line. Only keyed hashes of the addresses are
-stored."""
+"""Suppressions: addresses to which an organizer sends no mail, or no mail of one category.
+
+This module has the API operations, and the service that they share with the command line. Only keyed hashes
+are stored, so `address` usually means a hash and `email` the plain text. An address can be stored under
+several spellings, each with its own hash. The canonical spelling comes first.
+"""
 
 from __future__ import annotations
 
@@ -82,7 +85,10 @@ class SuppressionService:
     async def page(
         self, organizer: str, email: str | None, after: tuple[str, str] | None, limit: int
     ) -> list[Suppression]:
-        """An organizer's suppressions after `after`, of all addresses or of one."""
+        """Return a page of suppressions, optionally for one `email`.
+
+        `after` is an (address, category) cursor.
+        """
         if email is None:
             return await self.notification_ports.notification_settings.suppressions(organizer, after, limit)
         addresses = address_hashes(self.hashes, organizer, email_spellings("query:email", email))
@@ -97,16 +103,16 @@ class SuppressionService:
         ][:limit]
 
     async def add(self, organizer: str, body: SuppressBody) -> tuple[Suppression, bool]:
-        """Suppress an address. An existing suppression stays. Returns it, and whether it is new."""
+        """Suppress an address unless it already is. Return the suppression and whether it is new."""
         faults = list(validate_category("/category", body.category))
         if body.detail:
             faults += check_line("/detail", body.detail)
-        forms = stored_email_forms(body.email)
-        if not forms:
+        spellings = stored_email_forms(body.email)
+        if not spellings:
             faults[:0] = check_email("/email", body.email)
         if faults:
             raise invalid_body(*faults)
-        address, now_ms = self.hashes.of(organizer, forms[0]), self.clock.now_ms()
+        address, now_ms = self.hashes.of(organizer, spellings[0]), self.clock.now_ms()
         suppression = Suppression(organizer, address, body.category, Reason.MANUAL, now_ms, body.detail)
         added = await self.notification_ports.notification_settings.suppress([suppression])
         stored = await suppressions_of(self.notification_ports, organizer, [address])
@@ -115,11 +121,12 @@ class SuppressionService:
         ), bool(added)
 
     async def remove(self, organizer: str, address: str, category: str, by: str) -> None:
-        """Remove the suppression of an address, given in plain text or as its hash. Removing the suppression
-        of all mail also clears its bounces.
+        """Remove the suppression of an address, given in plain text or as its hash.
 
-        If release 0.1 stored another address under the same hash, that one gets mail again too: nothing
-        stored distinguishes them.
+        Removing the suppression of all mail also clears the address's bounces. `by` identifies who asked.
+
+        Release 0.1 could store two different addresses under the same hash. Both then get mail again, because
+        the stored data cannot distinguish them.
         """
         if category not in SUPPRESSION_CATEGORIES:
             raise invalid_query("category", "wrong_value", expected=", ".join(SUPPRESSION_CATEGORIES))
@@ -290,7 +297,7 @@ async def suppressions_of(
 async def suppressed_categories(
     notification_ports: NotificationPorts, organizer: str, addresses: Sequence[str]
 ) -> list[frozenset[str]]:
-    """For each hash of an address, the categories that it does not get; all if mail to it has bounced."""
+    """Return the suppressed mail categories of each address hash. A bounce suppresses all categories."""
     if not addresses:
         return []
     pairs = [(organizer, address) for address in addresses]

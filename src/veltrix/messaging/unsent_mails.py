@@ -1,6 +1,8 @@
-"""Finds the people whose mails were only written to files, and sends them their tickets once mail works.
+"""Sends people their tickets once mail works, if their earlier mails were only written to files.
 
-The old mails are not sent: they may ask for a payment that has been made since.
+Mails are written to files while no mail server is set up. These old mails are not sent later, because they
+may ask for a payment that has since been made. Each person gets a new mail with their current tickets
+instead. The exception is a booking, which is an order for several events of a series.
 """
 
 from __future__ import annotations
@@ -26,9 +28,10 @@ _ID: Final = "position"
 
 
 class _Position(msgspec.Struct):
-    """The catch-up position: unsent mails up to the delivery position `place` have been handled."""
+    """How far an organizer's unsent mails have been handled."""
 
     place: int
+    """The sequence number (`Delivery.place`) of the newest handled mail."""
 
 
 class UnsentMails:
@@ -62,7 +65,11 @@ class UnsentMails:
         return count
 
     async def _waiting(self, organizer: str, after: int) -> AsyncGenerator[list[Delivery], None]:
-        """The last unsent mail of each person and event, and of each booking, the newest first."""
+        """Yield pages with the last unsent mail per person and event, and per booking, the newest first.
+
+        Skip ended registrations, past or cancelled events, and old booking mails. A booking's mails have no
+        event, and are grouped by their `thread`.
+        """
         seen, ended, before = set[tuple[str, str]](), set[tuple[str, str]](), None
         deliveries, is_upcoming = self._notification.deliveries, dict[str, bool]()
         while page := await deliveries.unsent(organizer, after, before, limits.UNSENT_MAILS_PAGE):
@@ -73,10 +80,14 @@ class UnsentMails:
                     ended.add((notice.registration, notice.recipient))
             for delivery in page:
                 notice = delivery.notice
-                key = (notice.event, notice.recipient if notice.event else notice.thread)
-                if not key[1] or key in seen or (notice.registration, notice.recipient) in ended:
+                deduplication_key = (notice.event, notice.recipient if notice.event else notice.thread)
+                if (
+                    not deduplication_key[1]
+                    or deduplication_key in seen
+                    or (notice.registration, notice.recipient) in ended
+                ):
                     continue
-                seen.add(key)
+                seen.add(deduplication_key)
                 if notice.event and notice.event not in is_upcoming:
                     is_upcoming[notice.event] = await self._is_upcoming(notice.event)
                 is_recent = self._clock.now_ms() - notice.created_ms < limits.UNSENT_BOOKING_MAILS_MS
@@ -93,19 +104,19 @@ class UnsentMails:
 
 
 def _catch_up_action(delivery: Delivery, now_ms: int, by: str) -> AdminAction:
-    """Return the action that mails a person's current tickets.
+    """Return the task that makes the notification service mail a person's current tickets.
 
-    Bookings have no such mail, so their last mail is sent again.
+    There is no such mail for a booking, so the booking's last mail is sent again.
     """
     notice = delivery.notice
-    kind, wanted = AdminActionKind.REPLAY, Wanted(organizer=notice.organizer, ids=(notice.id,))
+    kind, notice_filter = AdminActionKind.REPLAY, Wanted(organizer=notice.organizer, ids=(notice.id,))
     if notice.event:
-        kind, wanted = AdminActionKind.TICKETS, Wanted(event=notice.event)
+        kind, notice_filter = AdminActionKind.TICKETS, Wanted(event=notice.event)
     return AdminAction(
         kind,
         notice.organizer,
         now_ms,
-        wanted,
+        notice_filter,
         addresses=(notice.recipient,) if notice.event else (),
         by=by,
         request=f"catch up {notice.id}",

@@ -244,7 +244,10 @@ _PRIVATE: Final = "whsk_"
 _PUBLIC: Final = "whpk_"
 _KEY_BYTES: Final = 32
 _V2A: Final = ".v2a"
-"""A suffix, so that release 0.1 still finds the public key but refuses to sign with the pair."""
+"""Marks a `v2a` key pair.
+
+It is a suffix so that release 0.1 can still derive the public key, but refuses to sign with the pair.
+"""
 
 
 def new_secret(scheme: Scheme, entropy: Entropy) -> str:
@@ -285,12 +288,13 @@ _URL_FAULTS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class EndpointWithSecret:
-    """An endpoint with the key that verifies its new secret; None if that secret has expired since.
-    `replayed`: an earlier request with the same Idempotency-Key created it."""
+    """The result of creating an endpoint or rotating its secret."""
 
     endpoint: Endpoint
     secret: str | None
+    """The key with which the receiver verifies signatures; None if the secret has since expired."""
     replayed: bool = False
+    """Whether this is the result of an earlier request with the same Idempotency-Key."""
 
 
 @dataclass(slots=True)
@@ -400,13 +404,13 @@ class EndpointService:
         scheme = body.scheme or current_scheme
         ends_ms = self.clock.now_ms() + body.overlap_s * 1000
         receiver_secret = await self._add_secret(endpoint, secret_id, scheme, ends_ms)
-        for secret in secrets:  # those of the other scheme
+        for secret in secrets:  # secrets of other schemes must expire too
             if secret.scheme is not scheme and (secret.ends_ms is None or secret.ends_ms > ends_ms):
                 await self.notification_ports.notification_settings.end_secret(secret.id, ends_ms)
         return EndpointWithSecret(endpoint, receiver_secret)
 
     async def rotated(self, endpoint: Endpoint, request: str) -> EndpointWithSecret:
-        """The result of an earlier `rotate`."""
+        """Return the result of the earlier `rotate` call with the same request id."""
         secrets = {secret.id: secret for secret in await self.active_secrets(endpoint.id)}
         secret = secrets.get(_secret_id(request, ""))
         receiver_secret = None if secret is None else self._receiver_secret(secret)
@@ -471,18 +475,22 @@ class EndpointService:
 
     async def _validate(self, url: str | None, kinds: Any, description: str) -> list[FieldFault]:
         faults = [*validate_kinds(kinds), *validate_description(description)]
-        finding = None if url is None else await self.notification_ports.destinations.judge(url)
-        if finding is not None:
-            faults.insert(0, FieldFault("/url", _URL_FAULTS[finding.unfit], {"shown": finding.shown}))
+        rejection = None if url is None else await self.notification_ports.destinations.judge(url)
+        if rejection is not None:
+            faults.insert(0, FieldFault("/url", _URL_FAULTS[rejection.unfit], {"shown": rejection.shown}))
         return faults
 
     async def _add_secret(
         self, endpoint: Endpoint, secret_id: str, scheme: Scheme, others_end_ms: int | None
     ) -> str | None:
-        text = new_secret(scheme, self.entropy)
+        """Generate and store a secret, and return the receiver's verification key.
+
+        `others_end_ms` is when the previous secrets expire, or None for the endpoint's first secret.
+        """
+        plaintext = new_secret(scheme, self.entropy)
         nonce = self.entropy.token(NONCE_BYTES)
         encrypted = encrypt_secret(
-            text.encode(), self.notification_ports.secret_key, nonce, endpoint.id, secret_id
+            plaintext.encode(), self.notification_ports.secret_key, nonce, endpoint.id, secret_id
         )
         now_ms = endpoint.created_ms if others_end_ms is None else self.clock.now_ms()
         stored_scheme = Scheme.V1 if scheme is Scheme.V1 else Scheme.V1A
@@ -496,7 +504,7 @@ class EndpointService:
                 if secret.id == secret_id:  # the same request came twice at the same time
                     return self._receiver_secret(secret)
             raise Problem("too_many_secrets", params={"most": limits.WEBHOOK_SECRETS_MAX}) from None
-        return verification_key(text)
+        return verification_key(plaintext)
 
     def _receiver_secret(self, secret: SigningSecret) -> str | None:
         """Return the receiver's verification key, or None if the secret was encrypted under a lost master

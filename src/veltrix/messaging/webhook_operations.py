@@ -43,12 +43,16 @@ _EXAMPLE: Final = {
 
 
 def action_response(accepted: Ordered, request: HttpRequest) -> Ordered:
-    """Store the ids of an accepted admin action for `replay_action`, and return the response."""
+    """Return the response for a queued admin action (a task for the notification service).
+
+    The action's number (`order`) and notice id are saved with the request, for `replay_action`.
+    """
     request.result = f"{accepted.order} {accepted.notice or ''}"
     return accepted
 
 
 async def replay_action(request: HttpRequest) -> Ordered:
+    """Rebuild the response saved by `action_response` when a request repeats its Idempotency-Key."""
     number, _, notice = request.result.partition(" ")
     return Ordered(int(number), notice=notice or msgspec.UNSET)
 
@@ -155,6 +159,7 @@ class WebhookOperations:
         return await self._response(await self._service.change(await self._load(request), body))
 
     async def _require_upgrade(self, body: EndpointIn | EndpointChange) -> None:
+        """Raise `Problem` if the body subscribes to webhook kinds that need an unfinished upgrade."""
         kinds = kinds_in(body.format or WebhookFormat.CLOUDEVENTS, body.kinds or ()) & CHANGE_KINDS
         if kinds:
             await self._submitter.gateway.require_rules(0, max(map(rules_for, kinds)))

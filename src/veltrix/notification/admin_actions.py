@@ -1,7 +1,11 @@
-"""Executes admin actions, each once and in order.
+"""Executes admin actions, each once and in sequence.
 
-An admin action is a stored task for the notification service, such as replaying notices or sending a test
-mail.
+An admin action is a numbered task that other services store for the notification service, such as sending a
+test mail. Most actions create or change notices (records of one mail or webhook to one recipient). Log keys
+and stored counts call an action an "order".
+
+A notice's id normally derives from a log partition and a sequence number. Notices created here use reserved
+pseudo-partitions, such as `MESSAGE_PARTITION`, and an action's number.
 """
 
 from __future__ import annotations
@@ -48,22 +52,22 @@ PING: Final = "ping"
 
 @dataclass(slots=True)
 class AdminActionRunner:
-    """Polls for new actions every `limits.ACTION_POLL_S`.
-
-    `wake_dispatcher` is called when notices become due. `mail_channels` send the mails that actions create,
-    and `queries` finds the registrations whose tickets are sent again.
-    """
+    """Polls for new admin actions every `limits.ACTION_POLL_S` and executes them."""
 
     notification_settings: NotificationSettingsStore
     action_executor: ActionExecutor
     clock: SharedClock
     wake_dispatcher: Callable[[], None]
+    """Called after each step, because notices may have become due."""
     mail_channels: tuple[str, ...] = ()
+    """The names of the channels that send the mails which actions create."""
     queries: Queries | None = None
+    """Finds the registrations whose tickets are sent again."""
     router: MailRouter | None = None
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
     _checked: bool = False
+    """Whether the one-time check for a restored database has run."""
 
     def stop(self) -> None:
         """Let `run` end after the current page."""
@@ -89,7 +93,7 @@ class AdminActionRunner:
             await wait_for_wakeup(self._wake, delay_s, self._wake.set)
 
     async def step(self) -> bool:
-        """Execute one page of the next action. Return False if there is nothing to do."""
+        """Execute the next action, or one page of it if it affects many notices. Return False if idle."""
         progress = await self.action_executor.progress()
         actions = await self.notification_settings.actions(progress.seq, 1)
         if not actions:
@@ -111,7 +115,7 @@ class AdminActionRunner:
                 await self.router.reroute([action.organizer])
         new_progress = await self.action_executor.carry_out(action, progress, self.clock.now_ms(), notices)
         if new_progress.seq == action.seq:
-            # The released `kind` of every direct mail is `test_mail`.
+            # Every direct mail has the stored kind `test_mail`, so log `target`, which has the real kind.
             log_fields = {"target": action.target} if action.kind is AdminActionKind.DIRECT_MAIL else {}
             _log.info(
                 "order_carried_out", order=action.seq, kind=action.kind.value, by=action.by, **log_fields

@@ -24,19 +24,19 @@ from veltrix.ports.notification.notices import Claimed
 
 @dataclass(slots=True)
 class _Suspect:
-    """A refused mail for which the cause is still undecided.
-
-    `overtaken` counts the refusals after which new mail was accepted. `is_shared` means that the same server
-    response was also attributed to the account, whose limit may let single mails pass.
-    """
+    """A refused mail for which the cause of the refusal is still undecided."""
 
     recipient: str
     answer: str
+    """The mail server's response to the last attempt."""
     refused_s: float = 0.0
     refusals: int = 0
     overtaken: int = 0
+    """How many of this mail's refusals were followed by the acceptance of a new mail."""
     was_overtaken_promptly: bool = False
+    """Whether a new mail was accepted within `limits.BLAME_PROMPT_S` of a refusal."""
     is_shared: bool = False
+    """Whether the same response was also attributed to the account, whose limit may let single mails pass."""
 
     @property
     def is_at_fault(self) -> bool:
@@ -48,14 +48,15 @@ class _Suspect:
 
 @dataclass(slots=True)
 class _Evidence:
-    """The suspects of one account by notice id. `streak` has those since the last accepted mail."""
+    """The suspects of one mail account, by notice id (the id of a mail's delivery)."""
 
     suspects: dict[str, _Suspect] = field(default_factory=dict)
     streak: dict[str, _Suspect] = field(default_factory=dict)
+    """The suspects that were refused since the last accepted mail."""
 
     def record_acceptance(self, claimed: Claimed, began_s: float) -> None:
         cleared = self.forget(claimed.notice.id)
-        is_new = claimed.fence == 1  # any other mail may be a suspect in another process
+        is_new = claimed.fence == 1  # first attempt; a retry may be a suspect in another process
         for notice, suspect in list(self.streak.items()):
             if suspect.refused_s <= began_s:  # otherwise this mail may have been the last within a limit
                 del self.streak[notice]
@@ -67,6 +68,11 @@ class _Evidence:
                 suspect.overtaken = 0
 
     def record_refusal(self, notice: str, recipient: str, attempt: Attempt, now_s: float) -> Attempt:
+        """Record an ambiguous refusal, and return the attempt as the dispatcher should treat it.
+
+        The attempt is unchanged if the mail is at fault. Otherwise it becomes a temporary failure of the
+        account or, while the cause is undecided, of this mail alone (`own_fault`).
+        """
         suspect = self.suspects.get(notice)
         if suspect is None or suspect.answer != attempt.detail:
             suspect = self.suspects[notice] = _Suspect(recipient, attempt.detail)
@@ -102,6 +108,8 @@ class _Evidence:
 
 
 class Blame:
+    """Collects evidence per mail account, and classifies ambiguous refusals with it."""
+
     def __init__(self) -> None:
         self._evidence: dict[str, _Evidence] = {}
 

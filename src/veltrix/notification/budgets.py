@@ -1,7 +1,9 @@
-"""Keeps mail accounts within their budgets (`domain/mail/budget.py`).
+"""Enforces each mail account's budget: its limit of mails per minute, hour and day.
 
-A mail is counted in the store before it is sent, so the budget holds for all processes together, and across
-a crash. The count is taken back if the mail certainly did not leave.
+The dispatcher calls `reserve` before sending and `settle` afterwards. A mail is counted in the database
+before it is sent, so the budget holds across processes and crashes. The reservation is released if the mail
+was certainly not sent. A notice is one queued mail, and its target is the account or server that sends it.
+The arithmetic is in `domain/mail/budget.py`.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ from veltrix.ports.notification.notices import EMAIL, Claimed, Notice, Result
 from veltrix.ports.system import Clock
 
 _PRIORITY_GAP_MS: Final = 500
-"""When the budget has room again, more important mails are due first."""
+"""The extra delay per priority level, so that more important mails become due first."""
 
 
 class MailBudgets:
@@ -37,7 +39,7 @@ class MailBudgets:
         """By target and priority: the earliest due time of the recently postponed mails, and their number."""
 
     async def reserve(self, claimed: Sequence[Claimed]) -> dict[str, int]:
-        """Count the mails that fit their budgets. Returns how long each of the others waits, in ms."""
+        """Reserve budget for the mails that fit. Return the delay in ms of each other mail, by notice id."""
         by_target: dict[str, list[Notice]] = {}
         is_limited = bool(self._budget)
         for claim in claimed:
@@ -50,13 +52,14 @@ class MailBudgets:
         return waits
 
     def settle(self, result: Result) -> None:
+        """Record an attempt's result. If the mail was not sent, the next `flush` releases its reservation."""
         counted = self._counted.pop(result.notice, None)
         if counted is not None and result.outcome not in (Sent.ACCEPTED, Sent.UNKNOWN):
             target, at_ms = counted
             self._unused.setdefault(target, []).append(at_ms)
 
     async def flush(self) -> None:
-        """Take back the counts of unsent mails. After an error they stay counted, which is safe."""
+        """Release the reservations of unsent mails. After an error they stay reserved, which is safe."""
         while self._unused:
             target, times = self._unused.popitem()
             is_stored = False
@@ -96,13 +99,13 @@ class MailBudgets:
         """
         priority = _priority(notice)
         # Mails that were counted just now may turn out not to be sent.
-        certain = [entry for entry in usage if entry[0] <= now_ms - limits.MAIL_BUDGET_MARGIN_MS]
+        settled_usage = [entry for entry in usage if entry[0] <= now_ms - limits.MAIL_BUDGET_MARGIN_MS]
         queue = notice.target, priority
         first_ms, ahead = self._postponed.get(queue, (0, 0))
         if first_ms <= now_ms:
             first_ms, ahead = now_ms + limits.MAIL_BUDGET_MARGIN_MS, 0
         self._postponed[queue] = first_ms, ahead + 1
-        due_ms = max(first_ms, budget.due_ms(certain, priority, now_ms, ahead))
+        due_ms = max(first_ms, budget.due_ms(settled_usage, priority, now_ms, ahead))
         return min(due_ms - now_ms, limits.MAIL_BUDGET_WAIT_MAX_MS) + priority * _PRIORITY_GAP_MS
 
 

@@ -1,7 +1,7 @@
-"""The list of notification channels, each with its sender.
+"""Builds the sender of each notification channel, such as e-mail and webhooks.
 
-Other code asks here, or `Notice.to_endpoint`, instead of comparing names of channels. The steps for
-adding a channel are in docs/contributors/recipes.md.
+To tell channels for people from channels for systems, use `Channels` or `Notice.to_endpoint` instead of
+comparing channel names. docs/contributors/recipes.md explains how to add a channel.
 """
 
 from __future__ import annotations
@@ -30,16 +30,15 @@ from veltrix.ports.system import Clock
 
 @dataclass(slots=True)
 class Channels:
-    """The senders by the names of their channels.
-
-    A person gets a notice by each of `to_people`. `to_endpoints` send to organizers' systems. `senders` has
-    all.
-    """
+    """The senders of this process, by channel name."""
 
     to_people: Mapping[str, Sender]
+    """The channels that reach people. A person is notified through every one of them."""
     to_endpoints: Mapping[str, Sender] = field(default_factory=dict)
+    """The channels that reach organizers' systems."""
     router: MailRouter | None = None
     senders: Mapping[str, Sender] = field(init=False)
+    """All channels of both groups."""
 
     def __post_init__(self) -> None:
         self.senders = {**self.to_people, **self.to_endpoints}

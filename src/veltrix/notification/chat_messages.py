@@ -22,7 +22,10 @@ _INNER_DOT: Final = re.compile(r"[.。](?=\w)")
 def chat_message(
     format_: WebhookFormat, tasks: Sequence[PublicTask], base_url: str
 ) -> tuple[bytes, Mapping[str, str]]:
-    """Return the body and headers of a message that lists tasks, or of a test message if there are none."""
+    """Return the body and headers of a message that lists an organizer's open tasks in the console.
+
+    Without tasks, return a test message.
+    """
     console, shown = f"{base_url}/console", tasks[: limits.CHAT_TASKS_MAX]
     parts = [
         "\n".join(filter(None, (task.text, _neutralize_markup(task.subject), task.url))) for task in shown

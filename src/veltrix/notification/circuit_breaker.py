@@ -1,5 +1,8 @@
 """Circuit breakers and concurrency limits for delivery targets (webhook endpoints and mail servers).
 
+The dispatcher reports each delivery attempt here, and asks how many notices (queued mails and webhooks) it
+may claim for each target. A relay is the deployment's own mail server.
+
 Targets are stored with optimistic locking: after a conflict, a process reads the target again and reapplies
 its changes. `retry.py` decides how an attempt changes a target.
 """
@@ -33,7 +36,7 @@ _log = get_logger("notification")
 _LATENCIES_MAX: Final = 10_000
 _FAST_ENDPOINT_S: Final = 0.05
 _FAST_RELAY_S: Final = 0.25
-_NEW_WEIGHT: Final = 0.3  # of the last attempt in the average latency
+_NEW_WEIGHT: Final = 0.3  # weight of the latest attempt in the moving average of the latency
 
 
 @dataclass(slots=True)
@@ -52,6 +55,7 @@ class CircuitBreakers:
     mail_hold: bool = False
     _stored: dict[str, Target] = field(default_factory=dict)
     _targets: dict[str, Target] = field(default_factory=dict)
+    """The targets of `_stored` with the unwritten `_changes` applied, by name."""
     _changes: dict[str, list[TargetChange]] = field(default_factory=dict)
     _latency_s: dict[str, float] = field(default_factory=dict)
     _read_s: float = -limits.TARGETS_FRESH_S
@@ -76,7 +80,7 @@ class CircuitBreakers:
         self._targets, self._read_s = targets, now_s
 
     def states(self) -> dict[TargetState, int]:
-        """How many targets are in each state, of those that ever failed."""
+        """Count the stored targets by breaker state. The pseudo-target `TRANSPORT` is not counted."""
         counts = dict.fromkeys(TargetState, 0)
         for target in self._targets.values():
             counts[target.state] += target.name != TRANSPORT
@@ -144,7 +148,7 @@ class CircuitBreakers:
         self._change(notice.target, unprobed)
 
     async def flush(self) -> None:
-        """Write the changes. Raises the ports' errors, and then keeps the changes for the next time."""
+        """Store the pending changes. After a storage error, they are kept for the next call."""
         for name in list(self._changes):
             changes = self._changes[name]
             while True:
@@ -179,7 +183,10 @@ class CircuitBreakers:
 
 
 async def announce_transport(deliveries: Deliveries, action_executor: ActionExecutor, channel: str) -> None:
-    """Record whether mails are sent or written to files: other services may have another configuration."""
+    """Store whether mails are sent or written to files, because other services may be configured differently.
+
+    The channel's name is kept in the `why` field of the pseudo-target `TRANSPORT`.
+    """
     stored = next(iter(await deliveries.targets([TRANSPORT])), Target(TRANSPORT))
     if stored.why != channel:
         await action_executor.change_target(replace(stored, why=channel))

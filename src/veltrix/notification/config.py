@@ -15,28 +15,30 @@ from veltrix.notification.mail.mime import mailbox
 
 @dataclass(frozen=True, slots=True)
 class NotificationConfig:
-    """Settings. `sender` and `reply_to` are e-mail addresses, optionally with a display name.
-
-    `base_url` is the start of every link. `lease_s` must be longer than a channel's longest attempt.
-    `in_flight` limits the mails that are being sent: about twice the number of connections, so that none
-    waits long for one. `hold_unknown`: a mail that may have arrived waits for an operator. A rate of 0 means
-    no limit; `webhook_rate_per_s` applies to each endpoint without a rate of its own.
-    """
+    """The settings for sending mails and webhooks."""
 
     base_url: str
+    """The prefix of every link."""
     sender: str
+    """The From address. Like `reply_to`, it may include a display name."""
     signer: Signer
     partitions: int
     reply_to: str | None = None
     lease_s: float = limits.NOTICE_LEASE_S
+    """How long a process owns a claimed delivery. It must exceed the longest attempt."""
     in_flight: int = limits.NOTICE_IN_FLIGHT_MAX
+    """The limit of concurrent mails: about twice the connections, so that waits stay short."""
     hold_unknown: bool = False
+    """Whether a mail with an unknown outcome waits for an operator instead of being retried."""
     bounces: str | None = None
+    """The address that receives bounce reports."""
     mail_rate_per_s: float = 0.0
+    """The rate limit for mails, or 0 for no limit."""
     webhook_rate_per_s: float = 0.0
+    """The default rate limit of each webhook endpoint, or 0 for no limit."""
     mail_budget: MailBudget = UNLIMITED
     wallet: bool = False
-    """Whether phones can keep tickets in their wallets."""
+    """Whether tickets can be added to mobile wallets."""
 
     def mail_sender(self) -> SenderIdentity:
         """The sender of all mails. Raises `ValueError` for an address that cannot be used in a mail."""

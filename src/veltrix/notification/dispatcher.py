@@ -43,16 +43,13 @@ from veltrix.ports.spans import SpanKind
 from veltrix.ports.system import Entropy
 
 _log = get_logger("notification")
-_LEASE_USED = 0.9  # of a lease: an attempt must end before another process may claim its notice
+# The fraction of a lease that an attempt may use. It must end before another process can claim the notice.
+_LEASE_USED = 0.9
 
 
 @dataclass(slots=True)
 class Dispatcher:
-    """Sends each notice by the sender of its channel.
-
-    `throttle` is awaited between small pieces of work. `in_flight` limits the notices to people that are
-    being sent while relays are slow. Without `breakers` and `endpoints` there are no webhooks.
-    """
+    """Sends each notice through the sender of its channel. Webhooks require `breakers` and `endpoints`."""
 
     notices: Notices
     channels: Channels
@@ -60,9 +57,11 @@ class Dispatcher:
     entropy: Entropy
     metrics: NotificationMetrics
     throttle: Callable[[], Awaitable[None]]
+    """A callback that is awaited between small batches of work, and may delay the next batch."""
     horizon: PlanningHorizon
     lease_s: float
     in_flight: int = limits.NOTICE_IN_FLIGHT_MAX
+    """The limit of concurrent mails while a relay (the deployment's mail server) is slow."""
     tracer: Tracer = OFF
     breakers: CircuitBreakers | None = None
     endpoints: WebhookEndpoints | None = None
@@ -70,14 +69,20 @@ class Dispatcher:
     _blame: Blame = field(default_factory=Blame)
     _gauges: BacklogGauges = field(init=False)
     _sending: dict[str, asyncio.Task[None] | None] = field(default_factory=dict)
-    """The send task of each notice in flight, or None until sending starts."""
+    """The send task of each claimed notice, or None until sending starts.
+
+    `_sending.get(id, self) is None` therefore means "claimed but not started"; `self` is only a sentinel.
+    """
     _newer_fences: dict[str, int] = field(default_factory=dict)
+    """The latest fencing token of each notice that was claimed again while it was being sent."""
     _by_target: Counter[str] = field(default_factory=Counter)
     _webhooks: int = 0
     """The number of webhooks in flight, plus mails through organizers' accounts, which share the limit."""
     _through_accounts: set[str] = field(default_factory=set)
     _forgotten: set[str] = field(default_factory=set)
+    """The ids of claimed notices whose recipient was erased before sending started."""
     _outdated: set[str] = field(default_factory=set)
+    """The ids of claimed notices that must be rendered again because they name an erased person."""
     _results: list[Result] = field(default_factory=list)
     _flush_now: bool = False
     _claim_now: bool = True
@@ -383,6 +388,7 @@ class Dispatcher:
     def _put_back(
         self, claimed: Claimed, detail: str, wait_ms: int | None = None, *, expected: bool = False
     ) -> None:
+        """Return a notice to the queue without an attempt. An `expected` delay is not logged."""
         if wait_ms is None:  # no attempt was spent, so the number of claims says how long to wait
             wait_ms = delay_ms((claimed.fence + 1) // 2, self.entropy)
             wait_ms = min(wait_ms, round(limits.PUT_BACK_MAX_S * 1000))
@@ -417,7 +423,7 @@ class Dispatcher:
         self._claim_now |= notice.is_external or (self.breakers is not None and self.breakers.changed)
         if not self._sending or len(self._results) >= min(limits.NOTICE_CLAIM_MAX, self.mails_max // 2):
             self._flush_soon()
-        elif len(self._results) == 1:  # do not wait for slower ones
+        elif len(self._results) == 1:  # record this result soon, even if other sends are slow
             asyncio.get_running_loop().call_later(limits.NOTICE_LINGER_S, self._flush_soon)
         if result.status is not NoticeStatus.ACCEPTED and not expected:
             log_undelivered(claimed, result)
@@ -454,7 +460,7 @@ class Dispatcher:
                 self._results[:0] = results
                 self._flush_now = True
                 raise
-            self.wake()  # others may have waited for these
+            self.wake()  # other notices may have been waiting for the finished notices
         if self.breakers is not None:
             await self.breakers.flush()
         if self.budgets is not None:

@@ -1,5 +1,7 @@
-"""Fan-out: creates the notices for a fact that concerns all attendees of an event, page by page from a
-stored job.
+"""Fan-out: creates the notices (queued mails) for a change that concerns all attendees of an event.
+
+The change, such as the event's cancellation, is recorded as a fact. A stored `FanOut` job refers to the fact
+and tracks the last registration processed, so the work proceeds in pages and survives restarts.
 """
 
 from __future__ import annotations
@@ -29,7 +31,9 @@ _log = get_logger("notification")
 
 @dataclass(slots=True)
 class FanOuts:
-    """Works on all open jobs, a page of each in turn, so that no event waits for a larger one."""
+    """Processes one page of each open fan-out job in turn, so that a large event does not delay small
+    events.
+    """
 
     queries: Queries
     notices: Notices
@@ -66,7 +70,7 @@ class FanOuts:
                 await asyncio.sleep(limits.BACKOFF_MAX_S)
 
     async def step(self) -> bool:
-        """Make a page of notices for every open job; False when there are none."""
+        """Create one page of notices for every open job. Return False if idle or stopping."""
         jobs = await self.notices.jobs(limits.FAN_OUT_JOBS)
         for job in jobs:
             if self._stopping:
@@ -82,18 +86,20 @@ class FanOuts:
         facts = await self.queries.facts(job.partition, job.seq - 1, 1)
         if not facts or facts[0].seq != job.seq:
             raise Unavailable(f"fact {job.partition}/{job.seq} of a fan-out cannot be read")
-        numbered = facts[0]
+        numbered_fact = facts[0]
         page_size = 2 if buggify("fanout.tiny_page") else limits.FAN_OUT_PAGE
         page = await self.queries.registrations(
             Filter(job.event, NoticeKind(job.kind).spec.audience), job.after_arrival, page_size
         )
         notices: list[Notice] = []
         for registration in page:
-            if existed_at_change(registration, numbered) and _concerns(numbered.fact, registration):
-                people = everyone(registration, NoticeKind(job.kind))
+            if existed_at_change(registration, numbered_fact) and _concerns(numbered_fact.fact, registration):
+                addressees = everyone(registration, NoticeKind(job.kind))
                 if job.kind == NoticeKind.EVENT_CANCELLED:
-                    people += await payers_of_cancelled_event(self.queries, numbered.fact, registration)
-                notices += await self.maker.for_people(numbered, people, notices)
+                    addressees += await payers_of_cancelled_event(
+                        self.queries, numbered_fact.fact, registration
+                    )
+                notices += await self.maker.for_people(numbered_fact, addressees, notices)
         is_last_page = len(page) < page_size
         if not is_last_page:
             sometimes("fanout.paged")

@@ -1,4 +1,9 @@
-"""Checks in logs and metrics that a process decided nothing after its partitions were taken over."""
+"""Checks in logs and metrics that a process decided no commands after its partitions were taken over.
+
+A rehearsal injects a fault into a real local cluster. If the fault pauses or isolates a processing node,
+other nodes take over its log partitions under a higher term (ownership number). The former owner must then be
+fenced: its writes must be rejected.
+"""
 
 from __future__ import annotations
 
@@ -16,19 +21,22 @@ _TAKEOVER_MESSAGE: Final = "partition_taken"
 
 @dataclass(slots=True)
 class Moments:
-    """The timestamps of a rehearsal in monotonic seconds, and each log's size when the fault began.
-
-    `absent` is an error message if some nodes did not come back.
-    """
+    """The timeline of a rehearsal, in monotonic seconds."""
 
     struck_s: float = 0.0
+    """When injecting the fault began. The injection ended at `done_s`."""
     done_s: float = 0.0
     healing_s: float = 0.0
+    """When removing the fault began. The removal ended at `healed_s`."""
     healed_s: float = 0.0
     settled_s: float = 0.0
+    """When the check of the buyers' payments ended."""
     ready_s: float = 0.0
+    """When the wait for all nodes to be ready ended."""
     absent: str = ""
+    """An error message if some nodes did not come back."""
     logs: dict[str, int] = field(default_factory=dict)
+    """The size in bytes of each processing node's log file when the fault began."""
 
     def record_log_sizes(self, cluster: LocalCluster) -> None:
         """Record the current log size of each processing node."""
@@ -45,31 +53,35 @@ def fencing_evidence(context: FaultContext, moments: Moments) -> tuple[list[str]
         sample = context.offsets.first_after(node.name, moments.healing_s)
         entries = entries_of(context.cluster, node.name, moments.logs.get(node.name, 0))
         step_downs = [entry for entry in entries if entry.get("message") in _STEP_DOWN_MESSAGES]
-        fenced = sum(entry["message"] == "fenced" for entry in step_downs)
-        new_owners, taken = _takeovers(context, moments, node.name)
+        fenced_count = sum(entry["message"] == "fenced" for entry in step_downs)
+        new_owners, takeover_offsets = _takeovers(context, moments, node.name)
         if new_owners:
             evidence.append(f"{', '.join(sorted(new_owners))} took partitions under higher terms")
         else:
             violations.append(f"nobody took the partitions of {node.name}")
-        if fenced:
-            evidence.append(f"{node.name} was fenced {fenced} times")
+        if fenced_count:
+            evidence.append(f"{node.name} was fenced {fenced_count} times")
         if sample is None:
             continue
-        for partition, taken_at in sorted(taken.items()):
+        for partition, takeover_offset in sorted(takeover_offsets.items()):
             position = sample.offsets.get(partition)
             if position is None or _takes_back(entries, partition):
                 continue
-            if position > taken_at:
-                violations.append(f"{node.name} went on deciding partition {partition} beyond {taken_at}")
+            if position > takeover_offset:
+                violations.append(
+                    f"{node.name} went on deciding partition {partition} beyond {takeover_offset}"
+                )
             else:
-                evidence.append(f"{node.name} left partition {partition} at {position}, taken at {taken_at}")
+                evidence.append(
+                    f"{node.name} left partition {partition} at {position}, taken at {takeover_offset}"
+                )
     return evidence, violations
 
 
 def _takeovers(context: FaultContext, moments: Moments, name: str) -> tuple[set[str], dict[int, int]]:
     """Return the other nodes that took over partitions since the fault, and each first takeover offset."""
     new_owners: set[str] = set()
-    taken: dict[int, int] = {}
+    takeover_offsets: dict[int, int] = {}
     for other in context.offsets.nodes:
         if other.name == name:
             continue
@@ -77,8 +89,8 @@ def _takeovers(context: FaultContext, moments: Moments, name: str) -> tuple[set[
             if entry.get("message") == _TAKEOVER_MESSAGE:
                 new_owners.add(other.name)
                 partition, offset = int(str(entry["partition"])), int(str(entry["next_offset"]))
-                taken[partition] = min(offset, taken.get(partition, offset))
-    return new_owners, taken
+                takeover_offsets[partition] = min(offset, takeover_offsets.get(partition, offset))
+    return new_owners, takeover_offsets
 
 
 def _takes_back(entries: list[dict[str, object]], partition: int) -> bool:

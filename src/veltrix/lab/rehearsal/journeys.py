@@ -1,4 +1,4 @@
-"""People who get a ticket in simulated browsers during a rehearsal, and what they notice of the fault."""
+"""Buys tickets in simulated browsers during a fault rehearsal, and measures how long the buyers wait."""
 
 from __future__ import annotations
 

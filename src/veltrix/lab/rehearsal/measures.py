@@ -81,12 +81,15 @@ def longest_stall(pairs: Iterable[RequestTimes], from_s: float, until_s: float) 
 
 @dataclass(frozen=True, slots=True)
 class MetricsSample:
-    """A processing process's metrics at one moment: the position of each partition that it decided."""
+    """The metrics of one processing node at the monotonic time `at_s`."""
 
     at_s: float
     offsets: Mapping[int, int]
+    """The next log offset to process, by partition."""
     fenced: int
+    """How often the node was fenced off by a partition's newer owner."""
     owned: int
+    """The number of partitions that the node owns."""
 
 
 @dataclass(slots=True)

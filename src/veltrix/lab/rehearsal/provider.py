@@ -108,7 +108,7 @@ class Provider:
         await JSONResponse(result or {}, 400 if result is None else 200)(scope, receive, send)
 
     def _handle(self, method: str, path: str, form: Mapping[str, str]) -> Json | None:
-        """The response to a request, or None to refuse it."""
+        """Return the response body for a Stripe API request, or None for a 400 response."""
         match method, *path.split("/")[2:]:
             case "POST", "checkout", "sessions":
                 checkout = Checkout(f"cs_{secrets.token_hex(8)}", form)
@@ -145,7 +145,7 @@ def _refund(checkout: Checkout, form: Mapping[str, str]) -> Json | None:
 class _Server(uvicorn.Server):
     @contextmanager
     def capture_signals(self) -> Iterator[None]:
-        """Leave Ctrl+C to the command."""
+        """Install no signal handlers, so that Ctrl+C reaches the rehearsal command."""
         yield
 
 

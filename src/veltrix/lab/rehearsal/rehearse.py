@@ -1,9 +1,9 @@
-"""`veltrix cluster rehearse`: injects faults into a cluster under load, measures the recovery, and checks
-everything.
+"""`veltrix cluster rehearse`: injects a fault into a local cluster under load, and measures the recovery.
 
-The load is the open loop of `veltrix load` on several events, so that several partitions are busy. Clients
-repeat unanswered requests under the same key. An eighth as many people use browsers, and half of those pay.
-At the end all have their answer and their mail, and answers, exported ledger and log are compared.
+API clients register at a fixed rate, as in `veltrix load`, for several events so that several log partitions
+are busy. They retry unanswered requests with the same idempotency key. Simulated browsers add an eighth of
+that rate, half of it for a paid event. At the end, every client must have received a response and a mail, and
+the responses, the exported registrations and the command log must agree.
 """
 
 from __future__ import annotations
@@ -42,6 +42,7 @@ _WAIT_S: Final = 4
 _MAIL_TIMEOUT_S: Final = 120.0
 _CONNECTIONS_MIN: Final = 30
 _RATE_WITH_BUYERS: Final = 0.05
+"""The factor that reduces the load during long outages, in which `Buyers` test payments."""
 _BROWSER_SHARE: Final = 0.125
 _EXAMPLES: Final = 10
 _MIX: Final = Mix(impatient=0.35)
@@ -59,6 +60,7 @@ class Rehearsal:
     warm_s: float = 5.0
     after_s: float = 5.0
     hold_share: float = 1.0
+    """The factor by which the fault's standard duration is multiplied."""
     seed: int = 1
 
 
@@ -69,7 +71,7 @@ class _StartCounter:
     count: int = 0
 
     async def wait_for(self, loads: Sequence[asyncio.Task[Any]]) -> None:
-        """Return when all loads run. Raises the error of a load that fails before."""
+        """Wait until all load generators have started. If a generator fails first, raise its error."""
         while self.count < len(loads):
             await asyncio.sleep(_POLL_S)
             for load in loads:
@@ -124,14 +126,14 @@ async def _under_load(
     watcher = asyncio.create_task(offsets.watch())
     loads = [asyncio.create_task(execute(options, started)) for options in _loads(stage, fault, rehearsal)]
     browsing = replace(rehearsal, rate_per_s=rehearsal.rate_per_s * _BROWSER_SHARE, events=2)
-    crowds = [
+    browser_loads = [
         asyncio.create_task(browse(stage, options, started, is_paid=is_paid))
         for options, is_paid in zip(_loads(stage, fault, browsing), (False, True), strict=True)
         if not fault.is_total
     ]
-    moments, wrong_money = Moments(), list[str]()
+    moments, money_violations = Moments(), list[str]()
     try:
-        await started.wait_for([*loads, *crowds])
+        await started.wait_for([*loads, *browser_loads])
         report_status("load runs")
         await asyncio.sleep(rehearsal.warm_s)
         context.partitions = _busy_partitions(offsets)
@@ -148,18 +150,18 @@ async def _under_load(
         moments.healed_s = time.monotonic()
         report_status("healed; waiting until everybody is answered and told")
         if buyers is not None:
-            wrong_money = await buyers.violations()
+            money_violations = await buyers.violations()
             moments.settled_s = time.monotonic()
-        reports, browser_reports = await asyncio.gather(*loads), await asyncio.gather(*crowds)
+        reports, browser_reports = await asyncio.gather(*loads), await asyncio.gather(*browser_loads)
         try:
             await _wait_until_ready(cluster, heal=context)
         except ClusterError as error:
             moments.absent = f"not all came back: {error}".partition("\n")[0]
         moments.ready_s = time.monotonic()
     finally:
-        for task in (*loads, *crowds, watcher):
+        for task in (*loads, *browser_loads, watcher):
             task.cancel()
-        await asyncio.gather(*loads, *crowds, watcher, return_exceptions=True)
+        await asyncio.gather(*loads, *browser_loads, watcher, return_exceptions=True)
     report_status("auditing")
     audit_report = await asyncio.to_thread(audit, cluster)
     result = _evaluate(fault, context, moments, reports, browser_reports, audit_report)
@@ -169,8 +171,8 @@ async def _under_load(
         result,
         buyers=len(buyers.all),
         settled_after_s=moments.settled_s - moments.healed_s,
-        checks=result.checks | {MONEY: len(wrong_money)},
-        examples=(*wrong_money, *result.examples)[:_EXAMPLES],
+        checks=result.checks | {MONEY: len(money_violations)},
+        examples=(*money_violations, *result.examples)[:_EXAMPLES],
     )
 
 
@@ -184,10 +186,10 @@ def _loads(stage: Stage, fault: Fault, rehearsal: Rehearsal) -> Iterator[LoadOpt
     # Enough connections for everybody who waits during the fault, first for a 202 and then by polling.
     connections = max(_CONNECTIONS_MIN, ceil(2 * rate_per_s * (hold_s + 10)))
     for number in range(rehearsal.events):
-        first, *also = urls[number % len(urls) :] + urls[: number % len(urls)]
+        first_url, *other_urls = urls[number % len(urls) :] + urls[: number % len(urls)]
         yield LoadOptions(
-            url=first,
-            also=tuple(also),
+            url=first_url,
+            also=tuple(other_urls),
             api_key=stage.key,
             registrants=connections,
             rate_per_s=rate_per_s,
@@ -248,9 +250,11 @@ def _evaluate(
     from_s, until_s = moments.struck_s, moments.healing_s
     if fault.goal_s is None:
         until_s = moments.healed_s
-    deciding = [longest_stall(decision_times(history), from_s, until_s) for history in histories]
-    intake = [longest_stall(acceptance_times(history), from_s, until_s) for history in histories]
-    offsets = [context.offsets.pause_of(partition, from_s, until_s) for partition in context.partitions]
+    decision_stalls_s = [longest_stall(decision_times(history), from_s, until_s) for history in histories]
+    intake_stalls_s = [longest_stall(acceptance_times(history), from_s, until_s) for history in histories]
+    offset_stalls_s = [
+        context.offsets.pause_of(partition, from_s, until_s) for partition in context.partitions
+    ]
     findings = dict.fromkeys(CHECKS, 0)
     examples: list[str] = []
     visits = [visit for report in browser_reports for visit in report.visits]
@@ -263,19 +267,19 @@ def _evaluate(
     evidence, violations = fencing_evidence(context, moments)
     violations += [moments.absent] if moments.absent else []
     hand_over_s = context.offsets.hand_over_s(from_s, until_s)
-    recovery_s = hand_over_s if fault.measure is Measure.HAND_OVER else max(deciding)
+    recovery_s = hand_over_s if fault.measure is Measure.HAND_OVER else max(decision_stalls_s)
     return Result(
         fault=fault.name,
         journeys=len(visits),
         longest_wait_s=longest_wait_s(visits),
         after_recovery_s=wait_after_s(visits, moments.healed_s if fault.lasts else from_s + recovery_s),
         hand_over_s=hand_over_s,
-        deciding_s=max(deciding, default=0.0),
-        intake_s=max(intake, default=0.0),
-        offsets_s=max(offsets, default=0.0),
+        deciding_s=max(decision_stalls_s, default=0.0),
+        intake_s=max(intake_stalls_s, default=0.0),
+        offsets_s=max(offset_stalls_s, default=0.0),
         measure=fault.measure,
         goal_s=fault.goal_s,
-        stalled_events=sum(pause_s > 0 for pause_s in deciding),
+        stalled_events=sum(pause_s > 0 for pause_s in decision_stalls_s),
         answered_after_s=max(0.0, last_s - moments.healed_s),
         ready_after_s=moments.ready_s - moments.healed_s,
         people=sum(report.people for report in reports),

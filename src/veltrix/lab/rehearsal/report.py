@@ -1,4 +1,8 @@
-"""The results of fault rehearsals, as a terminal table, a Markdown table or JSON."""
+"""Formats the results of `veltrix cluster rehearse` as a terminal table, a Markdown table or JSON.
+
+A rehearsal injects one fault into a cluster under load. Its result holds the recovery times and the number of
+violations that each of the `CHECKS` found.
+"""
 
 from __future__ import annotations
 
@@ -33,25 +37,27 @@ END: Final = "<!-- end of rehearsed -->"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Result:
-    """One rehearsal of one fault.
-
-    Pauses are seconds from the fault to recovery. `offsets_s` is the same as `deciding_s`, measured by the
-    partitions' positions instead of by clients. `journeys` counts the people with browsers, whose waits are
-    `longest_wait_s` and `after_recovery_s`.
-    """
+    """The measurements of one rehearsal of one fault."""
 
     fault: str
     measure: str
+    """The `Measure` that selects which time is compared with `goal_s`."""
     goal_s: float | None
     deciding_s: float = 0.0
+    """The longest time in which waiting clients received no decision."""
     intake_s: float = 0.0
+    """The longest time in which no request was accepted."""
     offsets_s: float = 0.0
+    """The same pause as `deciding_s`, measured by the partitions' offsets."""
     hand_over_s: float = 0.0
+    """The time from the fault to the last takeover of a partition."""
     journeys: int = 0
+    """The number of browser users, whose waits the next two fields measure."""
     longest_wait_s: float = 0.0
     after_recovery_s: float = 0.0
     stalled_events: int = 0
     answered_after_s: float = 0.0
+    """The time from removing the fault to the last decision."""
     ready_after_s: float = 0.0
     people: int = 0
     buyers: int = 0
@@ -60,12 +66,15 @@ class Result:
     repeated: int = 0
     followed: int = 0
     checks: dict[str, int] = field(default_factory=dict)
+    """The number of violations, by check."""
     examples: tuple[str, ...] = ()
     audit: str = ""
     audit_reason: str = ""
     victims: tuple[str, ...] = ()
+    """The nodes that the fault hit."""
     evidence: tuple[str, ...] = ()
     fenced: bool = True
+    """Whether the fencing check passed and all nodes came back."""
     error: str = ""
     at_unix_s: float = 0.0
 
@@ -83,9 +92,10 @@ class Result:
 
     @property
     def in_time(self) -> bool:
-        """Whether the cluster recovered in time, and the waiting buyers saw their results soon after.
+        """Whether the cluster recovered in time, and waiting browser users saw their results soon after.
 
-        In the outages of several minutes, which have `buyers`, retries back off beyond that second goal.
+        The second condition is waived for outages of several minutes (recognizable by `buyers > 0`), because
+        the retry backoff grows beyond that goal.
         """
         has_recovered = self.goal_s is None or self.pause_s <= self.goal_s
         has_served = self.buyers > 0 or self.after_recovery_s <= _AFTER_RECOVERY_GOAL_S

@@ -1,4 +1,10 @@
-"""A client that sells and buys tickets through the API, on all registration processes in turn."""
+"""An API client with which fault rehearsals sell and buy tickets.
+
+It rotates through the given server URLs.
+
+In the API, `seats` are tickets and `categories` are ticket types. A link is the secret token that gives a
+buyer access to a registration.
+"""
 
 from __future__ import annotations
 
@@ -59,7 +65,10 @@ class Shop:
     async def send_until_decided(
         self, method: str, path: str, body: Json | None = None, *, public: bool = False, key: str = ""
     ) -> httpx2.Response:
-        """Retry a request under one key until it is accepted or refused."""
+        """Retry a request with the same idempotency key until it is accepted or refused.
+
+        A booking in the state "taking" is still reserving its tickets, so it is retried too.
+        """
         key = key or secrets.token_hex(16)
 
         async def attempt() -> httpx2.Response | None:
@@ -116,7 +125,7 @@ class Shop:
         return event
 
     async def open_series(self, occurrences: int, capacity: int, **options: object) -> list[str]:
-        """Open a weekly series of such events, and return their ids."""
+        """Open a weekly series of events like the event of `open_event`, and return the event ids."""
         rule = f"FREQ=WEEKLY;COUNT={occurrences}"
         body = {"event": await self.open_event(capacity), "rule": rule, "open": True, **options}
         series = (await self.call("POST", "/v1/series", body))["id"]

@@ -20,21 +20,21 @@ _SYNC_CALLS: Final = "fsync,fdatasync"
 @contextmanager
 def throttled(processes: Sequence[Process]) -> Iterator[None]:
     """Let processes run for a tenth of the time, in pauses that are too short to lose a lease."""
-    ending = threading.Event()
+    stop_requested = threading.Event()
 
     def throttle() -> None:
-        while not ending.is_set():
-            for number, duration_s in _DUTY_CYCLE_S.items():
+        while not stop_requested.is_set():
+            for signal_number, duration_s in _DUTY_CYCLE_S.items():
                 for process in processes:
-                    process.send(number)
-                ending.wait(duration_s)
+                    process.send(signal_number)
+                stop_requested.wait(duration_s)
 
     thread = threading.Thread(target=throttle, name="throttle", daemon=True)
     thread.start()
     try:
         yield
     finally:
-        ending.set()
+        stop_requested.set()
         thread.join()
 
 

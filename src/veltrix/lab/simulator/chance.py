@@ -1,5 +1,7 @@
-"""Random numbers from one seed. Each purpose has its own stream, so one more fault does not shift the
-others."""
+"""Derives all random numbers of a simulation from one seed.
+
+Each purpose has its own stream, so that adding a fault does not change the other random choices.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Applies the invariants to a finished simulation. An exchange is a recorded request with its response."""
+"""Checks the invariants of a finished simulation. Each check returns its violations as messages.
+
+The checks compare exchanges (recorded requests with their responses), the command log, facts (the changes
+that commands caused) and notices (queued mails). A `place` is a (partition, offset) in the log, a link is a
+buyer's secret token for a registration, and a `box` is encrypted personal data.
+"""
 
 from __future__ import annotations
 
@@ -102,7 +107,7 @@ _MODELLED_FACTS: Final = frozenset(
 )
 """The facts that `invariants/model.py` understands. Events with other facts are not compared with it."""
 _COMPARABLE_FACTS: Final = _MODELLED_FACTS | {FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_EXPIRED}
-"""With these facts alone, a registration's row can still be compared with its answer."""
+"""The facts that still allow comparing a stored registration with its original response."""
 
 _SEAT_FREEING_FACTS: Final = frozenset(
     {
@@ -117,7 +122,7 @@ _SEAT_FREEING_FACTS: Final = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class FinishedRun:
-    """What the checks need of a finished run."""
+    """The state and the recordings of a finished simulation."""
 
     cluster: Cluster
     exchanges: Sequence[Exchange]
@@ -201,7 +206,7 @@ def _confirmed_by_id(exchanges: Iterable[Exchange]) -> set[str]:
 
 
 async def _check_draws(run: FinishedRun, lists: Mapping[str, FixedList]) -> list[str]:
-    """Check the draws whose lists were fixed."""
+    """Check the draws (ticket lotteries) whose entry lists were closed."""
     facts = list(run.facts)
     notices = [entry.notice for entry in cast(Any, run.cluster.engines.notices).entries]
     violations = [
@@ -230,7 +235,7 @@ async def _check_draws(run: FinishedRun, lists: Mapping[str, FixedList]) -> list
 
 
 def wrong_lists(exchanges: Sequence[Exchange], lists: Mapping[str, FixedList]) -> Iterator[str]:
-    """Find a mailbox that is on a list twice, and published lists that are not the fixed ones."""
+    """Report mailboxes with several entries in a draw, and published lists that changed after closing."""
     emails = {
         entry.answer["registration"]["id"]: entry.body["contact"]["email"]
         for entry in exchanges
@@ -429,8 +434,7 @@ async def _history(
     requests: Sequence[Exchange],
     cancels: Sequence[Exchange],
 ) -> History:
-    """Return the history of one event; without its rows where too much changed to compare them with
-    answers."""
+    """Return an event's history. Stored rows are omitted if later changes make them incomparable."""
     spec, kinds = view.event.spec, {fact.fact.kind for fact in facts}
     capacities: dict[str, set[int]] = defaultdict(set)
     for fact in facts:
@@ -510,8 +514,7 @@ async def _row(run: FinishedRun, registration: Registration) -> Row:
 
 
 def lost_acknowledgements(run: FinishedRun) -> Iterator[str]:
-    """Find acknowledged commands that are not where the answer said, and rejected ones that are in the
-    log."""
+    """Report acknowledged commands missing at their log offset, and rejected commands found in the log."""
     decisions: dict[str, Decision] = {}
     by_offset: dict[tuple[int, int], Decision] = {}
     for records in run.partitions.values():
@@ -552,7 +555,7 @@ def _appended_although_shed(
 
 
 def wrong_check_ins(run: FinishedRun) -> Iterator[str]:
-    """Find scans whose answer is not the decision about that scan, however often it was sent."""
+    """Report ticket scans, including retries, whose response contradicts the recorded decision."""
     decided = {fact.fact.scan_id: fact for fact in run.facts if fact.fact.scan_id is not None}
     for exchange in run.exchanges:
         if exchange.scan is None or exchange.status not in (200, 409):
@@ -565,7 +568,7 @@ def wrong_check_ins(run: FinishedRun) -> Iterator[str]:
 
 
 class _Erasure(NamedTuple):
-    """A request to erase somebody, by when it was first sent; `partition` is None if it was not accepted."""
+    """An erasure request and the time it was first sent. `partition` is None if it was not accepted."""
 
     event: str
     email: str
@@ -721,8 +724,7 @@ def _newest(observed: Iterable[_Observation], read: Exchange) -> int:
 
 
 def wrong_seat_counts(exchanges: Iterable[Exchange], lost_s: Sequence[float] = ()) -> Iterator[str]:
-    """Find seat counts that do not add up, or that are older than what the same process told the same client
-    before."""
+    """Report seat counts that do not add up, or are older than the client's last read from that host."""
     observed: dict[tuple[str, str, str], list[_Observation]] = defaultdict(list)
     for read in _seat_count_reads(exchanges):
         body, as_of = read.answer, read.answer["as_of"]

@@ -1,5 +1,8 @@
-"""A whole cluster in one process: the real services, each on a simulated host, with simulated engines (the
-log, the ledger and the other servers that they depend on).
+"""Runs a whole cluster in one process: the real services, each on a simulated host.
+
+The servers that they depend on, called engines, are simulated too: the command log, the ledger (the database
+of decided state), the vault (encryption keys), the notices (the mail queue), the coordinator (leases) and the
+topics (messages between services).
 """
 
 from __future__ import annotations
@@ -128,7 +131,7 @@ class _ObservedNotices(MemoryNotices):
                 entry.due_ms = min(entry.due_ms, latest_ms)
 
     def mark(self) -> dict[str, Any]:
-        """Return a copy of all rows, for `lose_since`."""
+        """Return a snapshot of all rows, which `lose_since` can restore."""
         rows = {name: copy(getattr(self, name)) for name in self._rows}
         rows["_entries"] = entries = {name: copy(entry) for name, entry in self._entries.items()}
         rows["_live"] = {name: entries[name] for name in self._live}
@@ -136,14 +139,14 @@ class _ObservedNotices(MemoryNotices):
         return {**rows, "_over": set(self._over)}
 
     def lose_since(self, mark: dict[str, Any]) -> None:
-        """Fail over to a standby that has nothing newer than the mark."""
+        """Revert to the snapshot `mark`, as in a failover to a lagging standby."""
         over = mark.pop("_over")
         self._over.intersection_update(over)
         vars(self).update(mark)
         self.on_lost()
 
     async def finish(self, results: Sequence[Result]) -> int:
-        """Record results, and remember the notices that they end."""
+        """Record delivery results, and add the notices with a final result to `over`."""
         before = {result.notice: self.fence_of(result.notice) for result in results}
         recorded = await super().finish(results)
         for result in results:
@@ -195,11 +198,15 @@ class Cluster:
     notification_settings: MemoryNotificationSettings = field(default_factory=MemoryNotificationSettings)
     start_errors: list[str] = field(default_factory=list)
     defects: list[str] = field(default_factory=list)
+    """Descriptions of bugs that were noticed while the simulation ran."""
     committed: list[tuple[int, Term]] = field(default_factory=list)
+    """The partition and ownership term of each ledger commit, in order."""
     over: set[str] = field(default_factory=set)
+    """The ids of the notices that have a final result."""
     old: set[str] = field(default_factory=set)
     """Hosts whose current process runs the old release."""
     channel: Any = None
+    """The mail transport of the notification services."""
     mail_provider: Any = None
     """The organizer's mail account, in runs with quotas (`mail_provider.py`)."""
     console: ConsolePorts | None = None

@@ -1,4 +1,7 @@
-"""Conferences in a simulated cluster: events with workshops, codes and payments, and their attendees."""
+"""The simulator's workload for conferences: events with add-ons, access codes and payments.
+
+In API bodies, `seats` are tickets and `categories` are ticket types.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from veltrix.lab.simulator.workload import ask_until_answered
 TICKET_MINOR: Final = 10_000
 ADDON_MINOR: Final = 2_500
 WORKSHOPS: Final = ("rust", "cooking")
-"""Workshops at the same time: a ticket has one of them."""
+"""Workshops that run at the same time, so that a ticket can include at most one."""
 ADDONS: Final = (*WORKSHOPS, "party")
 SPEAKER_CODE_USES: Final = 3
 """How often the speakers' code can be used."""

@@ -38,6 +38,9 @@ async def _await_work(cluster: Cluster) -> str:
 
 
 async def _work_in_partitions(cluster: Cluster) -> str:
+    """Describe unfinished work on the log's commands and the resulting facts, or return "" if there is
+    none.
+    """
     engines = cluster.engines
     for partition in range(cluster.partitions):
         _, end = await engines.log.bounds(partition)
@@ -52,6 +55,7 @@ async def _work_in_partitions(cluster: Cluster) -> str:
 
 
 async def _other_work(cluster: Cluster) -> str:
+    """Describe unfinished mail, payment or draw work, or return "" if there is none."""
     notices: Any = cluster.engines.notices
     ledger = cluster.engines.ledger
     if notices.open or await cluster.notification_settings.actions((await notices.progress()).seq, 1):

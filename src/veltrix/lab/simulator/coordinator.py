@@ -1,9 +1,12 @@
 """A simulated, unreliable coordinator (etcd in production), and its client for the `Coordinator` port.
 
-Processes queue for a resource. The first with a valid lease owns it under a new term. Notifications are best
-effort: they come late or, when a watch was compacted, never, and then the next renewal delivers them. A lease
-can expire while its holder still believes in it; only the ledger's fence stops such a holder. Without a
-quorum no lease expires.
+Processes (members) queue for a resource, such as a log partition. The first member with a valid lease owns it
+under a new term, which serves as a fencing token. A "ticket" here is the number of a member's request, not an
+event ticket.
+
+Notifications may be late or lost; the next lease renewal then delivers the state. A lease can expire without
+its holder noticing, and only the ledger's check of the term stops such a holder. No lease expires while the
+coordinator has no quorum.
 """
 
 from __future__ import annotations
@@ -36,7 +39,7 @@ class CoordinatorBehaviour:
 
 @dataclass(slots=True)
 class Claim:
-    """A request, numbered `ticket`, for one of several resources. `granted` names the one granted."""
+    """A member's request for any one of `resources`. `granted` is the resource it received, or empty."""
 
     member: str
     ticket: int
@@ -140,6 +143,10 @@ class Elections:
             self._elect(resource)
 
     def _elect(self, resource: str, quietly: Claim | None = None) -> None:
+        """Grant a free resource to the first claim in its queue.
+
+        The claim `quietly` is not notified, because it gets the grant in a direct reply.
+        """
         queue = self._queues[resource]
         if not queue or queue[0].granted:
             return

@@ -107,17 +107,17 @@ class Courses:
         """Store invitations directly, so that the checks know each invitee's number."""
         cluster = self._cluster
         host = next(host for host in cluster.hosts.values() if host.kind == "registration")
-        entry = await cluster.loop.spawn(
+        cached_event = await cluster.loop.spawn(
             cluster.ensure_running(host), host.service.base.event_cache.find(event)
         )
         invitations = []
         for number in range(1, INVITATIONS + 1):
             email = f"invitee{number}@example.org"
-            invitee = Invitee(entry.hashes.person(email), random.randrange(3))
+            invitee = Invitee(cached_event.hashes.person(email), random.randrange(3))
             cluster.invitees[event, number] = invitee
             invitations.append(Invitation(email, "Ida", "en", invitee.person, companions=invitee.companions))
         store = InvitationStore(cluster.shop.stored_documents, cluster.signer, cluster.chance.of(event))
-        await store.add(entry.event, 1, invitations, "")
+        await store.add(cached_event.event, 1, invitations, "")
 
     async def visit(self, random: Dice) -> None:
         """Perform one random action as a member of the public, an invitee or the organizer."""
@@ -173,8 +173,8 @@ class Courses:
             return
         email = f"invitee{number if random.random() < 0.9 else 0}@example.org"
         choices = {"invitation": link, **self._payment(random)}
-        tabs = range(random.choice([1, 2]))
-        await asyncio.gather(*(self._register(random, event, email, choices) for _ in tabs))
+        concurrent_requests = range(random.choice([1, 2]))
+        await asyncio.gather(*(self._register(random, event, email, choices) for _ in concurrent_requests))
 
     async def _answer_application(self, random: Dice) -> None:
         """Approve or decline an application, sometimes twice at once or while the applicant withdraws."""
@@ -203,8 +203,10 @@ class Courses:
         if random.random() < 0.5:
             await self._post(random, f"{path}/move", _times(random.choice([30, 62, 300])), self._headers)
             return
-        body, tabs = {"refund": random.random() < 0.8}, range(random.choice([1, 2]))
-        await asyncio.gather(*(self._post(random, f"{path}/cancel", body, self._headers) for _ in tabs))
+        body, concurrent_requests = {"refund": random.random() < 0.8}, range(random.choice([1, 2]))
+        await asyncio.gather(
+            *(self._post(random, f"{path}/cancel", body, self._headers) for _ in concurrent_requests)
+        )
 
     async def _post(self, random: Dice, path: str, body: Any, headers: dict[str, str] | None = None) -> Any:
         key = {"idempotency-key": f"course-{next(self._numbers):026d}", "prefer": "wait=3"}

@@ -121,10 +121,11 @@ class Draws:
         """The address and the response of each request to enter, by event."""
 
     async def publish(self, random: Dice, ask: OrganizerAsk) -> None:
-        """Publish the draws and let the first people enter while everything is healthy.
+        """Publish two draws, and let the first people enter before any faults are injected.
 
-        A run is shorter than the wait for a round. So the first draw closes before the faults and is revealed
-        during them. The other closes during them, and is drawn at once unless it uses the beacon.
+        The fault phase is shorter than the delay between closing a draw and its beacon round. To cover both
+        steps, the first draw closes before the fault phase and is revealed in it. The second draw closes in
+        the fault phase, and is drawn at once unless it uses the beacon.
         """
         cluster = self._cluster
         cluster.beacon.late_s = random.choice([0, 0, 2, 120])
@@ -204,8 +205,8 @@ class Draws:
         self._entries[event].append((email, response))
         if response["registration"]["status"] == "unverified":
             await asyncio.sleep(random.uniform(0, delay_s))
-            tabs = range(random.choice([0, 1, 1, 1, 1, 2]))
-            await asyncio.gather(*(self._confirm(random, response) for _ in tabs))
+            confirmations = range(random.choice([0, 1, 1, 1, 1, 2]))
+            await asyncio.gather(*(self._confirm(random, response) for _ in confirmations))
 
     async def _confirm(self, random: Dice, response: Any) -> None:
         """Confirm an entry, computing the mail code instead of waiting for the mail."""

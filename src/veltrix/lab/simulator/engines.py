@@ -1,8 +1,11 @@
-"""The engines behind the simulated network (log, ledger, vault, notices), and their clients in a process.
+"""The simulated storage servers (engines), and the clients through which the services reach them.
 
-Each is one server with the state of the memory adapters. They are less reliable than real ones: appended
-records become visible late, writes take effect without an answer or long after the caller gave up, and
-replicas lag. Their `behaviour` says how much; by default they are reliable.
+The engines are the command log, the ledger (the database of decided state), the vault (encryption keys) and
+the notices (the mail queue). Each wraps an in-memory adapter behind the simulated network. The clients
+implement the interfaces in `ports/`, which document the methods.
+
+Engines are reliable by default. Their `behaviour` can make appended records visible late, let replicas lag,
+and let writes take effect without a response or long after the caller's timeout.
 """
 
 from __future__ import annotations
@@ -43,10 +46,9 @@ class Engines:
     servers: dict[str, Server]
     random: Random
     claims: dict[tuple[str, str], tuple[float, float]] = field(default_factory=dict)
-    """By host and notice: when it was last claimed there, and when that lease ends, counted from the
-    request."""
+    """The request time and lease expiry of the latest claim, by (host, notice id)."""
     leases: dict[str, tuple[int, float]] = field(default_factory=dict)
-    """By notice: the fence of the last claim whose answer arrived, and when its lease ends."""
+    """The fencing token and lease expiry of the latest claim that got a response, by notice id."""
 
     @property
     def loop(self) -> SimulatedLoop:
@@ -219,13 +221,11 @@ class SimLedger:
     async def unaccepted_with_keys(
         self, partition: int, after_offset: int, before_ms: int, limit: int
     ) -> list[Decision]:
-        """Return the decisions that name keys and were not accepted."""
         return await self._read_primary(
             lambda: self._ledger.unaccepted_with_keys(partition, after_offset, before_ms, limit)
         )
 
     async def event(self, event: str) -> EventView | None:
-        """Return an event."""
         return await self._read(lambda ledger: ledger.event(event))
 
     async def open_event_ids(self, limit: int) -> list[str]:
@@ -251,7 +251,6 @@ class SimLedger:
         return await self._read(lambda ledger: ledger.events(organizer, after, limit))
 
     async def registration(self, registration: str, *, deleted: bool = False) -> Any:
-        """Return a registration."""
         return await self._read(lambda ledger: ledger.registration(registration, deleted=deleted))
 
     async def registrations(self, wanted: Filter, after: int, limit: int) -> Any:
@@ -265,7 +264,7 @@ class SimLedger:
         return await self._read(lambda ledger: ledger.taken_seats(event))
 
     async def waiting_ahead(self, registration: Any) -> int:
-        """Return how many wait before this registration."""
+        """Return the number of registrations ahead of this registration on the waitlist."""
         return await self._read(lambda ledger: ledger.waiting_ahead(registration))
 
     async def earlier(self, registrations: Any) -> dict[str, str]:
@@ -304,37 +303,39 @@ class SimLedger:
         return self._ledger.rows()
 
     async def quarantined(self, partition: int) -> dict[int, str]:
-        """Return what was quarantined."""
         return await self._read_primary(lambda: self._ledger.quarantined(partition))
 
     # Request helpers
 
-    async def _read(self, effect: Callable[[MemoryLedger], Coroutine[Any, Any, T]]) -> T:
-        """Read from any copy that may answer this process."""
+    async def _read(self, operation: Callable[[MemoryLedger], Coroutine[Any, Any, T]]) -> T:
+        """Read from the primary, or from a replica that is at least as recent as this client's last
+        access.
+        """
         self._check_open()
         ledger = self._ledger
 
         async def read() -> tuple[T, int]:
             replica = ledger.readable(self._seen_version)
             version = ledger.version if replica is ledger else ledger.applied
-            return await effect(replica), version
+            return await operation(replica), version
 
         result, version = await self._network.ask(self._server, read, writes=False)
         self._seen_version = max(self._seen_version, version)
         return result
 
-    async def _read_primary(self, effect: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    async def _read_primary(self, operation: Callable[[], Coroutine[Any, Any, T]]) -> T:
         self._check_open()
-        return await self._network.ask(self._server, effect, writes=False)
+        return await self._network.ask(self._server, operation, writes=False)
 
-    async def _write_idempotent(self, effect: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    async def _write_idempotent(self, operation: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Make a write that may be repeated: an unknown outcome becomes `Unavailable`."""
         try:
-            return await self._write(effect)
+            return await self._write(operation)
         except OutcomeUnknown as error:
             raise Unavailable(str(error)) from error
 
-    async def _write(self, effect: Callable[[], Coroutine[Any, Any, T]]) -> T:
+    async def _write(self, operation: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        """Write to the primary, injecting the failures and delays that the ledger's `behaviour` specifies."""
         self._check_open()
         behaviour, ledger = self._ledger.behaviour, self._ledger
         if behaviour.exhausted and self._random.random() < behaviour.exhausted:
@@ -352,7 +353,7 @@ class SimLedger:
             late_s = self._random.expovariate(1 / behaviour.slow_s)
 
         async def write() -> tuple[T, int]:
-            return await effect(), ledger.version
+            return await operation(), ledger.version
 
         result, version = await self._network.ask(self._server, write, writes=True, late_s=late_s)
         if reset:
@@ -379,8 +380,8 @@ class Remote:
     async def _call(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
         if self._server.name == "provider" and len(args) > 1:
             self._network.attempts[f"the provider was asked to {name} {getattr(args[1], 'id', args[1])}"] += 1
-        effect = partial(getattr(self._adapter, name), *args, **kwargs)
-        return await self._network.ask(self._server, effect, writes=name not in _READS)
+        operation = partial(getattr(self._adapter, name), *args, **kwargs)
+        return await self._network.ask(self._server, operation, writes=name not in _READS)
 
 
 class _Store(Remote):
@@ -405,7 +406,7 @@ class SimVault(_Store):
         super().__init__(engines.network, engines.servers["vault"], engines.vault)
 
     async def reserve(self, count: int) -> Any:
-        """Create keys. A block whose answer is lost is never used."""
+        """Reserve a block of new encryption keys. If the response is lost, the block is never used."""
         try:
             return await self._call("reserve", count)
         except OutcomeUnknown as error:

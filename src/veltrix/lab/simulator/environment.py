@@ -112,6 +112,7 @@ def forbid_nondeterminism() -> Generator[None]:
 
 
 NEWEST = max(decider.RULES)
+"""The newest version of the business rules, which only the simulated new release knows."""
 _ALL_RULES: Final = tuple(decider.RULES.values())
 
 
@@ -167,7 +168,10 @@ LOWERED_DRAW_LIMITS: Final[dict[str, tuple[float, ...]]] = {
     "DRAWN_PER_DECISION": (1, 1, 3, limits.DRAWN_PER_DECISION),
     "BEACON_GIVE_UP_AFTER_MS": (1_000,),
 }
-"""Every run with draws sets these, so that a few entries take many decisions and an organizer can give up."""
+"""The limits for every run with draws (ticket lotteries).
+
+They split even a small draw into many steps, and let the organizer stop waiting for the beacon early.
+"""
 
 
 def draw_bounds(random: Random) -> dict[str, float]:
@@ -177,7 +181,10 @@ def draw_bounds(random: Random) -> dict[str, float]:
 
 @contextmanager
 def override_limits(bounds: Mapping[str, float]) -> Generator[None]:
-    """Set limits of all rules versions for a whole run, including its audit: decisions depend on them."""
+    """Override limits in all rules versions.
+
+    This must also cover the run's audit, which replays the decisions.
+    """
     modules = dict.fromkeys(rules.limits for rules in _ALL_RULES)
     originals = [
         (module, name, getattr(module, name))
@@ -195,6 +202,7 @@ def override_limits(bounds: Mapping[str, float]) -> Generator[None]:
 
 
 SHARES: Final = (0.01, 0.05, 0.25)
+"""The probabilities with which an active `buggify` site may take its rare path."""
 
 
 class Buggify:

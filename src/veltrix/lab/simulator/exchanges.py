@@ -1,6 +1,8 @@
-"""Records every request and response at the clients' side, and turns them into histories.
+"""Records the requests and responses of simulated clients, and converts them for the invariant checks.
 
-`veltrix load` builds the same histories from a real platform, so the same checks apply to both.
+The checks read histories: all attempts to register for one event or to cancel, with their outcomes. `veltrix
+load` builds the same histories from a real deployment, so the same checks apply to both. A link is the secret
+token that gives a buyer access to a registration.
 """
 
 from __future__ import annotations
@@ -25,33 +27,35 @@ RECENT_REGISTRATIONS_MAX: Final = 60
 """How many recent registrations are remembered for clients that need one."""
 _NS: Final = 1_000_000_000
 _STATUS: Final = {"accepted": 201, "refused": 409, "undecided": 202, "failed": 503}
-"""The status that a separate request for a row of an import would have had, by the row's result."""
+"""The HTTP status that corresponds to each result of an imported row."""
 
 
 @dataclass(slots=True)
 class Exchange:
-    """One request and its response; `status` is None without one. Times are virtual seconds.
-
-    `host` names the process that was asked, with the number of its start. `public` requests have a key chosen
-    by the client and no API key. `event` is set for new registrations, `cancelled_link` for cancellations of
-    a whole registration, `scan` for ticket scans.
-    """
+    """One request and its response. `status` is None if no response arrived. Times are virtual seconds."""
 
     number: int
     client: str
     host: str
+    """The process that was called, as "<host name>.<start count>"."""
     method: str
     path: str
     key: str
+    """The idempotency key, or a unique placeholder that begins with `NO_KEY`."""
     body: Any
     sent_s: float
     public: bool = True
+    """Whether the request had an idempotency key and no API key."""
     received_s: float | None = None
     status: int | None = None
     answer: Any = None
+    """The decoded response body."""
     event: str | None = field(init=False, default=None)
+    """The event's id, if the request asks for a new registration."""
     cancelled_link: str | None = field(init=False, default=None)
+    """The registration's link, if the request cancels a whole registration."""
     scan: str | None = field(init=False, default=None)
+    """The scan's id, if the request is a ticket scan."""
 
     def __post_init__(self) -> None:
         match self.path.split("/") if self.method == "POST" else ():
@@ -168,10 +172,10 @@ def arrivals_of(exchanges: Iterable[Exchange]) -> dict[int, list[Arrival]]:
 
 
 def attempts_of(requests: Sequence[Exchange], cancels: Iterable[Exchange]) -> tuple[Attempt, ...]:
-    """Return the requests about one event as a history has them, in the order of sending.
+    """Convert one event's registration and cancellation requests to `Attempt`s, ordered by sending time.
 
-    If a key was used with several bodies, the body that was decided is the command, even if it was sent
-    later.
+    If an idempotency key was used with several bodies, the body that got a decision counts as the original,
+    even if it was sent later.
     """
     by_key: dict[str, list[Exchange]] = defaultdict(list)
     links: dict[str, Exchange] = {}
@@ -203,7 +207,7 @@ def _attempts_of_key(exchanges: Sequence[Exchange]) -> Iterator[Attempt]:
     bodies: dict[str, list[Exchange]] = defaultdict(list)
     for exchange in exchanges:
         bodies["" if is_same_body else repr(exchange.body)].append(exchange)
-    decided = (
+    decided_bodies = (
         []
         if is_same_body
         else [
@@ -216,18 +220,18 @@ def _attempts_of_key(exchanges: Sequence[Exchange]) -> Iterator[Attempt]:
             )
         ]
     )
-    command = decided[0] if decided else next(iter(bodies))
+    original_body = decided_bodies[0] if decided_bodies else next(iter(bodies))
     for body, group in bodies.items():
         for index, exchange in enumerate(group):
             command_kind = Kind.RETRY if index else Kind.REGISTER
-            kind = command_kind if body == command else Kind.OTHER_BODY
+            kind = command_kind if body == original_body else Kind.OTHER_BODY
             yield _attempt(
                 exchange, kind, exchange.body, retried=_gives_up(exchange) or index < len(group) - 1
             )
 
 
 def _gives_up(exchange: Exchange) -> bool:
-    """Whether nobody repeats the request once everything is healthy."""
+    """Return whether the client abandons this request instead of retrying it after the faults end."""
     return exchange.key.startswith(NO_KEY) or exchange.client == BUYER
 
 

@@ -1,4 +1,9 @@
-"""Runs the simulation of a seed: clients and faults by a plan, then a fault-free phase, then the checks."""
+"""Runs deterministic simulations of a cluster, for one seed or for many.
+
+The seed determines a `Plan` of client arrivals (visits) and faults (strikes), which the nemesis (the fault
+injector) executes. The faults then end, the cluster finishes its work, and the invariants are checked.
+"Rules" are the versioned business rules, which a simulated rolling upgrade advances by one version.
+"""
 
 from __future__ import annotations
 
@@ -120,24 +125,25 @@ def seeds_with(wanted: Collection[str], first: int = 0) -> Iterator[int]:
 
 @dataclass(slots=True)
 class Run:
-    """The result of one run.
-
-    `digest` covers the whole history: it is equal for the same plan, code and Python version. `plan` has the
-    planned faults and clients, `timeline` the latest events by host. `twice` says that the run was repeated
-    to compare digests.
-    """
+    """The result of one simulation run."""
 
     seed: int
     complaints: list[str] = field(default_factory=list)
+    """The messages that describe violated invariants."""
     story: list[str] = field(default_factory=list)
+    """The log of injected faults."""
     reached: Counter[str] = field(default_factory=Counter)
+    """How often each fault, `buggify` site and `sometimes` mark was reached."""
     requests: int = 0
     simulated_s: float = 0.0
     steps: int = 0
     digest: str = ""
+    """A hash of the run's history. It is equal for the same plan, code and Python version."""
     twice: bool = False
+    """Whether the run was repeated to compare digests."""
     plan: Plan | None = None
     timeline: list[str] = field(default_factory=list)
+    """The merged faults, requests and log entries, if tracing was enabled."""
 
     @property
     def passed(self) -> bool:
@@ -153,9 +159,9 @@ class Run:
 
 
 def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Collection[str] = ()) -> Run:
-    """Explore one seed: `seconds` of simulated time with people and faults, then calm.
+    """Simulate one seed, with `seconds` of virtual time for clients and faults.
 
-    `faults` limits the run to these kinds of faults; without it the seed chooses them.
+    `faults` restricts the kinds of faults. By default, the seed chooses them.
     """
 
     def draw_plan(cluster: Cluster, nemesis: PlannedNemesis) -> Plan:
@@ -245,8 +251,8 @@ async def _run_workload(
         cluster.console = ConsolePorts(cluster.shop.members) if "errands" in features else None
     if "quotas" in features:
         cluster.mail_provider = MailProvider(cluster)
-    for kind, least, most in (("registration", 1, 2), ("processing", 2, 3), ("notification", 1, 2)):
-        for number in range(shape.randint(least, most)):
+    for kind, min_hosts, max_hosts in (("registration", 1, 2), ("processing", 2, 3), ("notification", 1, 2)):
+        for number in range(shape.randint(min_hosts, max_hosts)):
             host = cluster.add(f"{kind}-{number}", kind)
             host.release = OLD_RELEASE if upgrades else NEW_RELEASE
             cluster.ensure_running(host)
@@ -300,7 +306,7 @@ async def _create_buyers(
     recorder: Recorder,
     features: Collection[str],
 ) -> Buyers:
-    """Enter the organizer's account at the provider, and return the people who pay there."""
+    """Configure the organizer's payment account, and return the clients who pay online."""
     admin, key = new_api_key("acme", [Scope.ADMIN], secrets, cluster.clock)
     await cluster.access.add(admin)
     headers = {"authorization": f"Bearer {key}"}
@@ -332,8 +338,11 @@ async def _collect_violations(
         if cluster.mail_provider is not None:
             await cluster.mail_provider.lift_quota()
             hasten_notices(cluster)
-        late = await await_convergence(cluster)
-        return [*late, *await checks.check_run(cluster, recorder.exchanges, mailbox, observer)]
+        convergence_violations = await await_convergence(cluster)
+        return [
+            *convergence_violations,
+            *await checks.check_run(cluster, recorder.exchanges, mailbox, observer),
+        ]
     return [*observer.complaints, *cluster.loop.defects, *cluster.defects]
 
 

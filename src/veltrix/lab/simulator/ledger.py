@@ -1,4 +1,4 @@
-"""The ledger as an unreliable engine.
+"""Simulates the ledger (the database of decided state) as an unreliable primary with a replica.
 
 A commit may be rejected, may lose its answer, or may take effect long after its caller gave up. While no
 standby answers, commits are visible but not acknowledged, and a failover loses them. Reads may come from a
@@ -90,7 +90,9 @@ class EngineLedger(MemoryLedger):
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
-        """Advance the relay's position."""
+        """Record the sequence number up to which the partition's facts (recorded changes) have been
+        published.
+        """
         await super().relayed(partition, term, seq, times)
         self._record_write("relayed", partition, term, seq, times)
 
@@ -99,7 +101,7 @@ class EngineLedger(MemoryLedger):
         return self.version
 
     def lose_since(self, mark: int) -> None:
-        """Fail over to a standby that has nothing newer than the mark."""
+        """Discard all writes after the version `mark`, as in a failover to a lagging standby."""
         assert self.replica is not None, "failover requires a replica"
         if mark == self.version:
             return
@@ -123,7 +125,9 @@ class EngineLedger(MemoryLedger):
             self.applied += 1
 
     def readable(self, seen: int) -> MemoryLedger:
-        """Return the copy that may answer a process which has seen this many writes."""
+        """Return the primary or the lagging replica, for a reader that has already seen the version
+        `seen`.
+        """
         if self.replica is None or not self.behaviour.behind_s or seen >= self.version:
             return self
         before_ms = self._clock.now_ms() - self.behaviour.behind_s * 1000

@@ -1,8 +1,8 @@
-"""The log as an unreliable engine.
+"""Simulates the partitioned command log as an unreliable message broker.
 
-A record is acknowledged and visible only once it is synced. At a power loss an unsynced record may stay or be
-lost, and its sender cannot know. With `weak` acknowledgements it is acknowledged earlier. The guarantees
-forbid that; the option exists to check that the simulator notices.
+A record is acknowledged and visible only once it is synced to disk. A power loss may or may not destroy an
+unsynced record, and its sender cannot know. The option `weak` acknowledges records before the sync. That
+violates Veltrix's durability requirement, and exists to verify that the simulator detects the loss.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ class _Fetch:
 
 
 class LogEngine(MemoryLog):
-    """The brokers. `shown` is the high watermark; it never exceeds the synced end."""
+    """The simulated brokers. `shown` has each partition's high watermark: the end of its visible records."""
 
     def __init__(
         self, partitions: int, clock: Clock, loop: SimulatedLoop, server: Server, random: Random
@@ -193,7 +193,7 @@ class LogEngine(MemoryLog):
             self._loop.later(self._server.process, self._random.random(), self._show, partition, shown)
 
     def resume(self) -> None:
-        """Sync and show what was held back."""
+        """Sync and expose the records that were appended while there was no quorum."""
         for partition in range(self._identity.partitions):
             self._sync_soon(partition)
 

@@ -24,6 +24,7 @@ from random import Random
 from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
 SOON_S: Final = 0.0625
+"""The width of the time slots in which `Timers` keeps timers that are not yet in its heap."""
 Item = Any  # (call, context); the call is None in a cancelled handle
 Timer = tuple[float, int, "SimProcess", Item]
 
@@ -50,7 +51,7 @@ class Timers:
             self._later[int(when_s / SOON_S)].append(timer)
 
     def look_ahead(self) -> bool:
-        """Move the next slot into the heap, which is empty. Return whether there was one."""
+        """Refill the empty heap from the earliest time slot. Return False if no slot is left."""
         if self._later:
             number = min(self._later)
             self._until_s = (number + 1) * SOON_S
@@ -131,7 +132,7 @@ _EventLoop: Any = Any if TYPE_CHECKING else asyncio.AbstractEventLoop
 
 
 class SimulatedLoop(_EventLoop):  # type: ignore[misc]  # the base class is Any
-    """The loop. Observers, faults and the test itself run in the process `outside`."""
+    """The event loop. Observers, fault injectors and the test itself run in the pseudo-process `outside`."""
 
     _over = True
     """True before the loop is ready, and again after garbage collection has emptied it before its futures."""

@@ -34,8 +34,11 @@ _REPORT: Final = (
 
 
 class MailProvider:
-    """Implements `MailAccounts`, and sending of `MailServers`. Mails within the quota go on to the cluster's
-    unreliable mail server. Some organizers have entered the quota as their budget."""
+    """A fake of the `MailAccounts` port and of `MailServers.send`.
+
+    Mails within the quota are forwarded to the cluster's unreliable mail server. In some runs, the organizer
+    has configured the quota as the account's sending budget, so that Veltrix knows it in advance.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -47,7 +50,7 @@ class MailProvider:
         self._by_minute = Counter[float]()
         self.reports_pending = 0
         self.refused: set[str] = set()
-        """The notices that were refused because of their recipient."""
+        """The ids of the mails that were refused because of their recipient. Bounces are in `returned`."""
         self.returned: set[str] = set()
 
     async def find(self, organizer: str) -> MailAccount:

@@ -27,8 +27,13 @@ Reply = Callable[[Any, PortError | None], None]
 
 @dataclass(slots=True)
 class NetworkBehaviour:
-    """What happens to messages: mean latency, and the shares that are lost, much delayed (and so reordered),
-    or, for best-effort messages, duplicated."""
+    """The network's fault settings.
+
+    Fields ending in `_s` are mean durations; the others are probabilities.
+
+    `delayed` messages take `delay_s` instead of `latency_s`, which reorders them. Only best-effort messages
+    are `duplicated`.
+    """
 
     latency_s: float = 0.0005
     lost: float = 0.0
@@ -39,10 +44,10 @@ class NetworkBehaviour:
 
 
 class Server:
-    """An engine, or part of one, as a host that can be down or slow.
+    """A simulated backing service, such as the log or a database, which can be down or slow.
 
-    `epoch` counts its primaries: requests to an earlier primary are never answered. While `replicated` is
-    false no standby has the writes, and none is acknowledged.
+    `epoch` rises when the primary fails, and requests from an earlier epoch are never answered. While
+    `replicated` is false, writes reach no standby and are not acknowledged.
     """
 
     def __init__(self, name: str, process: SimProcess) -> None:
@@ -212,7 +217,10 @@ class Network:
             self.carry(host, to, behaviour.lost, late_s, call)
 
     def carry(self, source: str, to: SimProcess, lost: float, late_s: float, call: Call) -> None:
-        """Deliver a call to its process, unless it is lost."""
+        """Schedule a call in the process `to`.
+
+        `lost` is the probability of loss, and `late_s` an extra delay.
+        """
         if self.cuts and (source, to.host) in self.cuts:
             return
         if lost and self.chance.random() < lost:

@@ -1,6 +1,7 @@
-"""Checks invariants at every write to the simulated stores, and for every published fact and reply.
+"""Checks invariants while a simulation runs: at every write to the stores, and at every published message.
 
-The observer wraps the in-memory adapters without changing their behaviour. A complaint is a message that
+The observer wraps the command log, the ledger (the database of decisions and the resulting changes, called
+facts) and the notices (the mail queue) without changing their behaviour. A complaint is a message that
 describes a violated invariant.
 """
 
@@ -69,7 +70,9 @@ class EngineObserver:
                 self.complaints.append(f"{complaint} (at {self._cluster.loop.time():.3f} s)")
 
     def expect_restore(self, claims: Counter[str]) -> None:
-        """Allow the stores to lose what was answered and published. `claims` are those until the backup."""
+        """Permit a restore to lose acknowledged data, and reset the claim counts to `claims` from the
+        backup.
+        """
         self._monitor.announced.clear()
         self.claims = claims
 
@@ -103,7 +106,10 @@ class EngineObserver:
         return write
 
     def _check_ledger(self) -> None:
-        """Check every partition's position and every pool that changed. Rows are replaced, never changed."""
+        """Check each changed partition position and capacity pool.
+
+        Rows are immutable, so `is` detects changes.
+        """
         tables, heads = self._ledger._tables, self._heads
         for number, partition in tables.partitions.items():
             head, decisions, facts = partition.head, len(partition.decisions), len(partition.facts)

@@ -20,9 +20,10 @@ TRANSFER_SHARE: Final = 0.05
 
 
 class PassHolders:
-    """Clients who use two-visit passes for dates that sell out quickly.
+    """Clients who use two-visit passes for the occurrences of a series, which sell out quickly.
 
-    `passes` holds the registration link and ticket number of each pass.
+    `passes` holds the registration link and ticket number of each pass, and `dates` the occurrences' event
+    ids.
     """
 
     def __init__(self, dice: Dice, passes: list[tuple[str, int]], dates: list[str]) -> None:

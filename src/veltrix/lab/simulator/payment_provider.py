@@ -33,12 +33,14 @@ class Page:
     """The provider's payment page, and the money that it took."""
 
     opening: Opening
+    """The request with which Veltrix opened this page."""
     state: ProviderPaymentState = ProviderPaymentState.OPEN
     fee_minor: int | None = None
     disputed: bool = False
     withdrawn_minor: int = 0
     refunds: dict[str, ProviderRefund] = field(default_factory=dict)
     orders: dict[str, RefundOrder] = field(default_factory=dict)
+    """The refund requests, under the same ids as their results in `refunds`."""
 
     @property
     def refunded_minor(self) -> int:
@@ -81,7 +83,7 @@ class SimulatedProvider(WithoutBalance):
         return True
 
     async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
-        """Open a page, or return that of the same attempt."""
+        """Open a payment page. A retry of the same attempt returns the existing page."""
         self._raise_if_busy()
         key = f"{opening.id}-{opening.attempt}-{opening.closes_ms}"
         if key not in self._by_key:
@@ -91,6 +93,7 @@ class SimulatedProvider(WithoutBalance):
         return self._payment_view(self._by_key[key])
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
+        """Return the current state of a payment."""
         self._raise_if_busy()
         return self._payment_view(payment)
 

@@ -1,8 +1,8 @@
-"""A run's plan as data: when which fault strikes, and when clients come.
+"""Defines the plan of a simulation run: when faults (strikes) are injected and clients (visits) arrive.
 
-Every fault and client draws its details from its own random stream, so leaving one out does not change the
-others. That makes it possible to shrink a failure. A plan names its faults, so it stays valid when new kinds
-are added.
+Every fault and client draws its details from its own random stream, so removing one does not change the
+others. This allows shrinking a failing plan to a minimal example. A plan refers to faults by name, so it
+stays valid when new kinds are added.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ PACES: Final = (0.4, 1.0, 1.0, 2.0)
 
 CROWDS: Final = (1, 1, 1, 2, 5, 40)
 CROWD_S: Final = 0.05
-"""People come alone, in small groups, or by the dozen within this time, as after an announcement."""
+"""The time within which a group of clients arrives. `CROWDS` has the possible group sizes."""
 
 VISITORS_SHARE: Final = 0.15
 """The share of clients that are visitors."""
@@ -76,10 +76,9 @@ class Visit:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """Everything that happens on purpose in one run. The seed decides the rest: shapes, orders, latencies.
+    """The scheduled faults and clients of one run.
 
-    `sites` are the active `buggify` sites with their probabilities, `bounds` the lowered limits. A
-    `conference` has events with workshops, codes and payments. A `disaster` strikes after `seconds`.
+    The seed also determines cluster size and message timing.
     """
 
     seed: int
@@ -87,9 +86,13 @@ class Plan:
     strikes: tuple[Strike, ...]
     visits: tuple[Visit, ...]
     sites: tuple[tuple[str, float], ...] = ()
+    """The active `buggify` sites (hooks that force rare code paths), with their probabilities."""
     bounds: tuple[tuple[str, float], ...] = ()
+    """The names and values of the limits that are lowered for this run."""
     conference: bool = False
+    """Whether events have workshops, access codes and payments."""
     disaster: str = ""
+    """The name of the outage or restore that begins after `seconds`, or empty."""
 
     def size(self) -> tuple[int, int]:
         """Return the number of faults and of clients."""

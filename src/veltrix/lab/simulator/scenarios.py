@@ -1,7 +1,7 @@
-"""Scenarios: plans saved as JSON because they once found a failure.
+"""Reads and writes scenarios: simulation plans that are saved as JSON because they once revealed a failure.
 
-A scenario gives the same history only with the Python version that made it and the same wire version. Others
-refuse it, with the reason.
+A plan lists faults (strikes) and client arrivals (visits). It reproduces the same run only with the same
+Python version and wire version (the encoding of commands), so loading rejects other versions.
 """
 
 from __future__ import annotations
@@ -60,7 +60,9 @@ class Scenario:
 
     plan: Plan
     found: str
+    """A note on why the scenario was saved."""
     complaint: str = ""
+    """The violation that the run reported."""
     mutant: str = ""
     python: str = PYTHON
     wire: int = COMMAND_VERSION

@@ -1,4 +1,8 @@
-"""Paying online in a simulated cluster: the provider, people who buy, and organizers who refund."""
+"""Simulates online payments: the provider, buyers who pay and cancel, and organizers who refund.
+
+A booking is a group of orders for several events (`dates` in the API) that are paid together. In API bodies,
+`seats` are tickets and `category` is a ticket type. The journal records movements of money.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +54,7 @@ INVOICED_SHARE: Final = 0.6
 LEAVES_SHARE: Final = 0.2
 """The share of people who open the payment page and do not pay."""
 GIVES_UP_SHARE: Final = 0.1
-"""The share of those who give up their places in another tab before they pay."""
+"""The share of buyers who release their tickets in another tab before they pay."""
 PAGE_POLLS: Final = 5
 """How many times a client polls for the payment page's URL."""
 PAYMENT_PAGE_S: Final = 3.0
@@ -91,7 +95,7 @@ class Shop:
         self.providers = {"stripe": cast(PaymentProvider, provider)}
 
     async def has_journal_of(self, partition: int, facts: Sequence[NumberedFact]) -> bool:
-        """Whether the rows of all these facts of a partition are stored."""
+        """Return whether the journal has caught up with the given facts (recorded changes) of a partition."""
         last_seq = next((fact.seq for fact in reversed(facts) if concerns_journal(fact.fact)), 0)
         return (await self.stored_journal.cursors()).get(partition, Cursor()).seq >= last_seq
 
@@ -114,9 +118,10 @@ class Shop:
         return len(due) < _DUE_PAYMENTS_MAX and open_.issuperset(document.id for document in due)
 
     async def skip_a_day(self, now_ms: int) -> bool:
-        """Make the next day's checks due now, and return whether there are any.
+        """Make the next day's background checks due now, and return whether there are any.
 
-        They find what a process missed of a booking, and settle events that were cancelled before an upgrade.
+        The checks catch up on missed changes of bookings, and settle events that were cancelled before an
+        upgrade.
         """
         documents, until_ms = self.stored_documents, now_ms + limits.DAY_MS
         due = [

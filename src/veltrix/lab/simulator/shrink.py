@@ -1,7 +1,8 @@
-"""Reduces a failing plan to a small one that still fails: delta debugging over faults, sites and clients.
+"""Reduces a failing simulation plan to a small plan that still fails, by delta debugging.
 
-Leaving a part out changes nothing else but the order and times of messages. So the failure needs whatever is
-left in the end.
+It removes clients (`visits`), faults (`strikes`), forced rare code paths (`sites`) and lowered limits
+(`bounds`). Removing an entry affects the others only through message timing, so the remaining entries are
+what the failure needs. A complaint is the message of a violated invariant.
 """
 
 from __future__ import annotations
@@ -96,7 +97,7 @@ class Shrinker:
 
 
 def _with_entries(plan: Plan, name: str, entries: tuple[Any, ...]) -> Plan:
-    """Return the plan with another list of this name."""
+    """Return a copy of the plan whose field `name` is set to `entries`."""
     changes: dict[str, Any] = {name: entries}
     return replace(plan, **changes)
 
@@ -111,13 +112,13 @@ def shrink_run(
     """Return the smallest plan found that fails like this run, and its first complaint."""
     assert failed_run.plan is not None and failed_run.complaints, "only a failed run can be shrunk"
     kinds = {kind_of(complaint) for complaint in failed_run.complaints}
-    last = [failed_run.complaints[0]]
+    latest_complaint = [failed_run.complaints[0]]
 
     def fails(plan: Plan) -> bool:
         complaints = run_plan(plan).complaints
-        same = [complaint for complaint in complaints if kind_of(complaint) in kinds]
-        last[:] = same[:1] or last
-        return bool(same)
+        matching_complaints = [complaint for complaint in complaints if kind_of(complaint) in kinds]
+        latest_complaint[:] = matching_complaints[:1] or latest_complaint
+        return bool(matching_complaints)
 
-    small = Shrinker(fails, max_runs=max_runs, on_progress=on_progress).shrink(failed_run.plan)
-    return small, last[0]
+    smallest_plan = Shrinker(fails, max_runs=max_runs, on_progress=on_progress).shrink(failed_run.plan)
+    return smallest_plan, latest_complaint[0]

@@ -1,4 +1,4 @@
-"""The latest events by host: faults, log entries of the services, requests and responses of clients."""
+"""Merges a simulation's faults, service logs and client requests into one timeline for debugging."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from veltrix.observability.logging import set_level
 KEPT_MAX: Final = 5_000  # log entries
 _STOPPED: Final = "partition_stopped"
 _BEHIND: Final = "the log holds"
-"""After a leader change the log can show less than the ledger has decided; this error passes by itself."""
+"""Part of a transient error message: after a leader change, the log may briefly lag behind the database."""
 Line = tuple[float, str, str]
 """Virtual seconds, host, text."""
 

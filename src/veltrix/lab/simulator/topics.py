@@ -1,4 +1,8 @@
-"""Best-effort messages between processes: published facts and replies. They come late, twice or never."""
+"""Simulates the best-effort messages of the processing service, which may arrive late, twice or never.
+
+Facts (committed changes) are broadcast to all subscribers. A reply carries a command's result to the process
+that submitted the command.
+"""
 
 from __future__ import annotations
 

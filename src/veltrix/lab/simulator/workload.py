@@ -1,7 +1,8 @@
 """The clients of a simulated cluster: people who register, change and read, organizers, and ticket scanners.
 
-A client repeats a request under the same key until it is answered, at any process. Everything is recorded
-with its times for the checks.
+Clients retry unanswered requests with the same idempotency key, at any host. Requests and their times are
+recorded for the invariant checks. In API bodies, `seats` are tickets and `category` is a ticket type. A link
+is the secret token that gives a buyer access to a registration.
 """
 
 from __future__ import annotations
@@ -31,13 +32,16 @@ POLITE_SHARE: Final = 0.9
 """The share of clients with exponential backoff that respect Retry-After. The others do neither."""
 HERD_SHARE: Final = 0.002
 HERDS: Final = (10, 20, 40, 150)
+"""The possible sizes of a burst of simultaneous registrations."""
 IMPORT_SHARE: Final = 0.015
 IMPORT_SIZES: Final = (3, 10, 30, 60)
 """The number of people in an organizer's import."""
 FREE: Final = {"amount_minor": 0, "currency": "EUR"}
 ANSWERED_S: Final = limits.KEEP_GRANT_S + 20.0
-"""After healing, a client gets its decision within this time. A partition's owner may be cut off from
-everything but the coordinator for good, and keeps its grant for a while."""
+"""The time within which a client must get its decision after the faults end.
+
+It allows for a host that can reach only the coordinator, and so keeps its partition for a while.
+"""
 UPGRADE_S: Final = 60
 """Within this time after the start, all processes use the newest rules."""
 RETRY_CONCURRENCY: Final = 20
@@ -60,8 +64,10 @@ class ClientRequest:
 
     @property
     def settled(self) -> bool:
-        """Whether the response is final: a decision, or that the key belongs to another body. For an import,
-        whether every row has one."""
+        """Whether the response is final, so that no retry is needed.
+
+        For an import, every row must be final.
+        """
         if self.kind == "import" and self.status == 200:
             return not any(row.get("result") in ("undecided", "failed") for row in self.answer)
         return self.status is not None and self.status not in (202, 429, 503)
@@ -407,17 +413,17 @@ class TicketScanners:
 
     async def come(self, random: Dice) -> None:
         """Scan the tickets of a recent registration, one after the other."""
-        parties = [exchange.answer["registration"] for exchange in self._recent]
-        confirmed = [party for party in parties if party["status"] == "confirmed"]
+        orders = [exchange.answer["registration"] for exchange in self._recent]
+        confirmed = [order for order in orders if order["status"] == "confirmed"]
         if not confirmed:
             return
-        party = random.choice(confirmed)
-        event = party["event"]
-        for ticket in [item["ticket"] for item in party["seats"] if "ticket" in item]:
+        order = random.choice(confirmed)
+        event = order["event"]
+        for ticket_code in [item["ticket"] for item in order["seats"] if "ticket" in item]:
             copies = 2 if random.random() < COPIES_SHARE else 1
-            await asyncio.gather(*(self._scan(random, event, ticket) for _ in range(copies)))
+            await asyncio.gather(*(self._scan(random, event, ticket_code) for _ in range(copies)))
             if random.random() < LEAVE_SHARE:
-                await self._scan(random, event, ticket, undo=True)
+                await self._scan(random, event, ticket_code, undo=True)
 
     async def _scan(self, random: Dice, event: str, ticket: str, *, undo: bool = False) -> None:
         self._numbers += 1
@@ -436,7 +442,7 @@ class TicketScanners:
 TICKET_TYPES: Final = ("std", "dining")
 """The ticket types of the simulated events. Some events lack "dining"."""
 CHEATS_SHARE: Final = 0.3
-"""The share of transferring registrants who use their registration at the same moment."""
+"""The share of transfers during which the former holder also tries to change a ticket."""
 
 
 class ChangingRegistrants:

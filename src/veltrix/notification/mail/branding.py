@@ -12,7 +12,7 @@ from veltrix.ports.notification.notices import Notice
 
 @dataclass(slots=True)
 class MailBrandings:
-    """The brandings of the mails that are being written."""
+    """A cache of brandings by organizer and event id. `prepare` fills it, so that `find` needs no I/O."""
 
     source: Brandings | None = None
     _known: dict[tuple[str, str], Branding] = field(default_factory=dict)
@@ -25,13 +25,13 @@ class MailBrandings:
         return brandings
 
     async def prepare(self, notices: Iterable[Notice]) -> None:
-        """Read the brandings for these notices."""
+        """Load the brandings that a batch of queued mails needs."""
         if self.source is None:
             return
-        for pair in {(notice.organizer, notice.event) for notice in notices}:
-            branding = await self.source.find(*pair)
-            self._known.pop(pair, None)
-            self._known[pair] = branding
+        for cache_key in {(notice.organizer, notice.event) for notice in notices}:
+            branding = await self.source.find(*cache_key)
+            self._known.pop(cache_key, None)
+            self._known[cache_key] = branding
             if len(self._known) > limits.BRANDINGS_CACHED:
                 del self._known[next(iter(self._known))]
 

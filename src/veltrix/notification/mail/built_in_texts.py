@@ -33,6 +33,10 @@ _PERSONAL: Final = (
     "entry_code",
     "place",
 )
+"""The names of a mail's blanks. The next three tuples name the blanks of parts of a mail.
+
+In templates, `seats` is the ticket list, `ticket` a ticket code and `spot` a reserved seat.
+"""
 _TICKET: Final = ("number", "attendee", "ticket", "picture", "addons", "spot")
 _TOTAL: Final = ("total",)
 _TRANSFER: Final = ("due", "deadline", "reference", "picture")
@@ -72,7 +76,7 @@ class BuiltInTexts:
             compile_layouts()
 
     def mail(self, kind: NoticeKind, language: str, values: Mapping[str, Any]) -> MailText:
-        """The text of a kind of mail; `values` are the same for all recipients."""
+        """Return the template for a kind of mail. `values` are the same for all recipients."""
         values = {**values, "kind": kind.value, "url": blank("link") if values["has_link"] else ""}
         return self._text_of(f"mails/{kind.template}.j2", language, values, _PERSONAL)
 
@@ -103,6 +107,7 @@ class BuiltInTexts:
     def _text_of(
         self, path: str, language: str, values: Mapping[str, Any], personal: tuple[str, ...]
     ) -> MailText:
+        """Render a template with blanks, using the cache, and then fill in the event's values."""
         event_values = {name: value for name, value in values.items() if value and name in _EVENT_VALUES}
         template_values = {name: value for name, value in values.items() if name not in event_values}
         key = (path, language, *event_values, *template_values.values())

@@ -1,14 +1,17 @@
-"""Writes the `.ics` attachment (RFC 5545, iTIP RFC 5546), which adds the event to the recipient's calendar.
+"""Builds the `.ics` attachment (RFC 5545, iTIP RFC 5546), which adds the event to the recipient's calendar.
 
 The icalendar package builds the common part once; the recipient's lines are inserted. Times are in UTC, so
-the file needs no time zone rules. The UID is the registration's id and never changes. SEQUENCE is the number
-of the fact, which rises with every change of the registration and its event, so that an older mail never
-undoes a newer one. Facts are numbered anew after a restore, so the event's skipped ticket numbers are added.
-The registration's link and ticket codes are left out: calendars are shared, and these give access to the
-tickets.
+the file needs no time zone rules. The registration's link and ticket codes are left out, because they give
+access to the tickets and calendars are often shared.
 
-A REQUEST or CANCEL has only one UID (RFC 5546, 3.2), and Outlook ignores all events in it but the first. So a
-mail about several events has a part for each (RFC 6047, 2.4), or for many, one PUBLISH file to import.
+The UID is the registration's id and never changes. SEQUENCE is the number of the fact (the recorded change)
+behind the mail. It rises with every change of the registration or its event, so an older mail never overrides
+a newer mail. A restore from backup reuses fact numbers but skips ticket numbers, so the count of skipped
+ticket numbers is added to keep SEQUENCE rising.
+
+A REQUEST or CANCEL has only one UID (RFC 5546, 3.2), and Outlook reads only its first event. A mail about
+several events therefore has one file per event (RFC 6047, 2.4) or, if there are many, a single PUBLISH file
+to import.
 """
 
 from __future__ import annotations
@@ -74,8 +77,8 @@ class Invite:
             event, locale, organizer, page_url, join_url, cancelled=method == CANCEL
         )
         before = _begin(method) + before
-        whole = len(before) // BASE64_LINE_BYTES * BASE64_LINE_BYTES
-        self._encoded, self._open = base64_lines(before[:whole]), before[whole:]
+        full_lines_size = len(before) // BASE64_LINE_BYTES * BASE64_LINE_BYTES
+        self._encoded, self._open = base64_lines(before[:full_lines_size]), before[full_lines_size:]
 
     def files(self, entry: Entry) -> list[CalendarFile]:
         """Return the recipient's calendar file, as a list of one."""
@@ -129,8 +132,8 @@ def calendar_files(
     in_one_file: bool = False,
 ) -> list[CalendarFile]:
     """Return the calendar files of a mail. `organizer` and `attendee` are (name, address) pairs."""
-    invites = len(entries) <= (1 if in_one_file else limits.MAIL_INVITATIONS_MAX)
-    attendee_line = _attendee(*attendee) if invites else b""  # PUBLISH allows none
+    sends_invitations = len(entries) <= (1 if in_one_file else limits.MAIL_INVITATIONS_MAX)
+    attendee_line = _attendee(*attendee) if sends_invitations else b""  # PUBLISH allows none
     components = []
     for entry in entries:
         page_url = f"{base_url}/e/{entry.event.id}"
@@ -138,7 +141,7 @@ def calendar_files(
             entry.event, locale, organizer, page_url, entry.join_url, cancelled=entry.cancelled
         )
         components.append(before + _identity(entry.uid, entry.sequence, stamp_ms) + attendee_line + after)
-    if not invites:
+    if not sends_invitations:
         return [
             CalendarFile("dates.ics", PUBLISH, base64_lines(b"".join([_begin(PUBLISH), *components, _END])))
         ]
@@ -151,7 +154,7 @@ def calendar_files(
 
 
 def with_organizer(file: bytes, address: str) -> bytes:
-    """A calendar file whose replies go to another address, under the same name."""
+    """Replace the ORGANIZER address of a calendar file, keeping the display name."""
 
     def readdressed(line: re.Match[bytes]) -> bytes:
         return folded(line[0].replace(b"\r\n ", b"").decode().rpartition("mailto:")[0] + _mailto(address))
@@ -178,7 +181,7 @@ def _attendee(name: str, email: str) -> bytes:
 def _event_lines(
     event: Event, locale: str, organizer: tuple[str, str], page_url: str, join_url: str, *, cancelled: bool
 ) -> tuple[bytes, bytes]:
-    """The lines of an event's VEVENT before and after the recipient's."""
+    """Return the VEVENT lines that precede and follow the recipient-specific lines."""
     spec = event.spec
     title = clean(spec.title.best(locale))
     venue = None if spec.venue is None else clean(spec.venue.best(locale))
@@ -238,5 +241,5 @@ def _mailto(address: str) -> str:
 
 
 def _parameter(value: str) -> str:
-    """A parameter's value. It is quoted, so it must not contain quotes."""
+    """Sanitize a value for a quoted iCalendar parameter, which must not contain double quotes."""
     return clean(value).replace('"', "'")

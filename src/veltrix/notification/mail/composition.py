@@ -15,26 +15,27 @@ from veltrix.notification.mail.ticket_lines import RELATED
 from veltrix.ports.branding import Branding
 from veltrix.ports.notification.attachments import Attachment
 
-# No part can contain these: "=_" does not occur in quoted-printable, nor "_" in base64.
+# MIME boundaries. No content can contain them: "=_" does not occur in quoted-printable, nor "_" in base64.
 _MIXED: Final = "=_veltrix_mixed"
 _ALTERNATIVE: Final = "=_veltrix_alternative"
 
 
 @dataclass(frozen=True)
 class SenderIdentity:
-    """The sender of all mails: a display name, an address, and the base URL of links.
-
-    `reply_to` is a mailbox in the form of its header. `bounces` gets the reports of mails that bounced, with
-    `+` and a token for the notice after its local part. Without it they go to `address`. `wallet`: phones can
-    keep tickets in their wallets.
-    """
+    """The sender of all mails: a display name, an address, and the base URL of links."""
 
     name: str
     address: str
     base_url: str
     reply_to: str | None = None
+    """The encoded value of the Reply-To header."""
     bounces: str | None = None
+    """The address for bounce reports, or None to use `address`.
+
+    A `+` and a token that identifies the mail are appended to its local part.
+    """
     wallet: bool = False
+    """Whether tickets can be added to mobile wallets."""
 
     @cached_property
     def domain(self) -> str:

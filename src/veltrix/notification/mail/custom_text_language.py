@@ -50,7 +50,7 @@ _NAMES: Final[Mapping[type[nodes.Node], str]] = {
 
 
 class TemplateFault(ValueError):
-    """A fault in a template. Its field is `subject`, `text` or `html`."""
+    """A validation or rendering error in a template. `field` names the input, such as `subject` or `html`."""
 
     def __init__(self, field: str, code: str, **params: object) -> None:
         details = "".join(f", {name}={value!r}" for name, value in params.items())
@@ -60,15 +60,14 @@ class TemplateFault(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Vocabulary:
-    """The variables that a template may use.
-
-    `common` ones are the same for all recipients. `personal` ones may only be inserted unchanged, and only if
-    `placed` is true.
-    """
+    """The variables that a template may use."""
 
     common: frozenset[str]
+    """The variables whose values are the same for all recipients."""
     personal: frozenset[str]
+    """The variables that differ by recipient. They can be output, but not tested or filtered."""
     placed: bool = True
+    """Whether personal variables are allowed at all. They are not allowed in a subject."""
 
 
 def compile_template(field: str, source: str, vocabulary: Vocabulary, *, html: bool) -> Template:
@@ -126,7 +125,10 @@ def _environment(*, autoescape: bool) -> ImmutableSandboxedEnvironment:
 
 
 class _Checker:
-    """Walks a template's tree, rejects what the language does not have, and adds up the cost."""
+    """Walks a template's syntax tree, rejects unsupported syntax, and adds up the rendering cost.
+
+    In all methods, `times` is how often the enclosing loops repeat a node, and `depth` is its nesting level.
+    """
 
     def __init__(self, field: str, vocabulary: Vocabulary) -> None:
         self._field = field

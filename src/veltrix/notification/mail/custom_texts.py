@@ -127,7 +127,10 @@ _LOCALE: Final = re.compile(r"[a-z]{2,8}(?:-[A-Za-z0-9]{1,8})*")
 
 
 class CustomText:
-    """A draft, checked and compiled. Raises `TemplateFault` for its first fault."""
+    """An organizer's compiled mail template.
+
+    The constructor raises `TemplateFault` if the draft is invalid.
+    """
 
     def __init__(self, draft: Draft) -> None:
         self.draft = draft
@@ -160,7 +163,7 @@ class CustomText:
             self.rendered(values)
 
     def rendered(self, values: Mapping[str, Any]) -> MailText:
-        """The text of a mail; `values` are the same for all recipients."""
+        """Render and encode the template. `values` are the same for all recipients."""
         subject, text, html = self.with_blanks(values)
         return MailText(subject, EncodedTemplate(text), EncodedTemplate(html))
 
@@ -185,14 +188,17 @@ class CustomText:
         return subject, _with_final_newline(text), _with_final_newline(html)
 
     def on_page(self, values: Mapping[str, Any], name: str, link: str) -> tuple[str, Markup]:
-        """A message's subject and HTML for a page, which shows tickets and deadlines by itself."""
+        """Render a message's subject and HTML for a web page.
+
+        Of the personal values, only name and link are set.
+        """
         personal = dict.fromkeys(TEMPLATE_VOCABULARY.personal, "") | {"name": blank("name"), "link": link}
         html = markdown_to_html(sanitize_multiline(rendered("text", self._text, {**values, **personal})))
         return clean(rendered("subject", self._subject, values)), html.replace(blank("name"), name)
 
 
 class CustomTextCache:
-    """The latest custom texts of the organizers whose mails are being written."""
+    """A cache of organizers' compiled templates. `prepare` fills it, so that `find` needs no I/O."""
 
     def __init__(self, notification_settings: NotificationSettingsStore | None = None) -> None:
         self._notification_settings = notification_settings
@@ -202,7 +208,7 @@ class CustomTextCache:
         self._lookups: dict[tuple[str, str, str, str], CustomText | None] = {}
 
     async def prepare(self, organizers: Iterable[str]) -> None:
-        """Read the texts of these organizers if they changed. Raises the port's errors."""
+        """Load the organizers' templates unless the cache is current. Storage errors propagate."""
         if self._notification_settings is None:
             return
         revision = await self._notification_settings.revision()
@@ -220,10 +226,11 @@ class CustomTextCache:
             }
 
     def find(self, organizer: str, kind: str, locale: str, default: str) -> CustomText | None:
-        """The organizer's text for a recipient; None to use Veltrix's.
+        """Return the organizer's template for a recipient, or None to use the built-in text.
 
-        The recipient's language comes first: the organizer's text in it, then Veltrix's. Only if there is
-        neither, the organizer's text in the event's language.
+        The order of preference is: the organizer's template in the recipient's `locale`, the built-in text if
+        that language is in `_BUILT_IN_FIRST`, and the organizer's template in the event's language
+        (`default`).
         """
         templates = self._by_organizer.get(organizer)
         if not templates:
@@ -250,7 +257,7 @@ class CustomTextCache:
         return None
 
     def _compile(self, template: NoticeTemplate) -> CustomText | None:
-        # With the time, because the versions of a text that was removed and written again start from 1.
+        # The key includes the creation time, because versions restart at 1 when a template is recreated.
         key = (template.organizer, template.kind, template.locale, template.version, template.created_ms)
         if key not in self._compiled:
             if len(self._compiled) >= _COMPILED_MAX:
@@ -267,14 +274,14 @@ class CustomTextCache:
 
 
 def check_kind_and_locale(draft: Draft) -> Iterator[TemplateFault]:
-    """Faults in a draft's kind and language."""
+    """Yield an error if the draft's kind of mail is unknown, and if its language tag is invalid."""
     if draft.kind not in TEMPLATED:
         yield TemplateFault("kind", "unknown_kind", given=draft.kind[:64], expected=", ".join(TEMPLATED))
     yield from check_locale(draft)
 
 
 def check_locale(draft: Draft) -> Iterator[TemplateFault]:
-    """Faults in a draft's language."""
+    """Yield an error if the draft's language tag is invalid."""
     if not _LOCALE.fullmatch(draft.locale) or len(draft.locale) > 35:
         yield TemplateFault("locale", "mail_language", given=draft.locale[:64])
 

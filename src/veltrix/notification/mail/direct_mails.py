@@ -1,5 +1,7 @@
-"""Reads direct mails: finished mails that the registration service has stored, encrypted, in admin
-actions.
+"""Queues and decrypts direct mails, such as sign-in links, which arrive here already rendered.
+
+The registration service stores a direct mail, encrypted, in an admin action (a numbered task for the
+notification service). The notice, which is the mail's entry in the delivery queue, refers to that action.
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ UNREADABLE: Final = NoMessage(NoticeStatus.DEAD, "the stored mail cannot be decr
 _decoder = msgspec.msgpack.Decoder(tuple[str, bytes])
 _FROM: Final = re.compile(rb"^(From: (?:(?:.|\r\n[ \t])*<)?)[^\s<>]+(?=>?\r$)", re.MULTILINE)
 _MESSAGE_ID: Final = re.compile(rb"^(Message-ID:\s+<[^@>]*@)[^>]*", re.MULTILINE)
-# No text can imitate this: quoted-printable has neither "=_" nor "==", with which all boundaries begin.
+# Mail text cannot fake a match: boundaries begin with "=_" or "==", which quoted-printable never contains.
 _CALENDAR_PART: Final = re.compile(
     rb"(\n--=[_=](?:.+\r\n)+?Content-Type: text/calendar(?:.+\r\n)+\r\n)((?:[\w+/=]+\r\n)+)"
 )
@@ -65,8 +67,7 @@ def notice_for_direct_mail(action: AdminAction, channel: str) -> Notice:
 async def ids_of_erased_mails(
     notification_settings: NotificationSettingsStore, organizer: str, channels: Sequence[str]
 ) -> list[str]:
-    """The notice ids of an organizer's direct mails whose content was deleted because it named somebody
-    who was erased. Raises the port's errors."""
+    """Return the notice ids of an organizer's direct mails whose content was deleted, as by an erasure."""
     notice_ids: list[str] = []
     last_seq = 0
     while page := await notification_settings.actions(last_seq, limits.ACTION_PAGE):
@@ -81,7 +82,7 @@ async def ids_of_erased_mails(
 async def open_direct_mail(
     notification_settings: NotificationSettingsStore, secret_key: bytes, notice: Notice, sender: str
 ) -> Mail | NoMessage:
-    """Decrypt the mail of a notice, or say why there is none. Raises the port's errors."""
+    """Return a notice's decrypted mail, or a `NoMessage` with the reason why it cannot be sent."""
     actions = await notification_settings.actions(notice.seq - 1, 1)
     if not actions or actions[0].seq != notice.seq or actions[0].kind is not AdminActionKind.DIRECT_MAIL:
         return UNREADABLE

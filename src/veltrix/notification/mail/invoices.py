@@ -24,11 +24,13 @@ def mailed_invoices(data: NoticeData, *, shows_balance: bool = False) -> list[In
     order = order_of(registration) if previous_holder is None else previous_holder.order
     invoices = invoices_of(registration, order)
     kind = NoticeKind(data.notice.kind)
-    is_of_change = kind.spec.source is Source.FACT and data.fact.event_after is None
-    attached = [invoice for invoice in invoices if invoice.version == registration.version and is_of_change]
-    reminds = shows_balance and registration.payment_state() is PaymentState.DUE
+    announces_order_change = kind.spec.source is Source.FACT and data.fact.event_after is None
+    attached = [
+        invoice for invoice in invoices if invoice.version == registration.version and announces_order_change
+    ]
+    is_payment_reminder = shows_balance and registration.payment_state() is PaymentState.DUE
     if (
-        (kind.spec.with_invoice or reminds)
+        (kind.spec.with_invoice or is_payment_reminder)
         and invoices
         and invoices[-1] not in attached
         and not invoices[-1].cancels

@@ -1,4 +1,9 @@
-"""The mail channel: loads the data of many notices at once, and writes each mail when it is sent."""
+"""The mail channel: turns the notices (queued mails) that the dispatcher has claimed into sendable mails.
+
+Data is loaded per batch, and each mail is rendered just before it is sent. Direct mails, such as sign-in
+links, are stored already rendered. Mail to a suppressed address (bounced, unsubscribed or blocked) is
+dropped. An organizer's own mail account, if any, replaces the deployment's transport.
+"""
 
 from __future__ import annotations
 
@@ -31,13 +36,16 @@ _BOUNCED: Final = "the address does not exist: mail to it bounced"
 _NO_ADDRESS: Final = "the person gave no address"
 _SUPPRESSED: Final = "the address is suppressed"
 _Content = NoticeData | Mail | NoMessage
-"""What a mail is written from, the stored direct mail, or why there is neither."""
+"""The data to render a mail from, an already rendered mail, or the reason why nothing is sent."""
 
 
 @dataclass(slots=True)
 class MailSender:
-    """Sends mail by one transport. Suppressions are checked just before a mail is sent, so that a choice also
-    counts for notices that were planned before it."""
+    """Sends mail through one transport.
+
+    Suppressions are checked just before sending, so that unsubscribing also stops mails that are already
+    queued.
+    """
 
     data_loader: NoticeDataLoader
     renderer: Renderer
@@ -58,16 +66,16 @@ class MailSender:
         """
         notices, router = [claim.notice for claim in claimed], self.stores.router
         accounts = await router.accounts_for(notices) if router else [None for _ in notices]
-        placed, misplaced = list[Claimed](), list[str]()
+        correctly_routed, organizers_to_reroute = list[Claimed](), list[str]()
         for claim, account in zip(claimed, accounts, strict=True):
             if router and claim.notice.own_account != (account is not None):
-                misplaced.append(claim.notice.organizer)
+                organizers_to_reroute.append(claim.notice.organizer)
             else:
-                placed.append(claim)
-        moved = router and await router.reroute(dict.fromkeys(misplaced))
-        put_back = NoMessage(NoticeStatus.PENDING, "its mail account changed", 0 if moved else None)
-        loaded = await self._load(placed)
-        contents = [loaded.get(notice.id, put_back) for notice in notices]
+                correctly_routed.append(claim)
+        moved = router and await router.reroute(dict.fromkeys(organizers_to_reroute))
+        requeue = NoMessage(NoticeStatus.PENDING, "its mail account changed", 0 if moved else None)
+        loaded = await self._load(correctly_routed)
+        contents = [loaded.get(notice.id, requeue) for notice in notices]
         hashes = list(map(self._addresses, notices, contents))
         suppressed = await self._suppressed(notices, contents, hashes)
         return [
@@ -91,13 +99,13 @@ class MailSender:
         await self.transport.forget(notices)
 
     async def _load(self, claimed: Sequence[Claimed]) -> dict[str, _Content]:
-        """The contents by the ids of their notices."""
-        unwritten = [claim for claim in claimed if not claim.notice.is_direct]
-        notices = [claim.notice for claim in unwritten]
+        """Return the content of each claimed notice, by notice id."""
+        to_render = [claim for claim in claimed if not claim.notice.is_direct]
+        notices = [claim.notice for claim in to_render]
         await self.renderer.custom_texts.prepare(notice.organizer for notice in notices)
         await self.renderer.messages.prepare(notices)
         await self.renderer.brandings.prepare(notices)
-        loaded = iter(await self.data_loader.load(unwritten))
+        loaded = iter(await self.data_loader.load(to_render))
         return {
             claim.notice.id: await self._open(claim.notice) if claim.notice.is_direct else next(loaded)
             for claim in claimed
@@ -138,8 +146,8 @@ class MailSender:
         files: Sequence[Attachment] = ()
         invoices = mailed_invoices(data, shows_balance=self.renderer.messages.shows_balance(notice))
         if invoices and self.attachments is not None:
-            offered = self.renderer.brandings.find(notice.organizer, notice.event).languages
-            language = written_language(data.person.locale, data.event.spec, offered)
+            offered_languages = self.renderer.brandings.find(notice.organizer, notice.event).languages
+            language = written_language(data.person.locale, data.event.spec, offered_languages)
             files_or_wait_s = self.attachments.find(
                 notice.id, data.event, data.registration, invoices, language
             )
@@ -157,8 +165,10 @@ class MailSender:
             return NoMessage(NoticeStatus.DEAD, f"no mail can be written: {type(error).__name__}")
 
     def _addresses(self, notice: Notice, content: _Content) -> list[str]:
-        """The hash of the address, then those of its older spellings. A required direct mail has none: its
-        recipient asked for it, so no suppression applies."""
+        """Return the hash of the recipient's address, followed by the hashes of its older normalized forms.
+
+        The list is empty for a mandatory direct mail: the recipient requested it, so no suppression applies.
+        """
         if isinstance(content, NoticeData):
             email = content.person.email
         elif isinstance(content, Mail) and spec_of(notice.kind).category:
@@ -171,24 +181,24 @@ class MailSender:
         self, notices: Sequence[Notice], contents: Sequence[_Content], hashes: Sequence[list[str]]
     ) -> list[str | None]:
         """Return the reason why each notice is suppressed, or None if it may be sent."""
-        pairs_of = [
+        pairs_per_notice = [
             [(notice.organizer, address) for address in addresses]
             for notice, addresses in zip(notices, hashes, strict=True)
         ]
-        current = sorted({pairs[0] for pairs in pairs_of if pairs})
+        current = sorted({pairs[0] for pairs in pairs_per_notice if pairs})
         stores = self.stores
         if not current:
-            return [None] * len(pairs_of)
+            return [None] * len(pairs_per_notice)
         bounced = await stores.deliveries.bounced(current)
-        older = sorted({pair for pairs in pairs_of for pair in pairs[1:]} - set(current))
+        older = sorted({pair for pairs in pairs_per_notice for pair in pairs[1:]} - set(current))
         suppressed = await stores.notification_settings.suppressed([*current, *older])
         if not bounced and not suppressed:
-            return [None] * len(pairs_of)
+            return [None] * len(pairs_per_notice)
         return [
             _BOUNCED
             if pairs and pairs[0] in bounced
             else _why_suppressed(await _categories(stores, pairs, suppressed, content), notice.kind)
-            for pairs, notice, content in zip(pairs_of, notices, contents, strict=True)
+            for pairs, notice, content in zip(pairs_per_notice, notices, contents, strict=True)
         ]
 
 
@@ -200,7 +210,8 @@ async def _categories(
 ) -> frozenset[str]:
     """Return the suppressed mail categories of an address.
 
-    For its older spellings, only suppressions that people chose count.
+    `pairs` holds (organizer, address hash), with the address's current normalized form first. For the older
+    forms, only suppressions with one of the `USER_CHOSEN_REASONS` count.
     """
     categories = set[str]()
     for position, (organizer, address) in enumerate(pairs):
@@ -208,7 +219,7 @@ async def _categories(
             rows = await stores.notification_settings.suppressions(
                 organizer,
                 (address, ""),
-                len(CATEGORIES) + 2,  # and those of all mail and of invitations
+                len(CATEGORIES) + 2,  # row limit, with two more for "all mail" and invitations
             )
             reasons = set(USER_CHOSEN_REASONS if position else Reason)
             if _is_owed_to_entrant(content):
@@ -218,8 +229,11 @@ async def _categories(
 
 
 def _is_owed_to_entrant(content: _Content) -> bool:
-    """Whether this is a required mail to an address that confirmed an entry of a draw. A manual suppression
-    would let the organizer hide that the entry was removed, or has won."""
+    """Return whether this is a mandatory mail to a confirmed entrant of a draw (a ticket lottery).
+
+    Such mails ignore manual suppressions. Otherwise the organizer could hide from an entrant that the entry
+    has won or was removed.
+    """
     if not isinstance(content, NoticeData) or spec_of(content.notice.kind).category:
         return False
     order = content.registration

@@ -1,7 +1,8 @@
-"""Messages that organizers write to people of an event: their texts, while they are being sent.
+"""Loads and caches the texts of messages: bulk mails that organizers write to an event's attendees.
 
-The text is encrypted in the admin action that began the message. It is read again with each claim, so that a
-message whose text was deleted reaches nobody any more.
+A text is stored, encrypted, in an admin action (a numbered task for the notification service). Each notice (a
+queued mail to one recipient) has that action's number as its `seq`. The action is read again for every batch,
+so that deleting the text stops the remaining mails.
 """
 
 from __future__ import annotations
@@ -46,7 +47,9 @@ def message_text(draft: Draft) -> CustomText:
 
 @dataclass(frozen=True, slots=True)
 class _Message:
-    """A message as it was read last. `texts` has the usable ones by language."""
+    """A cached message: its encrypted payload, its valid templates by language, and its expiry (0 for
+    never).
+    """
 
     payload: bytes
     texts: dict[str, CustomText]
@@ -54,7 +57,7 @@ class _Message:
 
 
 class MessageTexts:
-    """The messages whose mails are being written."""
+    """A cache of compiled messages. `prepare` fills it, so that the other methods need no I/O."""
 
     def __init__(
         self, notification_settings: NotificationSettingsStore | None = None, secret_key: bytes = b""
@@ -74,7 +77,7 @@ class MessageTexts:
         return cache
 
     async def prepare(self, notices: Iterable[Notice]) -> None:
-        """Read the messages of these notices. Raises the port's errors."""
+        """Load the messages that the notices refer to. Storage errors propagate."""
         store = self._notification_settings
         organizers = {notice.seq: notice.organizer for notice in notices if notice.kind == NoticeKind.MESSAGE}
         for seq, organizer in organizers.items():
@@ -101,7 +104,9 @@ class MessageTexts:
         return message is not None and any("seats" in text.used for text in message.texts.values())
 
     def find(self, notice: Notice, locale: str, default: str) -> CustomText | None:
-        """The message in the recipient's language, else in the event's, else in any."""
+        """Return the message's template in the recipient's `locale`, the event's `default`, or else any
+        language.
+        """
         message = self._by_seq.get(notice.seq)
         if message is None or not message.texts:
             return None

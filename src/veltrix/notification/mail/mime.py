@@ -24,7 +24,8 @@ LINE_MAX_CHARS: Final = 76  # RFC 2045, 6.7 (5): an encoded line, without its CR
 SOFT_BREAK: Final = "=\r\n"
 BASE64_LINE_BYTES: Final = 57
 
-# A blank in a rendered template: a name between two private-use characters, which no text may contain.
+# A blank is a placeholder for a personal value: a name between these two private-use characters, which no
+# other text may contain.
 OPEN: Final = "\ue000"
 CLOSE: Final = "\ue001"
 _BLANK: Final = re.compile(f"{OPEN}([a-z_]+){CLOSE}")
@@ -34,14 +35,14 @@ _SAME_IN_BOTH: Final = re.compile(r"[!#-%(-;?-~](?:[ !#-%(-;?-~]{0,70}[!#-%(-;?-
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
-# Quoted-printable text, the length of its first line, and of its last if it has more than one. A plain tuple,
-# because each mail needs dozens.
+# (quoted-printable text, length of the first line, length of the last line or None for a single line). This
+# is a plain tuple for speed, because each mail needs dozens.
 Encoded = tuple[str, int, int | None]
 NOTHING: Final[Encoded] = ("", 0, None)
 
 
 def encoded(text: str) -> Encoded:
-    """Text as quoted-printable; line ends of any kind become CRLF."""
+    """Encode text as quoted-printable, converting all line endings to CRLF."""
     if not text:
         return NOTHING
     if _PLAIN_QP.fullmatch(text):
@@ -54,7 +55,7 @@ def encoded(text: str) -> Encoded:
 
 
 def measured(text: str) -> Encoded:
-    """Text that is already quoted-printable, with its lengths."""
+    """Wrap quoted-printable text in an `Encoded` tuple by measuring its first and last line."""
     end = text.find("\r\n")
     if end < 0:
         return text, len(text), None
@@ -72,13 +73,15 @@ def _breakable(value: Encoded) -> Encoded:
 
 @lru_cache(maxsize=512)
 def _literal(text: str) -> Encoded:
-    """Text that is followed by more text, so that a space at its end needs no encoding."""
+    """Encode a literal part of a template. The temporary "x" keeps a trailing space from being escaped."""
     return measured(encoded(text + "x")[0][:-1]) if text else NOTHING
 
 
 def in_both(text: str, plain: str | None = None) -> tuple[Encoded, Encoded]:
-    """A text encoded for plain text (`plain`, if that differs) and for HTML. Most texts are the same in
-    both."""
+    """Return the text encoded for a mail's plain text part and for its HTML part.
+
+    `plain` is an alternative for the plain text part. It is ignored if `text` needs no encoding.
+    """
     if not text:
         return NOTHING, NOTHING
     if _SAME_IN_BOTH.fullmatch(text):
@@ -124,7 +127,7 @@ def blank(name: str) -> str:
 
 
 def filled(text: str, values: Mapping[str, str]) -> str:
-    """A text with some of its blanks filled; the others stay."""
+    """Replace the blanks that are named in `values`, and leave the other blanks in place."""
     return _BLANK.sub(lambda match: values.get(match[1], match[0]), text)
 
 
@@ -144,8 +147,7 @@ def clean(text: str) -> str:
 
 
 def isolated(text: str) -> str:
-    """A text for a line of plain text. Right-to-left script is isolated, so that it does not reorder the
-    rest."""
+    """Wrap right-to-left text in Unicode isolates, so that it does not reorder the rest of its line."""
     return f"\u2068{text}\u2069" if is_right_to_left(text) else text
 
 
@@ -181,7 +183,7 @@ def encoded_words(text: str) -> str:
 
 
 def unstructured(text: str) -> str:
-    """A subject: unchanged if it is short ASCII, else in encoded words."""
+    """Encode an unstructured header value, such as a subject. Short ASCII text needs no encoding."""
     text = clean(text)
     if text.isascii() and len(text) <= 60 and "=?" not in text:
         return text
@@ -190,16 +192,16 @@ def unstructured(text: str) -> str:
 
 def mailbox(name: str, addr: str) -> str:
     """`name <address>` for a header, folded if the line would be long."""
-    phrased = phrase(name)
-    if not phrased:
+    display_name = phrase(name)
+    if not display_name:
         return addr
-    longest = len(phrased) - phrased.rfind("\n") - 1
-    return f"{phrased}\r\n <{addr}>" if longest + len(addr) > 66 else f"{phrased} <{addr}>"
+    last_line_length = len(display_name) - display_name.rfind("\n") - 1
+    return f"{display_name}\r\n <{addr}>" if last_line_length + len(addr) > 66 else f"{display_name} <{addr}>"
 
 
 @lru_cache(maxsize=1_024)
 def date_header(second: int) -> str:
-    """A second since the epoch as a header's date, in UTC."""
+    """Format a Unix timestamp as the value of a Date header, in UTC."""
     return format_datetime(_EPOCH + timedelta(seconds=second))
 
 

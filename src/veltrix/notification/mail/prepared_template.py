@@ -1,10 +1,11 @@
-"""Prepared templates: one kind of mail about one event in one language, with blanks (placeholders) for
-personal values.
+"""Renders one kind of mail about one event once, and then fills it in for each recipient.
 
-Fields and template variables called `seats` refer to the ticket list.
+Preparing a template renders the text with blanks (placeholders) for personal values and builds the calendar
+file, in a few milliseconds. Filling in a recipient's values takes about 50 microseconds.
 
-Preparing a template renders the text and builds the calendar file, in a few milliseconds. Writing a mail with
-it fills in the recipient's values, in about 50 microseconds.
+In fields and template variables, `seats` is the ticket list, `by_card` and `has_card` refer to a pass for
+several visits, and a date is one occurrence of a series. The "event card" is unrelated to passes: it is the
+box that shows the event's time and venue.
 """
 
 from __future__ import annotations
@@ -140,14 +141,15 @@ class Variant(NamedTuple):
     overlapped_slots: tuple[str, ...] = ()
     reduced: bool = False
     join_url: str = ""
-    """The link to join online, if the registration is valid. `has_new_join_url`: nothing else changed."""
+    """The link to join online, if the registration is valid."""
     has_new_join_url: bool = False
+    """Whether the link to join online is the only change that the mail announces."""
     pays_later_online: bool = False
     approved: bool = False
     has_decline_note: bool = False
     has_declined: bool = False
     provisional: bool = False
-    """The order must be confirmed from this mail, or has expired because it was not."""
+    """Whether the order needs confirmation through this mail, or has expired unconfirmed."""
     was_application: bool = False
     is_donation: bool = False
     suspicious: bool = False
@@ -155,9 +157,11 @@ class Variant(NamedTuple):
     """Whether the recipient's entry is missing from the draw's list. `entries` is the size of that list."""
     entries: int = 0
     beacon_given_up: bool = False
+    """Whether the draw (ticket lottery) was made without the public randomness beacon."""
     sender: str = ""
     """The address of the organizer's mail account, if the mail goes through it."""
     own_moves: tuple[OwnMove, ...] = ()
+    """The changes to the times of the recipient's own days or slots."""
     changed_version: int = 0
     """The version of the event whose change the mail announces."""
 
@@ -167,32 +171,37 @@ class Variant(NamedTuple):
 
 @dataclass(slots=True)
 class PersonalValues:
-    """What is filled in for one recipient. `link` is a URL or empty. `deadline_ms` may be 0.
-
-    `unsubscribe` is the URL to choose whether to get optional mails; it may be empty. `giver` is the name of
-    who registered them or passed the ticket on, `earlier` the URL of an earlier registration. `file_urls` has
-    the URL of each of the `files`.
-    """
+    """The values that are filled into a prepared template for one recipient."""
 
     notice: str
+    """The id of the queued mail, which is used in the Message-ID."""
     created_ms: int
     name: str
     email: str
     registration: str
     link: str
+    """The URL of the recipient's registration or ticket, or empty."""
     deadline_ms: int
+    """The deadline to show, or 0 for none."""
     seats: Sequence[TicketLine]
     entry: Entry | None
+    """The recipient's part of the calendar entry."""
     unsubscribe: str = ""
+    """The URL for opting out of optional mails, or empty."""
     giver: str = ""
+    """The name of the person who registered the recipient or transferred the ticket."""
     earlier: str = ""
+    """The URL of the recipient's earlier registration for the event."""
     balance: Balance | None = None
     files: Sequence[Attachment] = ()
     file_urls: Sequence[str] = ()
+    """The download URL of each attachment in `files`."""
     missing_files: str = ""
     decline_note: str = ""
     entry_id: str = ""
+    """The id of the recipient's entry in a draw."""
     place: int = 0
+    """The recipient's rank in the draw, or 0."""
     schedule: Sequence[ScheduleEntry] = ()
     """The recipient's schedule. A calendar file is attached for its slots."""
 
@@ -383,7 +392,10 @@ class PreparedTemplate:
         return {**values, "venue": clean(values["venue"]), "venue_url": clean(values["venue_url"])}
 
     def _calendar_note(self) -> str:
-        """The text that explains the calendar files of several days. Mail programs only handle one day."""
+        """Return the key of the note on a multi-day event's calendar files, or "" if no note is needed.
+
+        The note exists because mail programs handle only one day by themselves.
+        """
         if self.invite is None or self._day is not None or len(self._own_days) <= 1:
             return ""
         action = "remove" if self.layout.method == CANCEL else "add" if self.layout.codes else "update"
@@ -573,7 +585,10 @@ def _layout(variant: Variant, custom: CustomText | None) -> Layout:
 
 
 def _calendar_method(layout: Layout, status: RegistrationStatus, event: Event) -> str | None:
-    """A pass has no calendar entry: it takes place whenever its visits do."""
+    """Return the iTIP method of the mail's calendar file, or None if there is no file.
+
+    A pass gets no calendar entry, because only its visits have a time.
+    """
     has_entry = status is _CONFIRMED if layout.method == REQUEST else status in _IN_CALENDAR
     return layout.method if has_entry and not event.spec.sells_passes else None
 

@@ -49,14 +49,18 @@ class Outcome:
     refused: int = 0
     decided_late: int = 0
     told_late: int = 0
+    """The number of commands whose notification took longer than `NOTIFIED_OBJECTIVE_S`."""
     lost: int = 0
     doubled: int = 0
+    """The number of duplicate executions of commands."""
     wrong_notices: int = 0
+    """The number of notifications about lost or duplicated commands."""
     timed_out: int = 0
     failures: int = 0
     journeys_failed: float = 0.0
     journeys_delayed: float = 0.0
     longest_s: float = 0.0
+    """The duration of the longest outage."""
     refused_by: Counter[str] = field(default_factory=Counter)
     late_by: Counter[str] = field(default_factory=Counter)
     failures_by: Counter[str] = field(default_factory=Counter)

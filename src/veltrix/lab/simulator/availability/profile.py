@@ -36,45 +36,45 @@ class Stops(StrEnum):
 
 
 class Failure(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
-    """A kind of recurring failure.
-
-    `every_days` is the mean time between failures of one unit. `recovery_s` is how long users are affected,
-    and `repair_h` how long the unit is down. Intake stops while fewer than `needs` units of its `group` are
-    up. Commands acknowledged within `loses_s` before the failure are lost, and those processed within
-    `repeats_s` before it are processed again.
-    """
+    """A kind of recurring failure, which affects each of `units` identical components independently."""
 
     cause: str
     every_days: Positive
+    """The mean time between failures of one unit."""
     source: str
     stops: Stops
     recovery_s: Spread
+    """How long users are affected."""
     units: Annotated[int, msgspec.Meta(ge=1, le=1000)] = 1
     repair_h: Spread = (0.0, 0.0, 0.0)
+    """How long the unit is down."""
     group: str = ""
     needs: Annotated[int, msgspec.Meta(ge=0, le=1000)] = 0
+    """How many units of `group` must be up for commands to be accepted."""
     loses_s: NotNegative = 0.0
+    """The period before the failure whose acknowledged commands are lost."""
     repeats_s: NotNegative = 0.0
+    """The period before the failure whose commands are processed again."""
 
 
 class Behaviour(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
-    """How the platform behaves during an outage.
-
-    `held_s` is how long a request is held before it is refused; with 0, it hangs until the client's
-    `patience_s` ends. `dedupe` means that a repeated request takes effect once. `decided_late` is the share
-    of commands that take over a second without any failure, and `decided_per_s` the rate at which a backlog
-    drains. `executed_late` is the share of abandoned requests that still take effect. `pages_wait` means that
-    pages wait and reload instead of showing an error.
-    """
+    """The behaviour of the platform and its clients during an outage."""
 
     held_s: NotNegative
+    """How long a request is held before it is refused. With 0, it hangs until `patience_s`."""
     patience_s: Positive
+    """The client's timeout."""
     dedupe: bool
+    """Whether a repeated request takes effect only once."""
     decided_late: Share
+    """The share of commands that take over a second without any failure."""
     decided_per_s: Positive
+    """The rate at which a backlog of commands drains."""
     executed_late: Share = 0.0
+    """The share of abandoned requests that still take effect."""
     attempts_max: Annotated[int, msgspec.Meta(ge=1, le=20)] = 3
     pages_wait: bool = True
+    """Whether pages wait and reload instead of showing an error."""
 
 
 class WhatIf(msgspec.Struct, forbid_unknown_fields=True, frozen=True):

@@ -159,7 +159,9 @@ class Business:
         return False
 
     async def send_refunds(self, random: Dice) -> None:
-        """Make a refund file for the gala, and give every open one to the bank, which ignores repetitions."""
+        """Create a bank refund file for the gala, and submit all open files to the bank, which ignores
+        duplicates.
+        """
         path, headers = f"/v1/events/{self.offers.gala}/refund-files", self.headers
         await self._confirm_refunds(random)
         await self.ask(random, path, {}, headers)
@@ -297,11 +299,11 @@ class Business:
         await self.ask(random, path, body, self.headers)
 
     async def _wait_for_moment(self, random: Dice) -> None:
-        """Wait until just before one of the next moments, mostly the first."""
+        """Sleep until just before a random upcoming key time of the disaster, favouring the next one."""
         now_s = self._cluster.loop.time()
-        coming = [at_s for at_s in self._moments if at_s > now_s]
-        if coming:
-            at_s = coming[0] if random.random() < 0.4 else random.choice(coming)
+        upcoming_s = [at_s for at_s in self._moments if at_s > now_s]
+        if upcoming_s:
+            at_s = upcoming_s[0] if random.random() < 0.4 else random.choice(upcoming_s)
             await asyncio.sleep(max(0.0, at_s - now_s - LEAD_S * random.random()))
 
     async def ask(
@@ -318,5 +320,8 @@ class Business:
 
 
 def _is_pending(status: int, body: Any) -> bool:
-    """Whether the API asks the client to repeat the request."""
+    """Return whether the request must be retried.
+
+    A booking in the state "taking" is still reserving tickets.
+    """
     return status in (202, 429, 503) or (isinstance(body, dict) and body.get("state") == "taking")

@@ -21,10 +21,12 @@ from veltrix.lab.simulator.disasters.business import Business, Request
 
 HOURS: Final = (1, 2, 6)
 BACKED_OFF_S: Final = 300.0
+"""The time into an outage after which retries are expected to have backed off."""
 COUNTED_S: Final = 180.0
 """After `BACKED_OFF_S`, retries are counted for this long. No customer acts meanwhile."""
 SKIPPED_S: Final = 300.0
 AWAKE_S: Final = 3.0
+"""How long the cluster runs between two skips of `SKIPPED_S`."""
 REPEATS: Final = 20
 _REPEATABLE: Final = ("/dates/cancel", "/payments", "/other-dates", "/actions", "/exports")
 """Operations whose success is final. A booking's hold may expire, and a visit may be cancelled."""
@@ -81,6 +83,7 @@ class Outage:
         self.moments = (at_s, at_s + 2, midway_s, ends_s + 1)
 
     async def strike(self, business: Business) -> list[str]:
+        """Run the outage, and report callers that retried without backing off."""
         cluster = self._cluster
         with OUTAGES[self._name](cluster, self._random):
             await asyncio.sleep(BACKED_OFF_S)
@@ -90,8 +93,8 @@ class Outage:
             for _ in range(self._skips):
                 cluster.loop.skip(SKIPPED_S)
                 await asyncio.sleep(AWAKE_S)
-        named = {f"{host} called {server}": count for (host, server), count in calls.items()}
-        return list(missing_backoff(retries, named, COUNTED_S))
+        calls_by_description = {f"{host} called {server}": count for (host, server), count in calls.items()}
+        return list(missing_backoff(retries, calls_by_description, COUNTED_S))
 
     async def follow_up(self, business: Business) -> list[str]:
         """Repeat requests with their keys, and check that each gets a result and that successes persist."""

@@ -1,7 +1,8 @@
-"""The restore of an older backup: the stores go back to one moment, and `veltrix restore` runs on them.
+"""Simulates restoring an older backup: reverts the stores to a snapshot, and runs `veltrix restore` on them.
 
-The outside world remembers what happened since: the provider's payments and refunds, the invoices that were
-issued, and the refund files that the bank has carried out.
+External effects since the backup are not reverted: the provider's payments and refunds, issued invoices, and
+refund files that the bank has executed. The checks verify that no money is concealed or refunded twice, and
+that no invoice number is reused.
 """
 
 from __future__ import annotations
@@ -48,13 +49,13 @@ LOST_S: Final = 8.0
 DOWN_S: Final = 30.0
 """How long all hosts stay down, which is longer than any message is in transit."""
 RESTORED_S: Final = 60.0
-"""After the loss, customers come back after this time."""
+"""The time from the crash until customers return."""
 POLLED_S: Final = 20.0
-"""The services have looked at all due work within this time."""
+"""The time within which the services poll for all due work."""
 
 
 class _Backup:
-    """All stores at one moment, and what was observed of them until then."""
+    """A snapshot of all stores, and of the simulator's counts of claimed and delivered mails."""
 
     def __init__(self, cluster: Cluster, observer: EngineObserver) -> None:
         engines: Any = cluster.engines
@@ -105,6 +106,7 @@ class Restore:
         self.moments = (at_s, at_s + 1, at_s + LOST_S / 2, lost_s, back_s, back_s + 3)
 
     async def strike(self, business: Business) -> list[str]:
+        """Take a backup, let sales continue, crash all hosts, restore and restart. Return the violations."""
         cluster = self._cluster
         backup = _Backup(cluster, self._observer)
         unanswered = [request for request in business.requests if request.status is None]
@@ -142,10 +144,10 @@ class Restore:
         path = "/v1/unaccounted-payments"
         listed = (await business.ask(random, path, None, business.headers, "GET"))["items"]
         differences = unaccounted_money(cluster.shop.payments(), cluster.registrations)
-        named = {item.details.get("payment", "") for item in self._report.open_items}
+        reported_payments = {item.details.get("payment", "") for item in self._report.open_items}
         violations += concealed_money(differences, listed)
         violations += wrong_verdict(
-            sorted(self._paid & differences.keys()), named, passed=self._report.passed
+            sorted(self._paid & differences.keys()), reported_payments, passed=self._report.passed
         )
         for item in listed:
             if item["kind"] == "unknown_payment":

@@ -32,9 +32,11 @@ _JOBS_MAX: Final = 10_000
 
 
 class Disaster(Protocol):
+    """The interface of `Outage` and `Restore`."""
+
     @property
     def moments(self) -> Sequence[float]:
-        """The virtual times at which customers act: when it begins, during it, and when it is over."""
+        """The virtual times at which customers act: at the start of the disaster, during it, and after it."""
         ...
 
     @property
@@ -128,6 +130,7 @@ async def _start(cluster: Cluster) -> dict[str, str]:
 
 
 async def _unfinished_work(cluster: Cluster, business: Business) -> list[str]:
+    """Report unfinished jobs, partly completed bookings and wrongly recorded bank transfers."""
     store = RecordStore(cluster.shop.stored_documents, cluster.signer, cluster.chance.of("checks"), KIND, Job)
     jobs = {record.id: record.value for record in await store.page("acme", _JOBS_MAX)}
     registrations = cluster.registrations

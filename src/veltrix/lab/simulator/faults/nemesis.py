@@ -103,7 +103,9 @@ class Nemesis:
         task.add_done_callback(self._running.discard)
 
     async def calm(self) -> None:
-        """Heal, and then break some hosts that are not needed."""
+        """End all faults, then permanently break some redundant hosts, without which the cluster must
+        recover.
+        """
         await self.heal()
         self.say("calm")
         self._leave_broken(self._random)

@@ -103,7 +103,7 @@ class Pause(Fault):
 
 
 class PausePastLease(Fault):
-    """An owner is paused until its lease has expired."""
+    """A processing host is paused until its lease on its log partitions has expired."""
 
     name = "pause_past_lease"
 
@@ -138,8 +138,7 @@ class Slow(Fault):
 
 
 class RollingUpgrade(Fault):
-    """Processes restart one after the other with the next release, which knows newer rules. Once all have,
-    the cluster adopts these rules."""
+    """The hosts restart in turn with a new release. Then the cluster adopts that release's business rules."""
 
     name = "rolling_upgrade"
     share = 0.5

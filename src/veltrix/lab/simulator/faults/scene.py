@@ -101,7 +101,7 @@ class UnreliableMailbox:
         self.slow_s = 0.0
         self.arrived: Counter[str] = Counter()
         self.needless: list[str] = []
-        """Messages that arrived although their notice had ended."""
+        """The ids of mails that arrived although their delivery already had a final result."""
         self.overdue: list[str] = []
         """Messages that arrived after the sender's lease had expired, although the sender had not been
         paused."""
@@ -112,7 +112,7 @@ class UnreliableMailbox:
         return "email"
 
     async def send(self, mail: Mail) -> Attempt:
-        """Accept a message or not. An accepted message may get no answer."""
+        """Simulate one delivery attempt, and record mails that should not have been sent."""
         random = self._random.random
         await asyncio.sleep((self.slow_s or 0.02) * random())
         if self.not_sent and random() < self.not_sent:

@@ -1,4 +1,9 @@
-"""Simulated faults of the mail server and of the engines: the log, ledger and other backing services."""
+"""Simulated faults of the mail server (relay) and of the backing services (engines).
+
+The engines are the command log, the ledger (the database of decided state), the vault (encryption keys), the
+notices (the mail queue), the coordinator (leases on log partitions) and the topics (messages between
+services). Most numbers passed to `change` are probabilities per request.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +38,7 @@ class LedgerFailover(_Down):
 
 
 class _LosesTail(Fault):
-    """No standby answers the primary: writes are not acknowledged but readable. Then the primary fails, and
-    these writes are lost."""
+    """Replication stops, so writes are readable but unacknowledged. A failover then loses these writes."""
 
     server: ClassVar[str]
 
@@ -45,14 +49,14 @@ class _LosesTail(Fault):
         if not (server.up and server.replicated):
             return
         context.record(self.name)
-        mark, causes_failover = engine.mark(), False
+        snapshot, causes_failover = engine.mark(), False
         try:
             with context.override(server, replicated=False):
                 await context.sleep_randomly(random, 2.0)
                 causes_failover = engines.servers[self.server].up  # another fault may have stopped it
                 if causes_failover:
                     server.down()
-                    engine.lose_since(mark)
+                    engine.lose_since(snapshot)
             await context.sleep_randomly(random, 0.5)
         finally:
             if causes_failover:

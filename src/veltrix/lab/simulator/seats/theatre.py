@@ -49,6 +49,7 @@ class Theatre:
         await ask("POST", f"{self._path}/open", None, self._headers)
 
     async def visit(self, random: Dice) -> None:
+        """Run one client: order tickets, block or unblock a seat in the plan, or change an existing order."""
         roll, ticket_type = random.random(), random.choice(list(_ROWS))
         contact = {"name": "Thea", "email": f"theatre{next(self._numbers)}@example.org"}
         if roll < 0.35 or not self._orders:

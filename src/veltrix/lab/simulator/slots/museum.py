@@ -12,6 +12,7 @@ from veltrix.lab.simulator.series import OrganizerAsk
 from veltrix.lab.simulator.workload import ask_until_answered
 
 _ROWS: Final = {"entry": ("19:00", "std"), "roof": ("19:00", "tour"), "cellar": ("19:10", "tour")}
+"""The start time and ticket type of each row (a sequence of consecutive slots), by key."""
 _SLOTS_EACH: Final = 5
 
 
@@ -54,6 +55,7 @@ class Museum:
         await ask("POST", f"{self._path}/open", None, self._headers)
 
     async def visit(self, random: Dice) -> None:
+        """Run one client: order tickets, swap a slot, add a tour, or cancel a ticket or a whole slot."""
         roll = random.random()
         if roll < 0.3 or not self._orders:
             await self._order(random)
