@@ -1,4 +1,8 @@
-"""Searching and filtering an event's registrations, and the totals of the search index."""
+"""API tests for searching and filtering an event's registrations.
+
+Personal data is stored encrypted, so searches use `PeopleIndex`, an in-memory index that also keeps the
+totals of the event's summary. The API calls tickets `seats` and ticket types `categories`.
+"""
 
 import asyncio
 
@@ -44,22 +48,25 @@ async def test_search_matches_names_emails_answers_codes_and_references():
         await platform.register(event, guest)
         zoe, ada = "Zoë Müller", "Ada Lovelace"
         cases = {
-            **{key: [zoe] for key in ("müller", "MULLER", "mueller", "zoe", "ler zo", "löwen", "loewen")},
-            **{key: [ada] for key in ("lace", "engines ada", "adax@", created[ada]["id"])},
+            **{query: [zoe] for query in ("müller", "MULLER", "mueller", "zoe", "ler zo", "löwen", "loewen")},
+            **{query: [ada] for query in ("lace", "engines ada", "adax@", created[ada]["id"])},
             **{
-                key: [ada]
-                for key in (created[ada]["seats"][0]["ticket"], created[ada]["payment"]["reference"].lower())
+                query: [ada]
+                for query in (
+                    created[ada]["seats"][0]["ticket"],
+                    created[ada]["payment"]["reference"].lower(),
+                )
             },
             **{
-                key: [ada]
-                for key in (
+                query: [ada]
+                for query in (
                     created[ada]["seats"][0]["ticket"][:12].lower(),
                     created[ada]["payment"]["reference"].replace("-", ""),
                     "Lovelace, Ada",
                 )
             },
-            **{key: ["Bo"] for key in ("grace", "navy")},
-            **{key: [] for key in ("ada müller", "nobody")},
+            **{query: ["Bo"] for query in ("grace", "navy")},
+            **{query: [] for query in ("ada müller", "nobody")},
             created[ada]["id"][-8:]: [],  # a part of an id may be somebody else's name
             "": ["Bo", ada, zoe],
         }
@@ -104,6 +111,10 @@ async def test_overlong_search_text_returns_400(text):
 
 
 async def test_incremental_totals_match_a_rebuilt_index():
+    """Of five €10 orders for three seats, one is paid, one is overpaid by €5 and one is cancelled.
+
+    The cancellation promotes the fourth order from the waitlist, and that order owes €10.
+    """
     async with running_platform() as platform:
         event = await platform.open_event(
             pools=[{"key": "main", "capacity": 3}],
@@ -116,10 +127,10 @@ async def test_incremental_totals_match_a_rebuilt_index():
         path = f"/v1/events/{event}/summary"
         assert (await platform.organizer.get(path)).json()["tickets"][0]["taken"] == 0
         created = [(await platform.register(event, person(f"P{number}"))).json() for number in range(5)]
-        keys = [item["registration"]["id"] for item in created]
-        await platform.organizer.post(f"/v1/registrations/{keys[0]}/payments", json={"amount_minor": 1000})
-        await platform.organizer.post(f"/v1/registrations/{keys[1]}/payments", json={"amount_minor": 1500})
-        await platform.organizer.post(f"/v1/registrations/{keys[2]}/cancel")
+        ids = [item["registration"]["id"] for item in created]
+        await platform.organizer.post(f"/v1/registrations/{ids[0]}/payments", json={"amount_minor": 1000})
+        await platform.organizer.post(f"/v1/registrations/{ids[1]}/payments", json={"amount_minor": 1500})
+        await platform.organizer.post(f"/v1/registrations/{ids[2]}/cancel")
         ticket = created[0]["registration"]["seats"][0]["ticket"]
         await platform.organizer.post(
             f"/v1/events/{event}/check-ins", json={"ticket": ticket, "scan_id": "one"}
@@ -145,11 +156,11 @@ async def test_incremental_totals_match_a_rebuilt_index():
         }
         assert sum(item["registrations"] for item in totals["hours"]) == 5
         rebuilt_index = PeopleIndex(platform.ledger, platform.vault)
-        fresh = await rebuilt_index.totals(event)
-        assert fresh.counted["registrations"] == totals["registrations"]
-        owed = {"paid": 2500, "due": 1000, "refund": 500, "returnable": 2500, "payers": 2}
-        assert fresh.counted["money"] == owed | {"priced": 3}
-        assert fresh.counted["taken"] == {"std": 3}
+        rebuilt_totals = await rebuilt_index.totals(event)
+        assert rebuilt_totals.counted["registrations"] == totals["registrations"]
+        expected_money = {"paid": 2500, "due": 1000, "refund": 500, "returnable": 2500, "payers": 2}
+        assert rebuilt_totals.counted["money"] == expected_money | {"priced": 3}
+        assert rebuilt_totals.counted["taken"] == {"std": 3}
 
 
 async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata():
@@ -238,6 +249,7 @@ async def test_duplicates_filter_matches_until_one_registration_is_cancelled():
 
 
 async def test_id_filter_combines_with_search_and_rejects_invalid_ids():
+    """The invalid filters are a malformed id and a list of too many ids."""
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         ids = [(await platform.register(event, person(name))).json()["registration"]["id"]
@@ -245,12 +257,18 @@ async def test_id_filter_combines_with_search_and_rejects_invalid_ids():
         chosen = ",".join(ids[:2])
         assert await search_names(platform, event, "", registrations=chosen) == ["Bo", "Ada"]
         assert await search_names(platform, event, "ada", registrations=chosen) == ["Ada"]
-        for wrong in ("reg_1", ",".join(f"reg_{number:032x}" for number in range(201))):
+        for invalid_ids in ("reg_1", ",".join(f"reg_{number:032x}" for number in range(201))):
             path = f"/v1/events/{event}/registrations"
-            assert (await platform.organizer.get(path, params={"registrations": wrong})).status_code == 400
+            assert (
+                await platform.organizer.get(path, params={"registrations": invalid_ids})
+            ).status_code == 400
 
 
 async def test_bounce_filter_matches_active_registrations_with_failed_mail():
+    """A notice is an outgoing mail or webhook call. The test stores one delivery result per person.
+
+    Only mails that were rejected (`REFUSED`) or given up on (`DEAD`) count as returned.
+    """
     async with running_platform() as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 9}])
         ids = {}

@@ -1,4 +1,9 @@
-"""Yes/no questions, conditional questions and limits on answers, in the API, the checkout and the console."""
+"""Tests yes/no questions, conditional questions and answer limits in the API, the checkout and the console.
+
+The sample event `CAMP` asks for each child's date of birth (age 8 to 14), whether the child has allergies
+and, only if so, which. It also asks for a number of cakes (0 to 2.5). In the checkout form, `n.child` is the
+number of child tickets and `s0.q.born` is the first ticket's answer to the question `born`.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,7 @@ BORN, ALLERGIES, WHICH, _, CAKES = QUESTIONS
 
 
 async def test_the_checkout_asks_for_the_name_of_the_first_child():
-    """An empty name would register the child under the parent's."""
+    """With an empty name, the child would be registered under the parent's name."""
     async with running_platform() as platform:
         event = await platform.open_event(**CAMP)
         for ticket, is_child in ("child", True), ("helper", False):
@@ -46,9 +51,9 @@ async def test_limits_and_conditions_are_checked():
     ]  # fmt: skip
     async with running_platform() as platform:
         event = await platform.open_event(**CAMP | {"form": {"version": 2, "questions": QUESTIONS}})
-        for answers, wrong in cases:
+        for answers, invalid_keys in cases:
             response = await platform.register(event, family(child(**answers)))
-            assert faulty_fields(response) == [f"/seats/0/answers/{key}" for key in wrong], answers
+            assert faulty_fields(response) == [f"/seats/0/answers/{key}" for key in invalid_keys], answers
         for cakes, is_valid in (0, True), ("2,5", True), (2.6, False), ("-1", False):
             body = person(category="helper", answers={"cakes": cakes}, form_version=1)
             assert (await platform.register(event, body)).is_success is is_valid
@@ -91,8 +96,7 @@ async def test_change_page_requires_or_clears_a_conditional_answer():
         ([CAKES | {"allow_later": True}], "0/allow_later"),
     ],
 )
-async def test_a_contradictory_form_is_refused(questions, field):
-    """The error names the option."""
+async def test_contradictory_form_is_refused_with_an_error_naming_the_option(questions, field):
     async with running_platform() as platform:
         response = await platform.organizer.post(
             "/v1/events", json=EVENT | CAMP | {"form": {"questions": questions}}
@@ -101,8 +105,8 @@ async def test_a_contradictory_form_is_refused(questions, field):
 
 
 @pytest.mark.parametrize("question", [ALLERGIES, BORN])
-async def test_new_kinds_and_options_need_the_new_rules(question):
-    """Release 0.8.0 could not read the kind, and would drop the option."""
+async def test_yes_no_questions_and_age_limits_are_refused_under_rules_version_11(question):
+    """Version 11 of the decision rules is that of release 0.8.0, which supports neither."""
     async with running_platform(rules_version=11) as platform:
         response = await platform.organizer.post(
             "/v1/events", json=EVENT | CAMP | {"form": {"questions": [question]}}
@@ -110,7 +114,7 @@ async def test_new_kinds_and_options_need_the_new_rules(question):
         assert response.json()["type"].endswith("upgrade_in_progress")
 
 
-async def test_the_console_keeps_and_clears_options():
+async def test_editing_a_question_in_the_console_drops_empty_and_inapplicable_options():
     """Other questions are unchanged, and a question that another depends on cannot be removed."""
     async with running_console() as (platform, _, sign_in):
         event, member = await platform.open_event(**CAMP), await sign_in()

@@ -1,4 +1,8 @@
-"""Registering over HTTP: from the request to its decision."""
+"""Tests the registration endpoint on an in-process server.
+
+A request appends a command to a log, and a processor then accepts or refuses it (the decision).
+`stop_processing()` leaves commands queued. The default event has three seats and a waitlist of two.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +12,7 @@ from tests.support.platform import fast_settings, new_idempotency_key, person, r
 
 
 async def test_registration_with_free_capacity_returns_201_with_tickets_and_link():
+    """Ticket codes start with "T1". `arrival` is the command's position: log generation and offset."""
     async with running_platform() as platform:
         event = await platform.open_event()
         response = await platform.register(event, person("Ada", 2))

@@ -1,4 +1,9 @@
-"""Reading and changing a registration through the API, with its secret link or an organizer's API key."""
+"""Tests reading and changing a registration through the API, with its secret link or an organizer's API key.
+
+A transfer gives the registration to a new holder and revokes the old link; `signer.link(id, 2)` builds the
+second holder's link. A hold is a reservation that must be confirmed before a deadline. A receipt is the URL
+at which the result of an asynchronous request can be read. The API calls tickets `seats`.
+"""
 
 from __future__ import annotations
 
@@ -234,8 +239,18 @@ async def test_forged_links_are_rejected():
         created = await create_registration(platform, await platform.open_event())
         link = created["link"]
         forged = link[:-1] + ("a" if link[-1] != "a" else "b")
-        shifted = platform.signer.link(created["registration"]["id"], 9)
-        for text in (forged, shifted, link[:-1], link + "a", "r1", "reg_x", "x", "%00", link + "%0a"):
+        future_holder_link = platform.signer.link(created["registration"]["id"], 9)
+        for text in (
+            forged,
+            future_holder_link,
+            link[:-1],
+            link + "a",
+            "r1",
+            "reg_x",
+            "x",
+            "%00",
+            link + "%0a",
+        ):
             response = await platform.public.get(f"/v1/registrations/{text}")
             assert response.status_code in (401, 404), text
         assert (await platform.public.get(f"/v1/registrations/{link.upper()}")).status_code == 200
@@ -331,10 +346,10 @@ async def test_stale_if_match_returns_412_unless_the_request_is_a_replay():
         assert (first.status_code, first.headers["etag"]) == (200, '"2"')
         again = await platform.public.patch(path, json={"contact": {"name": "Eva"}}, headers=headers)
         assert (again.status_code, again.headers["etag"]) == (200, '"2"')
-        late = await platform.public.post(f"{path}/cancel", headers={"if-match": '"1"'})
-        assert late.status_code == 412
-        fine = await platform.public.post(f"{path}/cancel", headers={"if-match": '"2", "7"'})
-        assert fine.status_code == 200
+        stale = await platform.public.post(f"{path}/cancel", headers={"if-match": '"1"'})
+        assert stale.status_code == 412
+        matching = await platform.public.post(f"{path}/cancel", headers={"if-match": '"2", "7"'})
+        assert matching.status_code == 200
 
 
 async def test_idempotency_key_reused_for_another_registration_is_refused():
@@ -350,15 +365,15 @@ async def test_idempotency_key_reused_for_another_registration_is_refused():
         assert other.json()["type"].endswith("key_reused")
 
 
-async def test_strong_reads_pass_a_barrier():
-    """`consistency=strong` goes through the ledger's barrier before it reads."""
+async def test_strongly_consistent_reads_call_the_ledger_barrier():
+    """The ledger stores the decided state. Its barrier waits until reads include all earlier writes."""
     async with running_platform() as platform:
         created = await create_registration(platform, await platform.open_event())
-        passed = []
+        barrier_calls = []
         barrier = platform.ledger.barrier
 
         async def counting_barrier():
-            passed.append(1)
+            barrier_calls.append(1)
             await barrier()
 
         platform.ledger.barrier = counting_barrier
@@ -367,7 +382,7 @@ async def test_strong_reads_pass_a_barrier():
             f"/v1/events/{created['registration']['event']}/seats",
         ):
             assert (await platform.public.get(f"{path}?consistency=strong")).status_code == 200
-        assert len(passed) == 2
+        assert len(barrier_calls) == 2
         assert (
             await platform.public.get(f"/v1/registrations/{created['link']}?consistency=weak")
         ).status_code == 400

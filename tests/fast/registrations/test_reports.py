@@ -1,4 +1,8 @@
-"""The event report, which counts form answers and sales, as JSON, workbook and PDF."""
+"""Tests the event report, which counts form answers and sales, as JSON, workbook and PDF.
+
+The sample `EVENT` has three seats, a waitlist, a €119 ticket (including €19 VAT) and a €45 dinner add-on. In
+the report, `places` counts the tickets that have a seat. Amounts named `_minor` are in cents.
+"""
 
 import io
 from datetime import date
@@ -62,6 +66,7 @@ async def test_answer_counts_separate_unpaid_and_waitlisted_and_omit_cancelled()
 
 
 async def test_report_sums_the_tax_of_ticket_parts_with_different_rates():
+    """The €140.40 ticket consists of €119 at 19% (€19 tax) and €21.40 of food at 7% (€1.40 tax)."""
     async with running_platform() as platform:
         food = {"title": "Food", "amount_minor": 2140, "tax_percent": 7}
         ticket = {"key": "std", "title": "Dinner", "price": {"amount_minor": 14040, "currency": "EUR"}}

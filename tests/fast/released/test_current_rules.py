@@ -1,7 +1,9 @@
-"""Compare the current decision rules with version 10, the last legacy version.
+"""Compares the current decision rules with version 10, the last legacy version.
 
-Decisions must be equal apart from money and three fields that transfers set. For money, the journal rows must
-add up to the account balances.
+The rules decide each command in a log and emit facts (records of state changes). `compare` replays a log
+under both versions, asserts equal results apart from money and three fields that ticket transfers set, and
+returns the number of commands compared. The lower bounds on that number guard against empty comparisons.
+Money is checked separately: the journal rows must add up to the account balances.
 """
 
 from __future__ import annotations
@@ -22,6 +24,7 @@ from veltrix.lab.simulator.explore import seeds_with
 from veltrix.processing.batch import Poisoned
 
 LAST_LEGACY_RULES = 10
+# Simulator seeds whose runs use the named features, two for each set.
 SEEDS = [
     *islice(seeds_with({"holders"}), 2),
     *islice(seeds_with({"online", "invoices", "bookings", "cards"}, 100), 2),
@@ -29,14 +32,13 @@ SEEDS = [
 
 
 @pytest.mark.parametrize("version", range(1, LAST_LEGACY_RULES + 1))
-def test_recorded_commands_are_decided_alike(version: int):
-    """The commands of each recording get the same results under both versions."""
+def test_recorded_commands_get_the_same_results_under_both_versions(version: int):
     assert sum(compare(log, LAST_LEGACY_RULES) for log in recorded_logs(version)) > 500
 
 
 @pytest.mark.parametrize("version", [3, 6, LAST_LEGACY_RULES])
 def test_commands_after_an_upgrade_are_decided_alike(version: int):
-    """Both versions continue alike from the state that an earlier one left in the middle of a log."""
+    """The first half of each log is replayed under its original rules, and the second half is compared."""
     logs = recorded_logs(version)
     assert sum(compare(log, LAST_LEGACY_RULES, len(log.records) // 2) for log in logs) > 250
 
@@ -49,8 +51,8 @@ def test_simulated_commands_are_decided_alike(seed: int):
         assert sum(compare(log, LAST_LEGACY_RULES) for log in logs) > 20
 
 
-def test_a_difference_is_reported():
-    """Version 8 does not know that a corrected address keeps the holder."""
+def test_comparison_fails_for_a_version_that_decides_differently():
+    """Unlike the current rules, version 8 treats a corrected e-mail address as a change of holder."""
     with pytest.raises(AssertionError, match="corrected"):
         for log in recorded_logs(LAST_LEGACY_RULES):
             compare(log, 8)
@@ -58,7 +60,12 @@ def test_a_difference_is_reported():
 
 @pytest.mark.parametrize("version", [4, 6, 7, LAST_LEGACY_RULES])
 def test_recorded_money_keeps_its_balance_across_an_update(version: int):
-    """Each log adopts the current rules halfway. Old facts get their rows from the bridge."""
+    """Each log switches to the current rules halfway.
+
+    Journal rows for the earlier facts are derived from them.
+
+    At the end, no money may remain in transit between registrations.
+    """
     accounts = 0
     for log in recorded_logs(version):
         state, journal = PartitionState(log.partition), JournalSums()

@@ -1,4 +1,10 @@
-"""A money journal built from an earlier release's data has the balances that the release reported."""
+"""Rebuilds the money journal from each earlier release's archived database, and compares the balances with
+that release's recorded API responses.
+
+A journal row is either a charge or a movement between two accounts, called pots. `OUTSIDE` is money with the
+payer, `TRANSIT` is money moving between registrations, and `UNDECIDED` is money that the organizer has yet to
+keep or refund.
+"""
 
 import sqlite3
 from collections import Counter
@@ -27,6 +33,7 @@ PARTITIONS = 16
 
 
 def registrations_in(response):
+    """Yield every registration object nested anywhere in a JSON response."""
     if isinstance(response, dict) and str(response.get("id")).startswith("reg_"):
         yield response
     for part in (
@@ -47,7 +54,7 @@ def shown_balances(responses):
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.folder.name)
 async def test_rebuilt_journal_matches_the_recorded_balances(release, tmp_path, monkeypatch):
-    """The continuous check accepts the stored journal. So does the audit, until a row is deleted."""
+    """The background balance check and the audit also accept the journal. The audit detects a deleted row."""
     monkeypatch.setattr(limits, "JOURNAL_PAGE_FACTS", 5)  # so that past states are checked too
     monkeypatch.setattr(limits, "JOURNAL_CHECKS_AT_ONCE", limits.JOURNAL_UNCHECKED_MAX)
     config, data = config_of(tmp_path), tmp_path / "data"
@@ -79,6 +86,7 @@ async def test_rebuilt_journal_matches_the_recorded_balances(release, tmp_path, 
         if isinstance(row, Charge):
             totals[stored.registration] += row.amount_minor * (row.pot is not Pot.UNDECIDED)
         else:
+            # Money from an external pot adds to the amount paid, and money to one subtracts from it.
             paid[stored.registration] += row.amount_minor * (
                 (row.from_pot in external_pots) - (row.to_pot in external_pots)
             )

@@ -1,4 +1,10 @@
-"""The API responses recorded for each release since 0.7.0 cover every GET operation and payment scenario."""
+"""Checks that the API responses recorded for each release since 0.7.0 cover every GET operation and payment
+scenario.
+
+The upgrade tests compare the current code with these recordings, so a gap here would go untested. `MERCHANT`
+is the sample organizer that takes payments, and names such as "Cora Course" are its buyers. A course is a
+series of dates sold only together, and a rebooking moves an order to another date.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +23,7 @@ FIRST_COMPLETE = [release.folder.name for release in RELEASES].index("0.7.0")
 
 @pytest.fixture(scope="module", params=RELEASES[FIRST_COMPLETE:], ids=lambda release: release.folder.name)
 def release(request):
-    """Return each release that was recorded from its OpenAPI description."""
+    """Return each release since 0.7.0."""
     return request.param
 
 
@@ -111,14 +117,19 @@ def test_recording_has_a_rebooking_that_moved_its_payment(answers):
 
 
 def test_recording_has_a_paid_ticket_transfer(answers):
-    (giver,), (taker,) = registrations_of(answers, "Gus Giver"), registrations_of(answers, "Tara Taker")
-    assert [seat.get("passed_on", False) for seat in giver["seats"]] == [False, True]
-    assert (taker["status"], taker["payment"]["paid_minor"]) == ("confirmed", PRICE_MINOR)
+    (previous_holder,), (new_holder,) = (
+        registrations_of(answers, "Gus Giver"),
+        registrations_of(answers, "Tara Taker"),
+    )
+    assert [seat.get("passed_on", False) for seat in previous_holder["seats"]] == [False, True]
+    assert (new_holder["status"], new_holder["payment"]["paid_minor"]) == ("confirmed", PRICE_MINOR)
 
 
 def test_recording_has_a_partly_used_pass(answers):
     passes = bodies(answers, "registrations/*/visits")
-    assert {(card["visits"], card["used"], card["left"]) for card in passes} == {(5, 2, 3)}
+    assert {(visit_pass["visits"], visit_pass["used"], visit_pass["left"]) for visit_pass in passes} == {
+        (5, 2, 3)
+    }
 
 
 def test_recording_has_an_invoice_cancelled_in_a_later_month(answers):
@@ -130,8 +141,8 @@ def test_recording_has_an_invoice_cancelled_in_a_later_month(answers):
     assert [document["cancels"] for document in (first, cancellation, second)] == [False, True, False]
     assert first["date"][:7] < cancellation["date"][:7] == second["date"][:7]
     assert (first["total_minor"], second["total_minor"]) == (2 * PRICE_MINOR, PRICE_MINOR)
-    for form in ("pdf", "xml"):
-        documents = bodies(answers, f"registrations/*/invoices/*/{form}")
+    for file_format in ("pdf", "xml"):
+        documents = bodies(answers, f"registrations/*/invoices/*/{file_format}")
         assert len(documents) == len(invoices)
         assert any(f"{3 * PRICE_MINOR / 100:.2f}" in str(document) for document in documents)
 

@@ -1,4 +1,9 @@
-"""Released rules versions decide recorded logs exactly as their release did."""
+"""Checks that each released version of the decision rules still behaves exactly as in its release.
+
+State is rebuilt by replaying a log of commands, so released rules must never change. A recording holds sample
+logs and, for each command, the decision (accepted or refused) and the facts (state changes) that the release
+produced.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +65,7 @@ def test_released_rules_decide_as_recorded(recording: Recording):
 
 
 def test_every_command_of_a_version_is_accepted_in_its_recording(recording: Recording):
-    """A version knows exactly the kinds of commands that its recording shows as accepted."""
+    """Each recording must exercise every kind of command that its rules version supports."""
     decisions = [step.result.decision for log in recording.logs for step in log.steps]
     accepted_kinds = {
         decision["kind"]
@@ -70,7 +75,7 @@ def test_every_command_of_a_version_is_accepted_in_its_recording(recording: Reco
     assert accepted_kinds == {KIND_OF[command] for command in RULES[recording.rules_version].steps}
 
 
-def test_no_simulated_command_needs_newer_rules_than_accepted_it(recording: Recording):
+def test_minimum_rules_version_of_a_command_is_at_most_the_version_that_accepted_it(recording: Recording):
     """Only simulator logs are checked: the others deliberately give old rules fields that they ignore."""
     accepted = [
         (decode_command(step.record.encode("latin-1")), step.result.decision["rules_version"])
@@ -101,15 +106,15 @@ def test_a_different_decision_is_reported(short_log: RecordedLog):
         (b'"specversion":', b'"specversion": ', "the recorded values, but other bytes"),
     ],
 )
-def test_a_different_fact_is_reported(short_log: RecordedLog, current: bytes, recorded: bytes, report: str):
-    """A fact differs if one value does, or only its encoding."""
+def test_fact_with_a_different_value_or_encoding_is_reported(
+    short_log: RecordedLog, current: bytes, recorded: bytes, report: str
+):
     facts = short_log.steps[3].result.facts
     facts[0] = msgspec.Raw(bytes(facts[0]).replace(current, recorded))
     assert report in first_difference(short_log)
 
 
 def test_the_writer_never_overwrites_a_recording(tmp_path: Path):
-    """Asked for a version that has a recording, the writer stops and writes nothing."""
     released = path_of(1, tmp_path)
     released.write_bytes(b"released")
     with pytest.raises(SystemExit, match="version 1 is released"):

@@ -1,4 +1,9 @@
-"""Differences between rules versions 11 and 12 for day tickets and add-on swaps."""
+"""Tests the fixes that version 12 of the decision rules made to multi-day events and add-on swaps.
+
+Version 11 must keep its behaviour so that old logs replay unchanged; `{11: …, 12: …}[version]` gives each
+version's expected result. `under_rules` returns an in-memory partition that decides commands directly. A
+category is a ticket type, and a pool is a capacity that ticket types share.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +25,11 @@ both_versions = pytest.mark.parametrize("version", [11, 12])
 
 
 @both_versions
-def test_an_even_swap_within_a_group_keeps_the_invoice(version):
-    """Rules 11 issued a credit note and a new invoice."""
+def test_swapping_add_ons_of_equal_price_keeps_the_invoice(version):
+    """Version 11 also issued a credit note and a new invoice, which makes three documents.
+
+    `addon_to=()` makes a workshop an add-on to any ticket. It is ticket number 2 of the order.
+    """
     partition = under_rules(version)
     workshops = [category(key, price_minor=4000, addon_to=(), group="noon") for key in ("knots", "radar")]
     event = partition.create(
@@ -36,7 +44,7 @@ def test_an_even_swap_within_a_group_keeps_the_invoice(version):
 
 @both_versions
 def test_a_ticket_for_only_a_cancelled_day_is_off_sale(version):
-    """Here the check-in lists define the days for which a ticket is valid."""
+    """The first day's check-in list admits only "std", so "sun" is valid only on the cancelled second day."""
     partition = under_rules(version)
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
     lists = (CheckInList("day-1", text("Saturday"), ("std",)),)
@@ -50,7 +58,7 @@ def test_a_ticket_for_only_a_cancelled_day_is_off_sale(version):
 
 
 @both_versions
-def test_a_week_ticket_has_a_pool_for_each_day(version):
+def test_ticket_type_may_use_seven_pools(version):
     """Rules version 11 allowed at most five pools per ticket type."""
     spec = event_spec(
         pools=tuple(PoolSpec(key, capacity=1) for key in "abcdefg"), categories=(category("std", *"abcdefg"),)

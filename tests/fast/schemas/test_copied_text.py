@@ -1,4 +1,8 @@
-"""Sanitizing pasted text that contains invisible or control characters."""
+"""Tests that the API removes invisible and control characters from pasted text.
+
+The samples use the zero-width space (U+200B), soft hyphen (U+00AD), direction marks (U+202A, U+202C) and byte
+order mark (U+FEFF). No-break spaces (U+00A0) and the non-joiner that Persian needs (U+200C) are kept.
+"""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ from veltrix.schemas.vat_ids import EXAMPLES, parse_vat_id
 
 
 @pytest.mark.parametrize(
-    ("text", "country", "written"),
+    ("text", "country", "normalized"),
     [
         ("de 123.456.788", "DE", "DE123456788"),
         ("123 456 788", "DE", "DE123456788"),
@@ -51,9 +51,9 @@ from veltrix.schemas.vat_ids import EXAMPLES, parse_vat_id
         ("RFC MAB 930714 8T4", "MX", "MAB 930714 8T4"),
     ],
 )
-def test_vat_id_is_normalized_from_common_spellings(text, country, written):
+def test_vat_id_is_normalized_from_common_spellings(text, country, normalized):
     """An ID that cannot be validated is kept as typed."""
-    assert parse_vat_id(text, country) == written
+    assert parse_vat_id(text, country) == normalized
 
 
 @pytest.mark.parametrize(
@@ -74,13 +74,13 @@ def test_vat_id_without_valid_digits_is_rejected(text, country):
 
 
 @pytest.mark.parametrize(
-    ("text", "country", "begins"),
+    ("text", "country", "prefix"),
     [("123", "AT", "ATU"), ("1", "GR", "EL"), ("FR1", "DE", "FR"), ("none", "CH", "CHE"), ("none", "US", "")],
 )
-def test_error_example_uses_the_country_of_the_id_or_else_of_the_address(text, country, begins):
+def test_error_example_uses_the_country_of_the_id_or_else_of_the_address(text, country, prefix):
     [fault] = check_postal_address("", Buyer(vat_id=text, country=country))
     example = fault.params["example"]
-    assert example.startswith(begins) and bool(example) == bool(begins)
+    assert example.startswith(prefix) and bool(example) == bool(prefix)
 
 
 def test_example_vat_ids_are_valid():

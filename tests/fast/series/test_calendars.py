@@ -1,4 +1,7 @@
-"""Calendar attachments in mails about several occurrences add, update and cancel the right entries."""
+"""Tests the iCalendar attachments of mails about several dates (occurrences) of a series.
+
+A calendar application replaces an entry when it receives the same UID with a higher SEQUENCE.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +54,11 @@ def assert_replaces(newer, older):
 
 
 async def test_changing_and_cancelling_later_occurrences_replaces_each_entry():
-    """Rebooked registrations are included. A guest has a separate entry, and a waitlisted person has none."""
+    """Rebooked registrations are included.
+
+    Ada's guest Cy has a separate entry. Di takes the last of three seats, so Bo is waitlisted and has no
+    entry.
+    """
     async with running_platform(partitions=3) as platform:
         series = await create_weekly_series(platform, changeable_until=24)
         events = [occurrence["event"] for occurrence in await dates(platform, series)]

@@ -1,4 +1,9 @@
-"""A change of date moves the ticket with its price, code, discount, terms and answers."""
+"""Tests that a ticket moved to another date keeps its price, access code, discount, refund terms and answers.
+
+`priced_series` creates six weekly dates with €40 tickets, fully refundable until 24 hours before the start.
+To return a ticket is to cancel it as its holder. `rules` is the version of the decision rules, and `accepted`
+asserts success and returns the JSON body.
+"""
 
 import asyncio
 from random import Random
@@ -31,15 +36,17 @@ DIET = {"key": "diet", "label": "Diet", "required": True, "scope": "seat"}
 
 
 def seeds(quick, full):
+    """Return `full` seeds as test parameters, all but the first `quick` marked as slow."""
     return [pytest.param(seed, marks=[pytest.mark.slow] * (seed >= quick)) for seed in range(full)]
 
 
 async def move(platform, link, event):
+    """Move an order to another date, and return its new link."""
     return accepted(await post_as_holder(platform, link, "other-dates", event=event))["link"]
 
 
 async def refunds_of_returning(platform, link, indexes):
-    """Return the refund and the remaining total after each of these tickets is returned."""
+    """Cancel the tickets at `indexes` in turn. Return (refund, remaining total) in cents after each."""
     seats, sums = (await registration(platform, link))["seats"], []
     for index in indexes:
         returned = accepted(await post_as_holder(platform, link, "cancel", seat=seats[index]["number"]))
@@ -66,7 +73,7 @@ def random_terms(random):
 
 
 @pytest.mark.parametrize("seed", seeds(12, 100))
-async def test_moving_does_not_change_what_returning_refunds(seed):
+async def test_moved_and_unmoved_orders_get_the_same_refunds(seed):
     """Of two equal orders, one moves to earlier or later dates, whose terms and prices may differ."""
     random = Random(seed)
     async with running_platform() as platform:
@@ -104,7 +111,7 @@ async def test_refund_deadlines_of_the_purchase_count_from_the_new_date():
 
 @pytest.mark.parametrize("seed", seeds(3, 20))
 async def test_a_moved_ticket_keeps_its_codes_use_on_the_original_date(seed):
-    """After any orders, moves and returns, each date counts the uses that began there."""
+    """A code's use counts on the date of purchase, and only cancelling an unmoved order frees it."""
     random = Random(seed)
     async with running_platform() as platform:
         _, events = await priced_series(platform, access_codes=[HALF | {"uses": 2}])
@@ -120,8 +127,8 @@ async def test_a_moved_ticket_keeps_its_codes_use_on_the_original_date(seed):
                     uses[event] += 1
                     orders.append((response.json()["link"], event, False))
                 continue
-            link, present, has_moved = orders.pop(random.randrange(len(orders)))
-            if event == present:
+            link, current_event, has_moved = orders.pop(random.randrange(len(orders)))
+            if event == current_event:
                 accepted(await post_as_holder(platform, link, "cancel"))
                 uses[event] -= not has_moved
             else:
@@ -276,7 +283,10 @@ def test_a_crash_at_any_step_leaves_exactly_one_valid_ticket(rules, seed):
 
 
 def test_an_online_booking_with_two_orders_on_one_date_is_refunded_in_full():
-    """The buyer moves one date twice and returns a ticket, and staff move another date onto the same one."""
+    """The buyer moves one date twice and returns a ticket, and staff move another date onto the same one.
+
+    Three tickets cost €36 each. Returning one ends the quantity discount, so the other two cost €40 each.
+    """
 
     async def scenario(simulation):
         platform, provider = simulation.platform, simulation.provider
@@ -309,7 +319,7 @@ def test_an_online_booking_with_two_orders_on_one_date_is_refunded_in_full():
     simulate(scenario)
 
 
-async def test_returning_all_dates_does_not_promise_the_refund_terms_of_one():
+async def test_option_to_cancel_all_dates_does_not_show_a_single_dates_refund_terms():
     """The first date refunds only half, and the page is that of the second."""
     async with running_platform() as platform:
         _, events = await priced_series(platform)

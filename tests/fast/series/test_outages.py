@@ -1,5 +1,9 @@
-"""Bookings, visits and online payments when processes are killed, or processing or the log is down for
-hours."""
+"""Tests multi-date bookings, visits booked with a pass, and online payments under crashes and long outages.
+
+Requests append commands to a log, and "processing" decides them; either part can be down. A booking reserves
+(holds) a seat at each date in the stage `TAKING`, then confirms or releases all holds. Scenarios run in
+virtual time, and `process.writes_left = n` kills a process after n more storage writes.
+"""
 
 import asyncio
 
@@ -26,13 +30,15 @@ RECOVERY_S = 120
 
 
 class Outage:
-    """Processing or the log is down inside this context, and for three more hours."""
+    """A context manager that stops processing or the log, and restarts it three hours after the block
+    ends.
+    """
 
     def __init__(self, simulation, part):
-        self._platform, self._part = simulation, part
+        self._simulation, self._part = simulation, part
 
     async def __aenter__(self):
-        platform = self._platform.platform
+        platform = self._simulation.platform
         if self._part == "processing":
             await platform.stop_processing()
             return
@@ -44,8 +50,8 @@ class Outage:
 
     async def __aexit__(self, error, *_):
         if error is None:
-            platform = self._platform.platform
-            await self._platform.wait_hours(3)
+            platform = self._simulation.platform
+            await self._simulation.wait_hours(3)
             if self._part == "processing":
                 await platform.start_processing()
             else:
@@ -71,7 +77,11 @@ async def buy_pass(platform):
 
 
 def test_booking_stays_atomic_after_a_kill_at_any_step():
-    """The abandoned booking is released or confirmed, and a later retry succeeds."""
+    """The abandoned booking is released or confirmed, and a later retry succeeds.
+
+    The scenario returns the first write limit that the request survives, which shows that every step was
+    tried.
+    """
 
     async def scenario(simulation):
         platform = simulation.platform
@@ -112,10 +122,10 @@ def test_a_booking_that_began_in_an_outage_leaves_no_hold(part):
 
 
 @pytest.mark.parametrize(
-    ("stage", "lost", "taken"),
+    ("stage", "delayed_holds", "taken"),
     [(BookingStage.TAKING, 0, 1), (BookingStage.TAKING, 1, 0), (BookingStage.RELEASING, 1, 0)],
 )
-def test_a_booking_of_release_0_7_0_is_finished(stage, lost, taken):
+def test_a_booking_of_release_0_7_0_is_finished(stage, delayed_holds, taken):
     """That release requested all holds at once. A hold that is delayed for hours must not take a seat."""
 
     async def scenario(simulation):
@@ -132,8 +142,8 @@ def test_a_booking_of_release_0_7_0_is_finished(stage, lost, taken):
             )
 
         async def take_holds_like_0_7_0(record, envelopes):
-            in_transit.extend(envelopes[:lost])
-            for envelope in envelopes[lost:]:
+            in_transit.extend(envelopes[:delayed_holds])
+            for envelope in envelopes[delayed_holds:]:
                 await append(envelope)
             old = replace(record.value, request="", progress_ms=0, stage=stage)
             return await coordinator.records.change(record, old)
@@ -158,12 +168,12 @@ def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monk
         platform, submit = simulation.platform, SystemCommands.submit_named
         events = await open_dates(platform, [1, 1], holds={"ttl_s": 600})
 
-        async def lose_one(self, entry, command, *arguments):
+        async def drop_second_confirmation(self, entry, command, *arguments):
             if isinstance(command, ConfirmHold) and entry.event.id == events[1]:
                 return None
             return await submit(self, entry, command, *arguments)
 
-        monkeypatch.setattr(SystemCommands, "submit_named", lose_one)
+        monkeypatch.setattr(SystemCommands, "submit_named", drop_second_confirmation)
         await book(platform, booking(events))
         await simulation.wait_hours(3)
         monkeypatch.undo()
@@ -203,7 +213,7 @@ def test_a_visit_is_booked_after_a_kill_at_any_step():
     async def scenario(simulation):
         platform = simulation.platform
         link, events = await buy_pass(platform)
-        for writes in range(2, 40):  # the first claims the key
+        for writes in range(2, 40):  # the first write only claims the idempotency key
             process, key = await simulation.start_process(), new_idempotency_key()
             process.writes_left = writes
             if await passes.book(process, link, events[0], key) is not None:
@@ -237,13 +247,13 @@ def test_a_visit_that_was_requested_in_an_outage_is_booked(part):
 def test_retry_restarts_an_abandoned_visit(monkeypatch):
     """Release 0.7.0 abandons a visit whose request has ended."""
 
-    async def unwanted(*_):
+    async def abandon_visit(*_):
         return None
 
     async def scenario(simulation):
         platform, key = simulation.platform, new_idempotency_key()
         link, events = await buy_pass(platform)
-        monkeypatch.setattr(PassVisits, "_envelope_if_wanted", unwanted)
+        monkeypatch.setattr(PassVisits, "_envelope_if_wanted", abandon_visit)
         assert (await passes.book(platform, link, events[0], key)).status_code == 503
         assert await visits_left(platform, link) == 3
         monkeypatch.undo()
@@ -260,7 +270,7 @@ def test_a_visit_is_not_booked_for_the_next_holder_of_the_pass():
     async def scenario(simulation):
         platform, process = simulation.platform, await simulation.start_process()
         link, events = await buy_pass(platform)
-        process.writes_left = 3  # the key, the visit and its deduction
+        process.writes_left = 3  # the idempotency key, the visit and its deduction
         await passes.book(process, link, events[0])
         registration = platform.signer.read_link(link).registration
         body = {"contact": person("Bo")["contact"]}

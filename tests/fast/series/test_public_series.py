@@ -7,6 +7,10 @@ from tests.support.series.series import create_weekly_series, dates, wait_for_se
 
 
 async def test_public_date_list_is_paginated_and_omits_drafts_and_excluded_dates():
+    """Of six weekly dates, 25 March is excluded but remains stored because it has a registration.
+
+    A seventh date is added as a draft. The public sees neither.
+    """
     async with running_platform() as platform:
         series = await create_weekly_series(platform)
         events = [date["event"] for date in await dates(platform, series)]

@@ -1,4 +1,9 @@
-"""Rebooking: moving a registration and its payments to another date of the series."""
+"""Tests rebooking, which moves a registration and its payments to another date of the series.
+
+The old registration is cancelled, and a new one with a new secret link replaces it. The sample series has six
+Tuesdays from 18 March 2031 and allows rebooking until 24 hours before a date (`changeable_until`). `TERMS`
+holds the payment settings, and `notice_kinds` lists (event, kind) for each mail that is due.
+"""
 
 from __future__ import annotations
 
@@ -110,16 +115,16 @@ async def test_rebooking_sends_only_a_confirmation_mail():
 async def test_rebooking_keeps_the_calendar_uid_and_raises_the_sequence():
     async with running_platform(partitions=3) as platform:
         _, events = await create_rebookable_series(platform)
-        link, seen = (await platform.register(events[0], person("Ada"))).json()["link"], []
+        link, uids_and_sequences = (await platform.register(events[0], person("Ada"))).json()["link"], []
         for event in (*events[1:4], None):
             file = (await platform.public.get(f"/r/{link}/calendar.ics")).text
-            seen.append(re.search(r"UID:(\w+)", file)[1])
-            seen.append(int(re.search(r"SEQUENCE:(\d+)", file)[1]))
+            uids_and_sequences.append(re.search(r"UID:(\w+)", file)[1])
+            uids_and_sequences.append(int(re.search(r"SEQUENCE:(\d+)", file)[1]))
             if event is not None:
                 moved = await submit_date_change(platform, link, event)
                 link = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        assert len(set(seen[::2])) == 1
-        assert seen[1::2] == sorted(set(seen[1::2]))
+        assert len(set(uids_and_sequences[::2])) == 1
+        assert uids_and_sequences[1::2] == sorted(set(uids_and_sequences[1::2]))
 
 
 async def test_rebooking_an_unpaid_order_holds_the_new_date():
@@ -188,6 +193,7 @@ async def test_rebooking_after_a_refund_requires_a_new_payment():
 
 @pytest.mark.parametrize(("days", "kept_minor"), [(3, 1750), (10, 0)])
 async def test_rebooking_to_later_dates_does_not_renew_a_passed_refund_deadline(days, kept_minor):
+    """The full refund ends seven days (168 hours) before the original date, which is `days` away."""
     async with running_platform() as platform:
         soon = datetime.now(UTC) + timedelta(days=days)
         event = await platform.open_event(
@@ -218,6 +224,7 @@ async def test_rebooking_to_later_dates_does_not_renew_a_passed_refund_deadline(
 
 @pytest.mark.parametrize("hours", [100_000, None])
 async def test_rebooking_is_refused_when_too_late_or_disabled(hours):
+    """`hours=None` disables rebooking. Otherwise the clock moves past the 24-hour deadline."""
     async with running_platform() as platform:
         series, events = await create_rebookable_series(platform)
         if hours is None:
@@ -264,10 +271,10 @@ async def test_date_refused_as_full_can_be_chosen_once_a_seat_is_free(monkeypatc
             platform, **terms | {"pools": [{"key": "main", "capacity": 1}], "returning": True}
         )
         link = (await platform.register(events[0], person("Ada"))).json()["link"]
-        faster = (await platform.register(events[1], person("Bo"))).json()["link"]
+        bo_link = (await platform.register(events[1], person("Bo"))).json()["link"]
         for _ in range(2):
             assert (await submit_date_change(platform, link, events[1])).status_code == 409
-        await platform.public.post(f"/v1/registrations/{faster}/cancel", json={})
+        await platform.public.post(f"/v1/registrations/{bo_link}/cancel", json={})
         assert (await submit_date_change(platform, link, events[1])).status_code == 303
 
 

@@ -1,6 +1,8 @@
-"""The rebooking job under races and failures.
+"""Tests the background job that moves a registration to another date (occurrence), under races and failures.
 
-The job holds seats at the new occurrence, leaves the old one, and then joins the new one with the payments.
+The job has three steps: it holds seats at the new date, leaves the old date (cancelling that registration),
+and joins the new date with the payments. Jobs are stored as documents, separately from the command log, so
+restoring a backup can lose them. Version 10 of the decision rules uses the legacy job of release 0.7.
 """
 
 import asyncio
@@ -72,6 +74,10 @@ def before_leaving(monkeypatch, action):
 
 @pytest.mark.parametrize(("steps", "fee_minor"), [([{"hours": 24, "percent": 50}], 1250), ([], 0)])
 async def test_fee_or_undecided_refund_stays_with_the_old_registration(steps, fee_minor):
+    """One of two €25 tickets is cancelled first.
+
+    Without refund steps, its refund is for the organizer to decide.
+    """
     async with running_platform(partitions=3) as platform:
         link, _, events = await paid_ticket(platform, 2, {"refund_steps": steps})
         assert (await platform.public.post(f"/v1/registrations/{link}/cancel", json={"seat": 2})).is_success
@@ -163,7 +169,7 @@ async def test_payment_recorded_just_before_leaving_is_moved(monkeypatch):
         assert await sums(platform, new) == ("confirmed", 2500, 2500)
 
 
-async def test_job_retries_despite_errors_and_stop_requests_once_it_has_left(monkeypatch):
+async def test_job_retries_despite_errors_and_stop_requests_after_leaving_the_old_date(monkeypatch):
     submit, failures = SystemCommands.submit_named, [Problem("unknown_event")] * 10
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0)
     async with running_platform() as platform:
@@ -180,7 +186,7 @@ async def test_job_retries_despite_errors_and_stop_requests_once_it_has_left(mon
         assert (failures, await sums(platform, new)) == ([], ("confirmed", 2500, 2500))
 
 
-async def test_a_restore_resumes_a_rebooking_that_only_the_log_knows(monkeypatch):
+async def test_restore_resumes_an_unfinished_rebooking_from_the_log(monkeypatch):
     """The job was interrupted between leaving and joining, and the backup predates the job."""
     async with running_platform() as platform:
         link, _, events = await paid_ticket(platform)
@@ -197,7 +203,7 @@ async def test_a_restore_resumes_a_rebooking_that_only_the_log_knows(monkeypatch
         assert await sums(platform, new) == ("confirmed", 2500, 2500)
 
 
-async def test_a_job_that_is_older_than_the_log_moves_no_money_twice():
+async def test_rerunning_a_finished_job_after_a_restore_moves_no_money_twice():
     """The backup has the job before its first step, and the log has the whole rebooking."""
     async with running_platform() as platform:
         link, path, events = await paid_ticket(platform)
@@ -315,7 +321,7 @@ def test_concurrent_retry_by_api_or_form_returns_the_same_registration(rules):
     simulate(scenario, rules_version=rules)
 
 
-async def test_a_repeated_form_does_not_lead_to_the_next_holder():
+async def test_resubmitted_form_does_not_reveal_the_next_holders_link():
     """The new registration has been transferred, so its link is another person's."""
     async with running_platform() as platform:
         link, _, events = await paid_ticket(platform)

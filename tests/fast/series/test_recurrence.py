@@ -1,4 +1,9 @@
-"""Parsing, expanding and describing recurrence rules (RRULE) and their exception dates."""
+"""Tests parsing, expanding and describing iCalendar recurrence rules (RRULE).
+
+A `Recurrence` has a first start, a rule, additional dates, and excluded dates (`without`, also called
+exceptions). `read_recurrence` normalizes user input for storage, and `written_rule` converts the stored rule
+back.
+"""
 
 import random
 from datetime import UTC, datetime, timedelta
@@ -27,13 +32,13 @@ def test_rule_yields_exactly_count_dates(seed):
     for _ in range(100):
         first, count = random_start(rng), rng.randint(1, 8)
         rule = f"{random_rule(rng, first)};COUNT={count}"
-        calendar = read_recurrence(Recurrence(first, rule), ZONE)
-        starts = starts_of(calendar)
+        recurrence = read_recurrence(Recurrence(first, rule), ZONE)
+        starts = starts_of(recurrence)
         assert (len(starts), starts[0]) == (count, first), rule
-        assert count == 1 or written_rule(calendar, ZONE) == rule
-        holiday = rng.choice(starts)
-        fewer = read_recurrence(Recurrence(first, rule, without=(holiday[:10],)), ZONE)
-        assert starts_of(fewer) == [start for start in starts if start != holiday]
+        assert count == 1 or written_rule(recurrence, ZONE) == rule
+        excluded = rng.choice(starts)
+        fewer = read_recurrence(Recurrence(first, rule, without=(excluded[:10],)), ZONE)
+        assert starts_of(fewer) == [start for start in starts if start != excluded]
 
 
 def test_a_stored_series_keeps_its_dates():
@@ -44,6 +49,7 @@ def test_a_stored_series_keeps_its_dates():
 
 
 def spellings(at):
+    """Return the notations in which a user might enter the local time `at` as an exception."""
     local = datetime.fromisoformat(at).replace(tzinfo=ZoneInfo(ZONE))
     utc, west = local.astimezone(UTC), local.astimezone(ZoneInfo("America/New_York"))
     return [
@@ -64,16 +70,16 @@ def test_exception_date_is_recognized_in_every_notation(seed):
         first = random_start(rng)
         rule = f"FREQ=WEEKLY;INTERVAL={rng.randint(1, 9)};COUNT=8"
         starts = starts_of(Recurrence(first, rule))
-        holiday = rng.choice(starts)
-        for text in spellings(holiday):
+        excluded = rng.choice(starts)
+        for text in spellings(excluded):
             written = [Recurrence(first, rule, without=(case,)) for case in (text, text.lower())]
             if text.startswith("EXDATE"):
                 pasted = f"DTSTART;TZID={ZONE}:{first}\r\nRRULE:{rule};\r\n{text}\r\n"
                 written += [Recurrence(first, pasted), Recurrence(first, pasted.lower())]
-            for calendar in written:
-                assert starts_of(read_recurrence(calendar, ZONE)) == [at for at in starts if at != holiday], (
-                    calendar
-                )
+            for recurrence in written:
+                assert starts_of(read_recurrence(recurrence, ZONE)) == [
+                    at for at in starts if at != excluded
+                ], recurrence
 
 
 def test_exception_excludes_only_the_matching_start_time():
@@ -146,20 +152,20 @@ YEARLY;BYMONTH=11;BYDAY=TH;BYSETPOS=4 | Every year in November on the fourth Thu
 @pytest.mark.parametrize("row", DESCRIPTIONS.replace("\n  |", " |").strip().splitlines())
 def test_rule_is_described_in_english_german_and_french(row):
     rule, *expected = row.split(" | ")
-    calendar = Recurrence(FIRST, f"FREQ={rule}")
-    assert list(validate_recurrence(calendar, ZONE)) == []
-    texts = [describe_recurrence(calendar, language) for language in ("en", "de", "fr")]
+    recurrence = Recurrence(FIRST, f"FREQ={rule}")
+    assert list(validate_recurrence(recurrence, ZONE)) == []
+    texts = [describe_recurrence(recurrence, language) for language in ("en", "de", "fr")]
     assert [text.replace("\xa0", " ") for text in texts] == expected
 
 
-def test_cancelling_from_an_added_date_on_adds_no_dates():
+def test_truncating_at_an_additional_date_does_not_extend_the_rule():
     """The rule ends before the added date."""
-    calendar = Recurrence(FIRST, "COUNT=2;FREQ=WEEKLY", ("2031-06-01T10:00",))
-    assert starts_of(truncate_recurrence(calendar, "2031-06-01T10:00", ZONE)) == [FIRST, "2031-03-25T19:00"]
-    assert starts_of(truncate_recurrence(calendar, "2031-03-25T19:00", ZONE)) == [FIRST]
+    recurrence = Recurrence(FIRST, "COUNT=2;FREQ=WEEKLY", ("2031-06-01T10:00",))
+    assert starts_of(truncate_recurrence(recurrence, "2031-06-01T10:00", ZONE)) == [FIRST, "2031-03-25T19:00"]
+    assert starts_of(truncate_recurrence(recurrence, "2031-03-25T19:00", ZONE)) == [FIRST]
 
 
-async def test_an_exception_holds_after_the_series_has_moved():
+async def test_exceptions_apply_after_the_series_is_rescheduled():
     """Existing exceptions still apply, and a new one may use the shifted day or time."""
     async with running_platform() as platform:
         series = await create_weekly_series(platform, without=["2031-04-01T17:00:00Z"])
@@ -190,8 +196,13 @@ async def test_a_first_date_that_is_an_exception_is_not_sold(is_booked):
 
 
 @pytest.mark.parametrize(("rules_version", "is_accepted"), [(10, False), (11, True)])
-async def test_new_kinds_of_rules_wait_for_the_upgrade(monkeypatch, rules_version, is_accepted):
-    """Release 0.7.0 would not create their dates, and might delete them."""
+async def test_new_recurrence_patterns_are_refused_until_the_upgrade_completes(
+    monkeypatch, rules_version, is_accepted
+):
+    """Under version 10 of the decision rules, release 0.7.0 may still run.
+
+    It would not create these dates, and might delete them.
+    """
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0.2 if rules_version == 10 else 30)
     async with running_platform(rules_version=rules_version) as platform:
         series = await create_weekly_series(platform, rule="FREQ=MONTHLY;BYDAY=TU;BYSETPOS=1,3;COUNT=2")

@@ -1,4 +1,9 @@
-"""Bookings and visits whose records are older than the log, as after the restore of a cluster's database."""
+"""Tests recovering multi-date bookings and pass visits after the database is restored from an older backup.
+
+The progress of each booking or visit is a record in the document store. A restore loses recent records, while
+the command log still has their registrations, so `recover_bookings` recreates the records. A hold is a seat
+reserved until payment.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +21,16 @@ from veltrix.ops.restoring.session import RestoreSession
 
 
 async def restore(platform, backup):
+    """Reset the document store to `backup` and run the recovery."""
     platform.documents._documents, service = backup, platform.service
     await recover_bookings(RestoreSession(service.base, service.features, Mock(), NEWEST_RULES))
 
 
 async def book_and_restore(platform, events):
-    """Returns the booking's response, and its record once the services have advanced it."""
+    """Book the events and restore an earlier backup.
+
+    Return the response body and the recovered record after its next processing step.
+    """
     backup, service = dict(platform.documents._documents), platform.service
     response = await book(platform, booking(events))
     assert response.status_code == 200, response.text
@@ -57,7 +66,7 @@ async def test_holds_for_a_bank_transfer_are_kept():
         assert [(await platform.ledger.event(event)).pools[0].taken for event in events] == [1, 1]
 
 
-async def test_a_visit_returns_to_its_pass_when_its_ticket_is_cancelled():
+async def test_cancelled_visit_returns_to_its_pass_after_a_restore():
     async with running_platform() as platform:
         series, sale = await passes.create_pass_sale(platform)
         link, visits = await passes.buy_pass(platform, sale), platform.service.features.passes.visits

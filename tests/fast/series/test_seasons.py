@@ -1,4 +1,8 @@
-"""End-to-end scenarios that follow a series from its first date to its last."""
+"""End-to-end scenarios that follow a series (a repeating event) from its first date to its last.
+
+Each date, or occurrence, is a separate event that a background generator creates. In the API, `coming` is the
+number of future dates, `without` lists excluded dates, and a negative `due_minor` is a refund owed, in cents.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +49,7 @@ async def start_series(platform, title, rule, event, **options):
 
 async def test_weekly_class_handles_a_cancellation_a_new_room_and_a_moved_date():
     async with running_platform() as platform:
-        calendar = SeriesClock(platform)
+        clock = SeriesClock(platform)
         evening = {"starts_at": "2031-03-04T19:00", "ends_at": "2031-03-04T21:00"}
         places = {
             "pools": [{"key": "wheels", "capacity": 2}],
@@ -59,7 +63,7 @@ async def test_weekly_class_handles_a_cancellation_a_new_room_and_a_moved_date()
             without=["2031-04-15"],
             changeable_until=24,
         )
-        await calendar.advance_to("2031-02-20T10:00")
+        await clock.advance_to("2031-02-20T10:00")
         course = [occurrence["event"] for occurrence in await dates(platform, series)]
         assert len(course) == 7
         links = {}
@@ -70,10 +74,10 @@ async def test_weekly_class_handles_a_cancellation_a_new_room_and_a_moved_date()
         assert page.count("Sold out") + page.count("Waitlist") >= 5, "all evenings are full"
         cancelled = await platform.public.post(f"/v1/registrations/{links['Bo', course[2]]}/cancel", json={})
         assert cancelled.status_code == 200, cancelled.text
-        await calendar.advance_to("2031-03-04T18:00")
+        await clock.advance_to("2031-03-04T18:00")
         late = await submit_date_change(platform, links["Ada", course[0]], course[2])
-        assert late.status_code == 409, "it begins in an hour"
-        await calendar.advance_to("2031-03-09T12:00")
+        assert late.status_code == 409, "rebooking closes 24 hours before the start"
+        await clock.advance_to("2031-03-09T12:00")
         twice = await submit_date_change(platform, links["Ada", course[1]], course[2])
         assert twice.status_code == 409, "Ada already has a ticket for the 18th"
         new_room = {"venue": "The old mill"}
@@ -83,26 +87,26 @@ async def test_weekly_class_handles_a_cancellation_a_new_room_and_a_moved_date()
         await wait_for_series(platform, series)
         assert sorted(to for to, *_ in series_mails(platform)) == ["ada@example.org", "bo@example.org"]
         assert all(text.count("/r/r1") == 3 for *_, text in series_mails(platform)), (
-            "the evenings after that one"
+            "each mail links to the three later evenings"
         )
         last = {"starts_at": "2031-04-24T18:00", "ends_at": "2031-04-24T21:00"}
         assert (await platform.organizer.patch(f"/v1/events/{course[6]}", json=last)).status_code == 200
         april = (await platform.public.get(f"/e/acme/{series}?month=2031-04")).text.replace("\u00a0", " ")
         assert "Thu 24 Apr, 18:00" in april
-        await calendar.advance_to("2031-04-26T12:00")
+        await clock.advance_to("2031-04-26T12:00")
         view = (await platform.organizer.get(f"/v1/series/{series}")).json()
         assert (view["coming"], view["next_at"]) == (0, None)
 
 
 async def test_cancelled_theatre_performance_is_rebooked_or_refunded():
     async with running_platform() as platform:
-        calendar = SeriesClock(platform)
+        clock = SeriesClock(platform)
         opening = {"starts_at": "2031-10-03T19:30", "ends_at": "2031-10-03T22:00"}
         seats = {"pools": [{"key": "main", "capacity": 5}], **TERMS}
         seats["categories"] = [{"key": "std", "title": "Seat", "price": {"amount_minor": 1800}}]
         further = ["2031-10-04T19:30", "2031-10-05T15:00", "2031-10-31T19:30", "2031-11-01T19:30"]
         series = await start_series(platform, "Hamlet", "", opening | seats, dates=further)
-        await calendar.advance_to("2031-09-01T10:00")
+        await clock.advance_to("2031-09-01T10:00")
         evenings = [occurrence["event"] for occurrence in await dates(platform, series)]
         matinee = (await platform.organizer.get(f"/v1/events/{evenings[2]}")).json()
         assert (matinee["starts_at"], matinee["ends_at"]) == ("2031-10-05T15:00", "2031-10-05T17:30")
@@ -123,22 +127,22 @@ async def test_cancelled_theatre_performance_is_rebooked_or_refunded():
         assert refund.status_code == 200, refund.text
         assert (await registration(platform, paid["Bo"][0]))["payment"]["due_minor"] == -1800
         assert (await registration(platform, paid["Ada"][0]))["payment"]["due_minor"] == 0
-        await calendar.advance_to("2031-11-02T10:00")
+        await clock.advance_to("2031-11-02T10:00")
         assert (await platform.organizer.get(f"/v1/series/{series}")).json()["coming"] == 0
 
 
 async def test_endless_meetup_keeps_future_dates_until_it_is_cancelled():
     async with running_platform() as platform:
-        calendar = SeriesClock(platform)
-        await calendar.advance_to("2031-01-02T10:00")
+        clock = SeriesClock(platform)
+        await clock.advance_to("2031-01-02T10:00")
         morning = {"starts_at": "2031-01-08T10:00", "ends_at": "2031-01-08T11:00"}
         free = {"categories": [{"key": "std", "title": "Seat"}]}
         series = await start_series(platform, "Meetup", "FREQ=WEEKLY;BYDAY=WE", morning | free)
-        assert len(await dates(platform, series)) == 17, "four months"
+        assert len(await dates(platform, series)) == 17, "dates are generated four months ahead"
         summer = [f"2031-08-{day:02}" for day in (6, 13, 20, 27)]
         await platform.organizer.patch(f"/v1/series/{series}", json={"without": summer})
         for month in range(2, 12):
-            await calendar.advance_to(f"2031-{month:02}-01T12:00")
+            await clock.advance_to(f"2031-{month:02}-01T12:00")
             await wait_for_series(platform, series)
             coming = (await platform.organizer.get(f"/v1/series/{series}")).json()["coming"]
             assert 13 <= coming <= 18, (month, coming)
@@ -154,7 +158,7 @@ async def test_endless_meetup_keeps_future_dates_until_it_is_cancelled():
         body = {"event": ending, "what": "cancel"}
         assert (await platform.organizer.post(f"/v1/series/{series}/changes", json=body)).status_code == 201
         await wait_for_series(platform, series)
-        await calendar.advance_to("2032-03-01T12:00")
+        await clock.advance_to("2032-03-01T12:00")
         await wait_for_series(platform, series)
         assert (
             max(
@@ -178,8 +182,8 @@ async def test_course_payments_add_up_across_all_dates():
         "refund_steps": [FULL_REFUND_STEP],
     }
     async with online_shop() as (platform, provider, _):
-        calendar = SeriesClock(platform)
-        await calendar.advance_to("2031-02-01T10:00")
+        clock = SeriesClock(platform)
+        await clock.advance_to("2031-02-01T10:00")
         rule = "FREQ=WEEKLY;COUNT=8"
         series = await start_series(
             platform, "Pottery", rule, evening | options | {"payment": payment}, only_together=True
@@ -207,7 +211,7 @@ async def test_course_payments_add_up_across_all_dates():
         )
         assert cancelled.status_code == 303, cancelled.text
         assert "Book the course" in (await platform.public.get(f"/e/acme/{series}")).text
-        await calendar.advance_to("2031-03-04T18:50")
+        await clock.advance_to("2031-03-04T18:50")
         door = platform.client(await platform.new_key("door"))
         tickets = (await door.get(f"/v1/events/{course[0]}/check-ins")).json()["tickets"]
         (ada,) = [ticket for ticket in tickets if ticket.get("due_minor")]
@@ -222,12 +226,12 @@ async def test_course_payments_add_up_across_all_dates():
             for source, amount in sums["received"].items():
                 received[source] = received.get(source, 0) + amount
         assert received == {"at_door": 26664, "provider": 26664}
-        await calendar.advance_to("2031-03-04T19:30")
+        await clock.advance_to("2031-03-04T19:30")
         late = await platform.public.post(
             f"/r/{links['Ada']}/dates/cancel", data={"key": new_idempotency_key()}
         )
         assert late.status_code in (403, 409), "the course has begun"
-        await calendar.advance_to("2031-04-30T12:00")
+        await clock.advance_to("2031-04-30T12:00")
         assert (await platform.organizer.get(f"/v1/series/{series}")).json()["coming"] == 0
         assert (await platform.public.get(f"/e/acme/{series}")).status_code == 200
         assert (await platform.public.get(f"/r/{links['Ada']}?all=1")).status_code == 200

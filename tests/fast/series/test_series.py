@@ -1,4 +1,9 @@
-"""Creating a series and generating its occurrences, each of which is a separate event."""
+"""Tests creating a series and generating its dates (occurrences), each of which is a separate event.
+
+The sample series has six Tuesdays from 18 March 2031, with three seats each. In the API, `without` lists
+excluded dates, `by_hand` marks a manually edited date, `extra` marks a date that is no longer in the
+schedule, and `unmade` counts the dates that have no event yet.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +31,9 @@ ZONE = "Europe/Berlin"
 
 def expand_rule(rule, starts="2031-03-18T19:00", after="2031-01-01T00:00", **options):
     """Return the start times of a recurrence rule as strings."""
-    calendar = Recurrence(starts, rule, **options)
-    assert list(validate_recurrence(calendar, ZONE)) == []
-    occurrences = expand_recurrence(calendar, ZONE, datetime.fromisoformat(after), limits.SERIES_AHEAD_DAYS)
+    recurrence = Recurrence(starts, rule, **options)
+    assert list(validate_recurrence(recurrence, ZONE)) == []
+    occurrences = expand_recurrence(recurrence, ZONE, datetime.fromisoformat(after), limits.SERIES_AHEAD_DAYS)
     return [f"{start:%m-%d %H:%M}" for start in occurrences]
 
 
@@ -47,8 +52,11 @@ def expand_rule(rule, starts="2031-03-18T19:00", after="2031-01-01T00:00", **opt
         ("", ["03-18 19:00"]),
     ],
 )
-def test_rules_give_local_times(rule, expected):
-    """An end without a time includes its day, and one in UTC is converted. Summer time begins on 30 March."""
+def test_recurrence_rule_expands_to_local_start_times(rule, expected):
+    """An UNTIL without a time includes that day, and one in UTC is converted.
+
+    Summer time begins on 30 March.
+    """
     assert expand_rule(rule) == expected
 
 
@@ -222,7 +230,7 @@ async def test_excluded_date_is_deleted_unless_it_has_registrations():
 
 
 @pytest.mark.parametrize("second", [0, 1, 30, 59, 60, 3600])
-def test_a_date_that_has_begun_is_still_in_the_calendar(second):
+def test_date_that_has_begun_is_not_reported_as_unscheduled(second):
     at, rule = "2031-03-18T19:00", "FREQ=WEEKLY;COUNT=2"
     series = Series(
         {"time_zone": "UTC"},
@@ -285,8 +293,8 @@ async def test_invalid_series_body_returns_422_naming_the_field(body, field):
     ],
 )
 def test_recurrence_is_described_in_english_and_german(rule, expected):
-    calendar = Recurrence("2031-03-18T19:00", rule)
-    assert [describe_recurrence(calendar, language) for language in ("en", "de")] == expected
+    recurrence = Recurrence("2031-03-18T19:00", rule)
+    assert [describe_recurrence(recurrence, language) for language in ("en", "de")] == expected
 
 
 async def test_series_export_has_the_attendees_and_questions_of_all_dates():
@@ -384,7 +392,7 @@ def test_days_of_the_month_and_of_the_week_may_be_combined(days):
 
 
 def test_a_stored_date_in_the_year_9999_is_left_out():
-    """Earlier releases accepted it, and its job then failed."""
+    """Earlier releases accepted such a date, and the generator job then failed."""
     recurrence = Recurrence("2031-02-18T19:00", further=("9999-12-31T23:00",))
     after = datetime.fromisoformat("2031-01-01")
     assert [start.year for start in expand_recurrence(recurrence, ZONE, after, 1)] == [2031]

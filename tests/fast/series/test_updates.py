@@ -1,6 +1,8 @@
-"""Updating or cancelling one date of a series and all later ones.
+"""Tests updating or cancelling one date of a series together with all later ones.
 
-Each person gets one mail, and manually edited dates are preserved.
+Each person gets one combined mail, with a link (`/r/r1…`) per affected registration. Manually edited dates
+(`by_hand`) are preserved. `fan_out` and `addressees` return the ordinary mails that a recorded state change
+(a fact) would cause, which must not be sent as well. The sample series has six Tuesdays from 18 March 2031.
 """
 
 from __future__ import annotations
@@ -108,22 +110,22 @@ async def test_manually_edited_dates_are_updated_only_if_listed():
         assert (preview["fields"], preview["mails"]) == (["seats_per_registration"], False)
         assert by_hand == [occurrences[3]["event"], occurrences[4]["event"]]
 
-        async def limits_now():
+        async def ticket_limits():
             events = [await platform.organizer.get(f"/v1/events/{item['event']}") for item in occurrences]
             return [item.json()["seats_per_registration"] for item in events]
 
-        assert await limits_now() == [10, 2, 2, 10, 10, 2]
+        assert await ticket_limits() == [10, 2, 2, 10, 10, 2]
         assert series_mails(platform) == []
         body = {"event": occurrences[1]["event"], "also": by_hand[:1]}
         again = await platform.organizer.post(f"/v1/series/{series}/changes", json=body)
-        assert again.json()["errors"][0]["field"] == "/event", "it does not differ any more"
+        assert again.json()["errors"][0]["field"] == "/event", "the date has no changes left to copy"
         await platform.organizer.patch(
             f"/v1/events/{occurrences[1]['event']}", json={"seats_per_registration": 3}
         )
         response = await platform.organizer.post(f"/v1/series/{series}/changes", json=body)
         assert response.status_code == 201, response.text
         await wait_for_series(platform, series)
-        assert await limits_now() == [10, 3, 3, 3, 10, 3]
+        assert await ticket_limits() == [10, 3, 3, 3, 10, 3]
         assert [item["by_hand"] for item in await dates(platform, series)] == [False] * 3 + [True] * 2 + [
             False
         ]
@@ -243,7 +245,7 @@ async def test_new_join_link_is_not_mailed_to_the_waitlist():
 
 @pytest.mark.parametrize("delay_s", [0.2, 4])
 async def test_changes_in_quick_succession_reach_every_date(monkeypatch, delay_s):
-    """An update does not mistake the work of another for manual edits, even if the other is slow."""
+    """An update must not mistake the changes of an earlier, still running update for manual edits."""
     save = OccurrenceGenerator.update_occurrence
 
     async def save_slowly(*arguments):

@@ -1,4 +1,4 @@
-"""Background work does not stop silently."""
+"""Tests that the server reports a crashed background task in its log and at `/readyz`."""
 
 from tests.support.payments.shop import eventually
 from tests.support.platform import running_platform

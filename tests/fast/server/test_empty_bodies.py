@@ -1,4 +1,4 @@
-"""Requests without a body."""
+"""Tests every API write operation whose body is optional with a request that has no body."""
 
 from __future__ import annotations
 

@@ -92,9 +92,10 @@ def test_arbitrary_body_causes_no_server_error(fuzz_target, data, content):
     assert errors == []
 
 
-@given(data=st.data(), where=st.integers(0, 10), value=JSON)
+@given(data=st.data(), list_index=st.integers(0, 10), value=JSON)
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=300)
-def test_arbitrary_value_in_a_valid_body_causes_no_server_error(fuzz_target, data, where, value):
+def test_arbitrary_value_in_a_valid_body_causes_no_server_error(fuzz_target, data, list_index, value):
+    """The test descends up to three levels into a valid JSON body and replaces the value there."""
     method, path, body = data.draw(
         st.sampled_from(
             [
@@ -126,7 +127,7 @@ def test_arbitrary_value_in_a_valid_body_causes_no_server_error(fuzz_target, dat
         if isinstance(inner, dict) and inner:
             container, key = inner, data.draw(st.sampled_from(sorted(inner)))
         elif isinstance(inner, list) and inner:
-            container, key = inner, where % len(inner)
+            container, key = inner, list_index % len(inner)
         else:
             break
     container[key] = value
@@ -200,6 +201,7 @@ async def test_disconnect_during_the_body_logs_no_error():
 
 
 async def test_chunked_body_returns_413_as_soon_as_it_exceeds_the_limit():
+    """The body limit is 64 KiB."""
     async with running_platform() as platform:
         event = await platform.open_event()
         bytes_read = 0

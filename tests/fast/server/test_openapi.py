@@ -1,4 +1,9 @@
-"""The OpenAPI description and the interactive API page."""
+"""Tests that the OpenAPI description is complete, consistent and backward compatible, and that the
+interactive API page covers it.
+
+A problem code identifies a kind of error response, and `STATUS` maps each code to its HTTP status.
+`deciding=False` starts the server without its command processor.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +34,7 @@ async def fetch_openapi(platform):
     return response.json()
 
 
-async def test_every_operation_is_described():
-    """Each path of the API is in the description with each of its methods, and no other is."""
+async def test_description_lists_exactly_the_documented_routes():
     async with running_platform(deciding=False) as platform:
         described_paths = (await fetch_openapi(platform))["paths"]
         served = {
@@ -87,7 +91,7 @@ def test_every_api_problem_code_is_documented_by_some_operation():
             "openid_unknown",
             "passkey_refused",
             "too_many_passkeys",
-        ),  # of the console
+        ),  # console only
     }
 
 

@@ -1,4 +1,10 @@
-"""Registration while the ledger is unavailable, and when messages of other processes are lost."""
+"""Tests the HTTP service while the ledger is unavailable or lagging, and when messages between processes are
+lost.
+
+The ledger is the database of decided state. The processor publishes each change as a sequentially numbered
+fact, which keeps the service's event cache current. All events here are in partition 0. The ledger's
+`barrier()` waits until reads include all earlier writes.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +75,10 @@ async def test_stale_event_is_refreshed_once_in_the_background():
 
 
 async def test_republished_facts_keep_the_cache_fresh_but_a_gap_invalidates_it():
-    """A partition's new owner publishes the latest facts again."""
+    """A processor that takes over a partition publishes the latest facts again.
+
+    A skipped number means lost facts.
+    """
     async with running_platform() as platform:
         event = await platform.open_event()
         facts = await platform.ledger.facts(0, 0, 100)
@@ -83,6 +92,9 @@ async def test_republished_facts_keep_the_cache_fresh_but_a_gap_invalidates_it()
 
 
 async def test_waiting_requests_share_ledger_polls_when_replies_are_lost():
+    """Without replies or facts, 30 requests must learn their results from a few polls of the ledger's
+    `head`.
+    """
     settings = Settings(wait_default_s=10.0)
     async with running_platform(settings, wrap_ledger=SwitchableLedger) as platform:
         event = await platform.open_event()

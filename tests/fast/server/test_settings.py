@@ -1,4 +1,8 @@
-"""Settings that change while requests are served."""
+"""Tests changing settings on a running server.
+
+With processing stopped, registrations stay undecided. The server then keeps a request open ("held") for up to
+`wait_default_s`, and responds with 202 when that time or `held_requests_max` is exceeded.
+"""
 
 from __future__ import annotations
 

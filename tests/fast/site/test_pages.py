@@ -1,4 +1,9 @@
-"""The public pages without JavaScript: security headers, languages, and the basic registration flows."""
+"""Tests the public pages without JavaScript: security headers, languages, and the basic registration flows.
+
+`/e/…` is an event's page, `/r/…` a registration's secret page, and `/d/…` the waiting page of a queued
+request. `Outline` parses a page's fields and URLs. In forms, `key` is the idempotency key, `s0.` prefixes the
+first ticket's fields, and `q.` an answer.
+"""
 
 from __future__ import annotations
 
@@ -147,7 +152,7 @@ async def test_outdated_form_is_redisplayed_in_the_current_version():
 
 
 async def test_a_refused_form_gets_a_new_key():
-    """A refusal is bound to its key, so the next attempt from the same page is another request."""
+    """Reusing the idempotency key would only replay the refusal."""
     async with running_platform() as platform:
         event = await platform.open_event(form=FORM, pools=[{"key": "main", "capacity": 1}], waitlist=None)
         key = new_idempotency_key()
@@ -158,6 +163,7 @@ async def test_a_refused_form_gets_a_new_key():
 
 
 async def test_waiting_page_refreshes_until_it_can_show_the_decision():
+    """The second order exceeds the default limit of ten tickets."""
     async with running_platform() as platform:
         event = await platform.open_event(form=FORM)
         await platform.stop_processing()

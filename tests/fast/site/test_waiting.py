@@ -1,4 +1,10 @@
-"""Pages and forms during an outage of the database or the log, without JavaScript and on virtual time."""
+"""Tests pages and forms during an outage of the database or the command log, without JavaScript and in
+virtual time.
+
+`database.fail(fault, seconds)` makes the database refuse calls, hang or respond slowly. Event pages are then
+served from a preloaded cache, which the short sleeps give time to fill, and orders queue at `/d/…`. Other
+requests wait, or get a page that retries by itself and has the `veltrix-waiting` header.
+"""
 
 from __future__ import annotations
 
@@ -48,6 +54,7 @@ async def follow_refreshes(client, path):
 
 
 def preserved_fields(page):
+    """Return the submitted form fields that a waiting page keeps for resubmission."""
     fields = re.findall(r'<textarea name="(.*?)" hidden>\n(.*?)</textarea>', page.text, re.DOTALL)
     return {name: html.unescape(value) for name, value in fields}
 
@@ -102,7 +109,7 @@ async def test_an_event_that_was_cancelled_before_the_outage_is_not_offered(data
         assert 'id="closed"' in (await platform.public.get(f"/e/{event}")).text
 
 
-async def test_events_beyond_the_limit_get_a_waiting_page(database, monkeypatch):
+async def test_events_beyond_the_preload_limit_get_a_waiting_page(database, monkeypatch):
     """The events that end first are preloaded."""
     monkeypatch.setattr(limits, "EVENTS_PRELOADED_MAX", 1)
     async with running_platform() as platform:
@@ -115,7 +122,9 @@ async def test_events_beyond_the_limit_get_a_waiting_page(database, monkeypatch)
 
 @pytest.mark.parametrize("fault", ["refuses", "hangs"])
 async def test_personal_pages_wait_instead_of_showing_an_old_status(database, fault):
-    """The order, the return from the provider and the console reload themselves, and count as waiting."""
+    """The order page, the payment return page and the console reload themselves, and are counted as
+    "waiting".
+    """
     outcomes, meters = [], NoMeters()
     meters.page_sent = outcomes.append
     async with running_console(meters=meters) as (platform, _, sign_in):
@@ -137,7 +146,9 @@ async def test_personal_pages_wait_instead_of_showing_an_old_status(database, fa
 
 @pytest.mark.parametrize("fault", ["refuses", "hangs"])
 async def test_a_hold_that_runs_out_during_a_failover_can_still_be_paid(database, fault):
-    """The buyer pressed the button in time. An abandoned hold expires after its extension."""
+    """The outage starts 10 s before the five-minute reservations (holds) end, and extends them by
+    `OUTAGE_HOLD_S`.
+    """
     async with online_shop(payment={"online": {"minutes": 5}}) as (platform, _, event):
         (_, link), (abandoned, _) = (
             await create_held_order(platform, event),
@@ -191,7 +202,7 @@ async def test_a_console_form_is_saved_after_a_failover(database, fault):
         assert (page.status_code, await webhook_count(platform)) == (200, 1)
 
 
-async def test_a_long_outage_returns_the_fields_of_our_own_forms(database):
+async def test_long_outage_preserves_the_fields_of_same_origin_forms(database):
     """Another site's form is not offered again, and an upload is repeated by the browser."""
     async with running_console() as (platform, _, sign_in):
         client, fields = await webhook_form(sign_in)
@@ -228,7 +239,7 @@ async def test_a_console_form_that_fails_midway_is_not_submitted_again_automatic
         assert "resubmit.js" not in page.text
 
 
-async def test_a_held_form_is_dropped_when_its_browser_leaves(database):
+async def test_waiting_form_submission_is_dropped_when_the_browser_disconnects(database):
     """A second click on the button abandons the first request."""
     async with running_console() as (platform, _, sign_in):
         client, fields = await webhook_form(sign_in)
@@ -249,7 +260,7 @@ async def test_a_held_form_is_dropped_when_its_browser_leaves(database):
         assert (sent.qsize(), await webhook_count(platform)) == (0, 0)
 
 
-async def test_a_stopping_process_returns_the_fields():
+async def test_stopping_process_returns_a_waiting_page_with_the_submitted_fields():
     """The next attempt reaches another process."""
     async with running_platform() as platform:
         event = await platform.open_event()
@@ -289,8 +300,7 @@ async def test_a_waiting_payer_does_not_wait_for_the_lease_of_a_dead_worker(monk
         assert 'id="provider"' in (await platform.public.get(f"/r/{link}/pay")).text
 
 
-def test_a_page_that_reloads_itself_stays_below_the_public_path():
-    """The page that waits for the provider names its own address."""
+def test_meta_refresh_url_gets_the_public_path_prefix():
     page = HttpResponse(
         status=200, body=b'<meta content="12;url=/r/x/pay"> 1;url=/', content_type=b"text/html"
     )
@@ -308,7 +318,10 @@ async def order_with_new_form(visitor, event, query="n.std=1", **fields):
     [(1, 403, "The access code has no uses left"), (2, 422, "The total has changed, and nothing has been")],
 )
 async def test_a_queued_order_that_is_refused_leads_back_to_the_event(database, uses, status_code, reason):
-    """Two buyers were shown the last uses of a discount. The refused order does not count as a repetition."""
+    """Two buyers were shown the last uses of a discount.
+
+    Ordering again after the refusal causes no duplicate warning.
+    """
     async with running_platform() as platform:
         code = {"code": "FRIEND", "uses": uses, "discount": {"percent": 50}}
         event, visitor = await platform.open_event(access_codes=[code]), platform.client()
@@ -324,7 +337,7 @@ async def test_a_queued_order_that_is_refused_leads_back_to_the_event(database, 
         assert (await order_with_new_form(visitor, event)).headers["location"].startswith("/r/")
 
 
-async def test_a_buyer_who_leaves_the_queue_and_starts_again_is_asked_first(database):
+async def test_ordering_again_while_an_order_is_queued_shows_a_duplicate_warning(database):
     """A second click on the same form, or an order for another address, joins the queue as before."""
     async with running_platform() as platform:
         event, visitor, key = await platform.open_event(), platform.client(), new_idempotency_key()

@@ -1,4 +1,9 @@
-"""Paying for a course (a series whose dates are sold only together) with one bank transfer."""
+"""Tests paying for a course (a series whose dates are sold only together) with one bank transfer.
+
+The sample course has six dates at €25 each, with one registration per date. `payments.send("text;60,00")`
+imports a bank statement line, and `balances` returns the cents paid for each date. The API calls an unmatched
+transfer a payment question.
+"""
 
 import re
 
@@ -26,7 +31,7 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def test_page_mail_and_invoice_ask_for_the_same_transfer():
-    """One sum and one reference, also on the pages of later dates."""
+    """The pages of later dates show the same payment reference as the first."""
     async with invoicing_platform() as platform:
         page_path, ids, _ = await book_course_by_transfer(platform, invoice="true")
         page = (await platform.public.get(page_path)).text
@@ -71,20 +76,21 @@ async def test_bank_statement_pays_all_dates_and_reimport_records_nothing():
         assert "4 dates, Tuesdays" in rest, "the first two dates were already paid"
 
 
-@pytest.mark.parametrize("typed", [[60], [150], [25, 30, 20]])
-async def test_import_skips_course_payments_already_recorded_manually(typed):
+@pytest.mark.parametrize("manual_euros", [[60], [150], [25, 30, 20]])
+async def test_import_skips_course_payments_already_recorded_manually(manual_euros):
     async with running_console() as (platform, _, sign_in):
         page_path, ids, payments = await book_course_by_transfer(platform)
         reference, member = reference_on((await platform.public.get(page_path)).text), await sign_in()
-        for euros in typed:
+        for euros in manual_euros:
             await member.open(f"/console/events/{payments.event}/people/{ids[0]}")
             await member.send({"action": "paid_all", "amount": str(euros), "source": "transfer"})
-        report = await payments.send(*(f"{reference};{euros},00" for euros in typed))
-        assert [item.get("reason") for item in report["payments"]] == ["recorded_before"] * len(typed)
-        assert sum(await balances(platform, ids)) == sum(typed) * 100
+        report = await payments.send(*(f"{reference};{euros},00" for euros in manual_euros))
+        assert [item.get("reason") for item in report["payments"]] == ["recorded_before"] * len(manual_euros)
+        assert sum(await balances(platform, ids)) == sum(manual_euros) * 100
 
 
 async def test_cancelled_course_has_one_refund_total_and_one_refund_account():
+    """The fee is half of €150, so €10 of the €85 paid is refunded. The payment had reached four dates."""
     async with invoicing_platform() as platform:
         rules = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
         page_path, ids, payments = await book_course_by_transfer(platform, rules)
@@ -204,7 +210,7 @@ async def test_console_reminds_of_and_records_the_course_total():
 
 
 async def test_rules_12_refuse_one_transfer_for_individually_sold_dates():
-    """The dates would be confirmed before payment, unlike a single date."""
+    """Under version 12 of the decision rules, the dates would be confirmed before they are paid."""
     async with running_platform(rules_version=12) as platform:
         refused = await book(
             platform, booking(await open_dates(platform, [3, 3], **PRICED), payment="transfer")
@@ -213,7 +219,10 @@ async def test_rules_12_refuse_one_transfer_for_individually_sold_dates():
 
 
 async def test_course_without_a_usable_payment_method_has_no_booking_button():
-    """It is too late for a transfer, and there is no other way."""
+    """Bank transfer is the only method and closes three days before the start.
+
+    The clock moves to one day before.
+    """
     async with running_platform() as platform:
         series, _ = await create_course_series(platform, payment={"transfer": ACCOUNT | {"ends_days": 3}})
         assert "Book the course" in (await platform.public.get(f"/e/acme/{series}")).text

@@ -1,4 +1,8 @@
-"""Actions on all dates of a booking at once: paying, refunding, viewing and cancelling."""
+"""Tests paying, refunding, viewing and cancelling all dates of a booking at once.
+
+A booking has one registration per date, and a course is a series that can only be booked as a whole.
+`book_priced_dates` books three dates at €25 each, and `balances` returns the cents paid for each date.
+"""
 
 import re
 
@@ -39,6 +43,7 @@ async def test_one_payment_is_split_across_all_dates_with_one_mail():
 
 
 async def test_manual_refund_is_split_across_dates_starting_with_amounts_owed():
+    """`money-returns` approves refunding the cancelled second date. A negative payment records a refund."""
     async with running_platform() as platform:
         _, ids = await book_priced_dates(platform)
         path = f"/v1/registrations/{ids[0]}/dates/payments"

@@ -1,4 +1,10 @@
-"""Bookings, which register for several dates atomically: all of them or none."""
+"""Tests bookings, which register for several dates atomically: all of them or none.
+
+Each date is a separate event, possibly in another log partition, so a booking first holds a seat at every
+date and then confirms the holds. `open_dates` (free) and `paid_dates` (€25, paid online) open one event per
+listed capacity. In the booking form, `d.<event>` selects a date and `s0.q.<key>` is an answer for the first
+ticket.
+"""
 
 import asyncio
 import re
@@ -166,7 +172,7 @@ async def test_one_payment_confirms_all_dates():
 
 @pytest.mark.parametrize("page_is_open", [False, True])
 async def test_a_date_that_is_transferred_unpaid_is_paid_separately(page_is_open):
-    """The buyer's dates are confirmed without it, and its new holder never gets the buyer's checkout."""
+    """The buyer's payment covers only the remaining dates, and the new holder gets a separate payment."""
     async with online_shop() as (platform, provider, _):
         created = (await book(platform, booking(await paid_dates(platform, [3, 3, 3])))).json()
         links = [date["link"] for date in created["dates"]]
@@ -215,12 +221,12 @@ async def test_cancelling_a_date_replaces_the_open_payment_with_a_smaller_one():
         assert not provider.pay(payment["id"])
 
 
-@pytest.mark.parametrize("paying", [True, False])
-async def test_a_date_that_is_cancelled_before_the_payment_is_not_confirmed(paying):
+@pytest.mark.parametrize("payment_started", [True, False])
+async def test_a_date_that_is_cancelled_before_the_payment_is_not_confirmed(payment_started):
     async with online_shop() as (platform, provider, _):
         events = await paid_dates(platform, [3, 3])
         links = [item["link"] for item in (await book(platform, booking(events))).json()["dates"]]
-        payment = await start_online_payment(platform, links[1]) if paying else None
+        payment = await start_online_payment(platform, links[1]) if payment_started else None
         assert (await platform.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         if payment is None:
             payment = await start_online_payment(platform, links[1])

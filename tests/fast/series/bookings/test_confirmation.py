@@ -1,4 +1,4 @@
-"""The single confirmation mail for a booking of several dates."""
+"""Tests the single confirmation mail for a booking, which is an order for several dates of a series."""
 
 import icalendar
 import pytest
@@ -12,6 +12,7 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 def bodies(mail):
+    """Return the mail's plain-text and HTML bodies."""
     return [mail.get_body((kind,)).get_content() for kind in ("plain", "html")]
 
 
@@ -20,7 +21,9 @@ def entries(calendar):
 
 
 async def test_the_mail_and_its_one_calendar_file_have_the_times_of_the_tickets():
-    """The events begin at 19:00, the entry is at 19:20, and the massage at 19:40."""
+    """The events begin at 19:00 and have 20-minute time slots, so "entry/2" is 19:20 and "massage/3" is
+    19:40.
+    """
     async with running_platform() as platform:
         programme = [slot_row("entry", "std"), slot_row("massage", "massage")]
         _, events = await three_dates(

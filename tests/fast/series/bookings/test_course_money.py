@@ -1,5 +1,8 @@
-"""Cancellation fees and refunds for a course (a series sold only as a whole) apply to the total of its
-dates.
+"""Tests that cancellation fees and refunds for a course (a series sold only as a whole) apply to its total.
+
+The sample course has six €25 dates, and by default half the total is kept as a fee on cancellation. `sums`
+extracts the labelled amounts from a page. Money is "undecided" until the organizer chooses to keep or refund
+it, which the API does with `money-returns`.
 """
 
 import re
@@ -36,7 +39,7 @@ def _short_invoice_correction_delay(monkeypatch):
 async def book_and_pay(platform, euros, rules=HALF_REFUND_TERMS, **form_fields):
     """Book six dates at €25 each and pay `euros` by bank transfer.
 
-    Return the page path, the registration ids, the first date's payment desk and the payment reference.
+    Return the page path, the registration ids, the first date's payments client and the payment reference.
     """
     page_path, ids, payments = await book_course_by_transfer(platform, rules, **form_fields)
     reference = reference_on((await platform.public.get(page_path)).text)
@@ -105,21 +108,29 @@ async def test_fee_invoice_keeps_the_original_days_when_dates_are_rescheduled(mo
         assert len(await invoices(platform, ids[0])) == 3
 
 
-@pytest.mark.parametrize(("euros", "kept", "back"), [(60, "€60.00", None), (85, "€75.00", "€10.00")])
-async def test_fee_is_based_on_the_course_total_and_capped_at_the_amount_paid(euros, kept, back):
+@pytest.mark.parametrize(
+    ("euros", "expected_fee", "expected_refund"), [(60, "€60.00", None), (85, "€75.00", "€10.00")]
+)
+async def test_fee_is_based_on_the_course_total_and_capped_at_the_amount_paid(
+    euros, expected_fee, expected_refund
+):
     async with invoicing_platform() as platform:
         page_path, ids, _, _ = await book_and_pay(platform, euros, invoice="true")
         offer = await cancellation_amounts(platform, page_path)
-        assert (offer["Fee"], offer.get("You get back")) == (kept, back)
+        assert (offer["Fee"], offer.get("You get back")) == (expected_fee, expected_refund)
         totals = await cancel_course(platform, page_path)
-        assert (totals["Fee"], totals.get("You get back")) == (kept, back)
-        assert (f"To be refunded: {back[:-3]} " if back else f"a fee of {kept[:-3]}.") in last_mail(platform)
+        assert (totals["Fee"], totals.get("You get back")) == (expected_fee, expected_refund)
+        assert (
+            f"To be refunded: {expected_refund[:-3]} "
+            if expected_refund
+            else f"a fee of {expected_fee[:-3]}."
+        ) in last_mail(platform)
         await wait_for_invoice(platform, ids[0], min(euros, 75) * 100)
         assert [row[-1] for row in (await sheets_of_month(platform))[2][4:]] == [0, 0, max(0, euros - 75), 0]
 
 
-@pytest.mark.parametrize(("more_minor", "back"), [(0, "€123.45"), (310, "€126.55")])
-async def test_refund_matches_the_amount_shown_before_cancelling(more_minor, back):
+@pytest.mark.parametrize(("overpaid_minor", "expected_refund"), [(0, "€123.45"), (310, "€126.55")])
+async def test_refund_matches_the_amount_shown_before_cancelling(overpaid_minor, expected_refund):
     """Half of six times €41.15 is rounded once. An overpayment is refunded too."""
     async with invoicing_platform() as platform:
         ticket = PRICED["categories"][0]
@@ -127,15 +138,16 @@ async def test_refund_matches_the_amount_shown_before_cancelling(more_minor, bac
         page_path, ids, _, _ = await book_and_pay(
             platform, 0, HALF_REFUND_TERMS | {"categories": odd}, invoice="true"
         )
-        money = {"amount_minor": 24690 + more_minor}
+        money = {"amount_minor": 24690 + overpaid_minor}
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/dates/payments", json=money)
-        assert (await cancellation_amounts(platform, page_path))["You get back"] == back
+        assert (await cancellation_amounts(platform, page_path))["You get back"] == expected_refund
         totals = await cancel_course(platform, page_path)
-        assert (totals["Fee"], totals["You get back"]) == ("€123.45", back)
+        assert (totals["Fee"], totals["You get back"]) == ("€123.45", expected_refund)
         await wait_for_invoice(platform, ids[0], 12345)
 
 
 async def test_previously_retained_fee_is_excluded_from_the_refund():
+    """Of twelve €25 tickets, one is cancelled and settled first. Half of the remaining €275 is refunded."""
     async with invoicing_platform() as platform:
         page_path, ids, _, _ = await book_and_pay(platform, 300, seats="2")
         first = f"/v1/registrations/{ids[0]}"
@@ -187,11 +199,12 @@ async def test_remaining_date_shows_the_cancelled_dates_and_their_refund():
         assert "€125.00" in await member.open(link)
 
 
-@pytest.mark.parametrize(("before", "late"), [(0, 100), (60, 40)])
-async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(before, late):
+@pytest.mark.parametrize(("euros_before", "euros_late"), [(0, 100), (60, 40)])
+async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(euros_before, euros_late):
+    """€100 arrives in total. The part of the €75 fee that was unpaid at cancellation starts out undecided."""
     async with running_console() as (platform, _, sign_in):
         await platform.organizer.put("/v1/invoice-details", json=SELLER)
-        page_path, ids, payments, reference = await book_and_pay(platform, before, invoice="true")
+        page_path, ids, payments, reference = await book_and_pay(platform, euros_before, invoice="true")
         await cancel_course(platform, page_path)
 
         async def corrected():
@@ -199,7 +212,7 @@ async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(b
 
         await eventually(corrected)
         await move(platform, ids[-1], "2031-04-23")
-        await payments.send(f"{reference} late;{late},00")
+        await payments.send(f"{reference} late;{euros_late},00")
         (question,) = await payments.questions()
         assert (await payments.answer(question)).is_success
         assert "23 April" not in last_mail(platform), "the date was moved after the cancellation"
@@ -209,10 +222,10 @@ async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(b
         member, mail_count = await sign_in(), len(mails(platform))
         series = (await platform.organizer.get(f"/v1/events/{payments.event}")).json()["series"]
         page = await member.open(f"/console/series/{series}/money")
-        assert words_on(page).endswith(f"Of which undecided €{75 - before}")
+        assert words_on(page).endswith(f"Of which undecided €{75 - euros_before}")
         page = await member.open(f"/console/events/{payments.event}/people/{ids[0]}")
         assert "for all dates" in page
-        assert keepable_amount(page) == f"{75 - before}.00"
+        assert keepable_amount(page) == f"{75 - euros_before}.00"
         await member.send({"action": "keep_all", "amount": keepable_amount(page)})
         assert "for all dates that were cancelled together" in member.confirmation
         totals = sums((await platform.public.get(page_path)).text)
@@ -220,11 +233,11 @@ async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(b
         assert "will be refunded by bank transfer. The organizer keeps a fee of €75." in last_mail(platform)
         assert (len(mails(platform)), "23 April" in last_mail(platform)) == (mail_count + 1, False)
         assert (await wait_for_invoice(platform, ids[0], 7500)).ends == "2031-04-22"
-        assert len(await invoices(platform, ids[0])) == (5 if before else 3)
+        assert len(await invoices(platform, ids[0])) == (5 if euros_before else 3)
 
 
-@pytest.mark.parametrize(("keep", "back"), [(True, "€10.00"), (False, "€85.00")])
-async def test_one_refund_decision_covers_all_dates_cancelled_by_the_organizer(keep, back):
+@pytest.mark.parametrize(("keep", "expected_refund"), [(True, "€10.00"), (False, "€85.00")])
+async def test_one_refund_decision_covers_all_dates_cancelled_by_the_organizer(keep, expected_refund):
     async with running_console() as (platform, _, sign_in):
         page_path, ids, payments, _ = await book_and_pay(platform, 85)
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
@@ -238,11 +251,11 @@ async def test_one_refund_decision_covers_all_dates_cancelled_by_the_organizer(k
             assert (
                 await platform.organizer.post(f"/v1/registrations/{ids[-1]}/dates/money-returns")
             ).is_success
-        assert sums((await platform.public.get(page_path)).text)["You get back"] == back
-        await member.send({"action": "paid_all", "amount": back[1:], "refund": "1"})
+        assert sums((await platform.public.get(page_path)).text)["You get back"] == expected_refund
+        await member.send({"action": "paid_all", "amount": expected_refund[1:], "refund": "1"})
         assert (
-            f"{back[:-3]} " in member.confirmation,
-            f"been refunded {back[:-3]} " in last_mail(platform),
+            f"{expected_refund[:-3]} " in member.confirmation,
+            f"been refunded {expected_refund[:-3]} " in last_mail(platform),
         ) == (
             True,
             True,
@@ -250,8 +263,8 @@ async def test_one_refund_decision_covers_all_dates_cancelled_by_the_organizer(k
         assert "You get back" not in sums((await platform.public.get(page_path)).text)
 
 
-@pytest.mark.parametrize(("euros", "back"), [(150, 75), (110, 35)])
-async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, back):
+@pytest.mark.parametrize(("euros", "expected_refund"), [(150, 75), (110, 35)])
+async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, expected_refund):
     async with running_console() as (platform, _, sign_in):
         page_path, ids, payments, reference = await book_and_pay(platform, euros)
         await cancel_course(platform, page_path)
@@ -263,21 +276,24 @@ async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, bac
         fifth = "/v1/events/" + (await platform.service.base.ports.queries.registration(ids[4])).event
         for path in (first, fifth):
             (row,) = (await api.get(f"{path}/transfer-refunds")).json()["items"]
-            assert (row["amount_minor"], row["account"]) == (back * 100, ACCOUNT)
+            assert (row["amount_minor"], row["account"]) == (expected_refund * 100, ACCOUNT)
         file = (await api.post(f"{first}/refund-files")).json()
-        assert (file["people"], file["amount_minor"]) == (1, back * 100)
+        assert (file["people"], file["amount_minor"]) == (1, expected_refund * 100)
         assert (await api.post(f"{fifth}/refund-files")).json()["type"].endswith("no_refund_by_file")
         xml = (await api.get(f"{first}/refund-files/{file['id']}")).text
-        assert (re.findall(r"<InstdAmt[^>]*>([^<]+)", xml), reference in xml) == ([f"{back}.00"], True)
+        assert (re.findall(r"<InstdAmt[^>]*>([^<]+)", xml), reference in xml) == (
+            [f"{expected_refund}.00"],
+            True,
+        )
         mail_count = len(mails(platform))
         for _ in range(2):
             assert not (await api.post(f"{first}/refund-files/{file['id']}/sent")).json()["refused"]
-        assert sums((await platform.public.get(page_path)).text)["Refunded"] == f"€{back}.00"
-        assert (len(mails(platform)), f"been refunded €{back} " in last_mail(platform)) == (
+        assert sums((await platform.public.get(page_path)).text)["Refunded"] == f"€{expected_refund}.00"
+        assert (len(mails(platform)), f"been refunded €{expected_refund} " in last_mail(platform)) == (
             mail_count + 1,
             True,
         )
-        assert [row[-1] for row in (await sheets_of_month(platform))[1]] == [euros, -back]
+        assert [row[-1] for row in (await sheets_of_month(platform))[1]] == [euros, -expected_refund]
 
 
 async def test_series_money_and_cancellation_pages_show_totals():

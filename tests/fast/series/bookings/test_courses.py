@@ -1,6 +1,8 @@
-"""Prices, refunds and pages of multi-date bookings and courses.
+"""Tests the prices, refunds and pages of multi-date bookings and courses.
 
-A course is a series whose dates are sold only together.
+A course is a series whose dates are sold only together. The sample has six Tuesdays from 18 March 2031 at €25
+each. A refund step gives the percentage refunded until that many hours before the start. In the booking form,
+`d.<event>` selects a date and `n.<type>` is a number of tickets.
 """
 
 import re
@@ -235,14 +237,14 @@ async def test_cancelled_date_is_excluded_from_the_course_total():
 
 
 async def test_booking_with_two_ticket_types_checks_capacity_only_on_chosen_dates():
-    kinds = [
+    ticket_types = [
         {"key": key, "title": key.title(), "price": {"amount_minor": price_minor}}
         for key, price_minor in (("std", 2500), ("child", 1000))
     ]
     async with running_platform() as platform:
-        room = {"categories": kinds, "pools": [{"key": "main", "capacity": 2}]}
+        event_fields = {"categories": ticket_types, "pools": [{"key": "main", "capacity": 2}]}
         series = await create_weekly_series(
-            platform, event=await platform.open_event(**TIMES, **(PRICED | room))
+            platform, event=await platform.open_event(**TIMES, **(PRICED | event_fields))
         )
         events, page = [item["event"] for item in await dates_of(platform, series)], f"/e/acme/{series}/dates"
         assert (await platform.register(events[0])).status_code == 201
@@ -251,11 +253,11 @@ async def test_booking_with_two_ticket_types_checks_capacity_only_on_chosen_date
             "child",
         ]
         chosen = {"n.std": "1", "n.child": "1", f"d.{events[1]}": "1", f"d.{events[2]}": "1"}
-        for other, message in (
+        for invalid_selection, message in (
             ({f"d.{events[0]}": "1"}, "Tuesday 18\xa0March 2031, 19:00: only 1 left."),
             ({"n.std": "0", "n.child": ""}, "Please choose a ticket."),
         ):
-            html = (await platform.public.get(page, params=chosen | other)).text
+            html = (await platform.public.get(page, params=chosen | invalid_selection)).text
             assert (message in html, 'name="email"' in html) == (True, False)
         html = (await platform.public.get(page, params=chosen)).text
         assert "1 × Std, 2 dates €50.00 1 × Child, 2 dates €20.00" in words_on(html)
@@ -335,8 +337,8 @@ async def test_pay_at_door_booking_can_be_paid_online_from_any_date():
         assert await notices_of(platform) == notices_before
 
 
-@pytest.mark.parametrize(("changed", "received"), [(1, ["€25.00"]), (2, [])])
-async def test_payment_for_a_date_rebooked_during_checkout_is_not_applied_to_others(changed, received):
+@pytest.mark.parametrize(("rebooked_count", "received"), [(1, ["€25.00"]), (2, [])])
+async def test_payment_for_a_date_rebooked_during_checkout_is_not_applied_to_others(rebooked_count, received):
     async with online_shop(payment={"online": {}, "at_door": True}, **TIMES) as (platform, provider, event):
         series = await create_weekly_series(platform, event=event, changeable_until=2)
         events = [item["event"] for item in await dates_of(platform, series)]
@@ -344,8 +346,8 @@ async def test_payment_for_a_date_rebooked_during_checkout_is_not_applied_to_oth
         links = [item["link"] for item in created["dates"]]
         await platform.public.post(f"/r/{links[0]}/pay", data={"key": new_idempotency_key()})
         payment, before = await start_online_payment(platform, links[0]), len(mails(platform))
-        for link, other in zip(links[:changed], events[2:], strict=False):
-            assert (await submit_date_change(platform, link, other)).status_code == 303
+        for link, target in zip(links[:rebooked_count], events[2:], strict=False):
+            assert (await submit_date_change(platform, link, target)).status_code == 303
         assert provider.pay(payment["id"])
         assert (await platform.public.get(f"/r/{links[1]}/paid")).status_code == 303
         mail_text = " ".join(mail.get_body(("plain",)).get_content() for _, mail in mails(platform)[before:])
@@ -464,10 +466,13 @@ async def test_other_dates_unaffected_notice_is_shown_only_for_a_single_cancella
         dates = (await book(platform, booking(events, payment="at_door"))).json()["dates"]
         has_notice = []
         for item in dates[-2:]:
-            id_ = (await platform.public.get(f"/v1/registrations/{item['link']}")).json()["registration"][
-                "id"
-            ]
-            path, key = f"/v1/registrations/{id_}/cancel", {"idempotency-key": new_idempotency_key()}
+            registration_id = (await platform.public.get(f"/v1/registrations/{item['link']}")).json()[
+                "registration"
+            ]["id"]
+            path, key = (
+                f"/v1/registrations/{registration_id}/cancel",
+                {"idempotency-key": new_idempotency_key()},
+            )
             assert (await platform.organizer.post(path, json={}, headers=key)).is_success
             has_notice.append(
                 "Your other dates are not affected." in (await platform.public.get(f"/r/{item['link']}")).text

@@ -1,5 +1,8 @@
-"""An e-mail correction applies to all dates of a booking or pass, and keeps the buyer's access to
-invoices.
+"""Tests that correcting an e-mail address updates all dates of a multi-date booking or a multi-visit pass.
+
+Like a transfer to another person, a correction replaces each registration's secret link. Unlike a transfer,
+it keeps the buyer's access to invoices. `invoices` returns (is a cancellation, total in cents) for each
+document that a link can see.
 """
 
 import json
@@ -31,7 +34,7 @@ async def id_of(platform, link):
 
 
 async def link_of(platform, registration):
-    """Return the present link of a registration."""
+    """Return the current link of a registration."""
     return platform.signer.link(registration, (await platform.ledger.registration(registration)).holder)
 
 
@@ -66,8 +69,10 @@ async def reachable_ids(platform, link):
     return [item["registration"] for item in dates]
 
 
-@pytest.mark.parametrize(("rules_version", "seen"), [(8, []), (9, [(False, 2500)])])
-async def test_invoice_stays_visible_after_a_correction_but_not_after_a_transfer(rules_version, seen):
+@pytest.mark.parametrize(("rules_version", "visible_invoices"), [(8, []), (9, [(False, 2500)])])
+async def test_invoice_stays_visible_after_a_correction_but_not_after_a_transfer(
+    rules_version, visible_invoices
+):
     """Rules version 8 also hid the invoice after a correction."""
     async with running_platform(rules_version=rules_version) as platform:
         await platform.wait_for_rules_adoption()
@@ -75,10 +80,10 @@ async def test_invoice_stays_visible_after_a_correction_but_not_after_a_transfer
         created = await platform.register(
             await platform.open_event(**PRICED), person(payment="at_door", invoice={})
         )
-        ada = created.json()["registration"]["id"]
-        assert await invoices(platform, await correct_email(platform, ada)) == seen
-        assert await invoices(platform, await transfer_to_bo(platform, ada)) == []
-        assert await invoices(platform, await correct_email(platform, ada)) == []
+        registration_id = created.json()["registration"]["id"]
+        assert await invoices(platform, await correct_email(platform, registration_id)) == visible_invoices
+        assert await invoices(platform, await transfer_to_bo(platform, registration_id)) == []
+        assert await invoices(platform, await correct_email(platform, registration_id)) == []
 
 
 async def test_requested_receipt_is_still_issued_after_a_correction():
@@ -87,9 +92,11 @@ async def test_requested_receipt_is_still_issued_after_a_correction():
         created = await platform.register(
             await platform.open_event(**PRICED), person(payment="at_door", invoice={})
         )
-        ada = created.json()["registration"]["id"]
-        link = await correct_email(platform, ada)
-        await platform.organizer.post(f"/v1/registrations/{ada}/payments", json={"amount_minor": 2500})
+        registration_id = created.json()["registration"]["id"]
+        link = await correct_email(platform, registration_id)
+        await platform.organizer.post(
+            f"/v1/registrations/{registration_id}/payments", json={"amount_minor": 2500}
+        )
         assert await invoices(platform, link) == [(False, 2500)]
 
 
@@ -103,8 +110,8 @@ async def test_correction_applies_to_cancelled_dates_but_not_transferred_ones():
         ids = [await id_of(platform, item) for item in old_links]
         await eventually(lambda: invoices(platform, old_links[0]))
         await platform.organizer.post(f"/v1/registrations/{ids[0]}/cancel", json={})
-        bo, before = await transfer_to_bo(platform, ids[3]), len(mails(platform))
-        wrong_key = (await platform.ledger.registration(ids[2])).box.key_id
+        bo_link, before = await transfer_to_bo(platform, ids[3]), len(mails(platform))
+        old_encryption_key = (await platform.ledger.registration(ids[2])).box.key_id
         link = await correct_email(platform, ids[1])
         assert await addresses(platform, ids) == [
             CORRECT_EMAIL,
@@ -112,8 +119,11 @@ async def test_correction_applies_to_cancelled_dates_but_not_transferred_ones():
             CORRECT_EMAIL,
             "bo@example.org",
         ]
-        assert (await reachable_ids(platform, link), await reachable_ids(platform, bo)) == (ids[1:3], ids[3:])
-        assert (bool(await invoices(platform, link)), await invoices(platform, bo)) == (True, [])
+        assert (await reachable_ids(platform, link), await reachable_ids(platform, bo_link)) == (
+            ids[1:3],
+            ids[3:],
+        )
+        assert (bool(await invoices(platform, link)), await invoices(platform, bo_link)) == (True, [])
         for item in old_links:
             assert "link_replaced" in (await platform.public.get(f"/v1/registrations/{item}/dates")).text
         ((to, mail),) = mails(platform)[before:]
@@ -124,7 +134,7 @@ async def test_correction_applies_to_cancelled_dates_but_not_transferred_ones():
         await platform.organizer.post(f"/v1/events/{events[2]}/erasures", json={"email": CORRECT_EMAIL})
 
         async def destroyed():
-            return not await platform.vault.keys([wrong_key])
+            return not await platform.vault.keys([old_encryption_key])
 
         await eventually(destroyed)
 
@@ -201,7 +211,7 @@ async def test_correcting_a_pass_or_a_visit_updates_the_pass_and_all_visits(corr
         ids = [await id_of(platform, item) for item in links]
         await correct_email(platform, ids[corrected])
         assert await addresses(platform, ids) == [CORRECT_EMAIL] * 3
-        card, *visits = [await link_of(platform, item) for item in ids]
-        views = (await platform.public.get(f"/v1/registrations/{card}/visits")).json()["items"]
+        pass_link, *visits = [await link_of(platform, item) for item in ids]
+        views = (await platform.public.get(f"/v1/registrations/{pass_link}/visits")).json()["items"]
         assert {item["link"] for item in views} == set(visits)
-        assert card in mails(platform)[-1][1].get_body(("plain",)).get_content()
+        assert pass_link in mails(platform)[-1][1].get_body(("plain",)).get_content()

@@ -1,4 +1,8 @@
-"""Dates that are also sold alone are held until one bank transfer pays for all of them."""
+"""Tests paying with one bank transfer for a booking of several individually sold dates.
+
+Each date stays reserved ("held") until it is paid or its deadline passes. `simulate` runs a scenario in
+virtual time, and `EventPaymentsClient.send` imports a bank statement line.
+"""
 
 import asyncio
 import re
@@ -19,6 +23,7 @@ from tests.support.site.order_page import words_on
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 DEADLINE_HOURS = 24 * ACCOUNT["days"]
+# Mail subjects, up to the colon.
 REQUEST, RECEIPT, CONFIRMATION = "Please pay", "Payment received", "You are registered for 3 dates"
 
 
@@ -102,8 +107,8 @@ def test_paid_dates_are_confirmed_and_unpaid_dates_expire(hours, euros, expected
 
 
 @pytest.mark.parametrize("hours", [3, DEADLINE_HOURS + 1])
-def test_each_part_of_a_transfer_is_followed_by_the_confirmation_of_its_dates(hours):
-    """A paid date may take place before the others are paid, in time or after they have expired."""
+def test_each_partial_payment_sends_a_confirmation_for_the_dates_paid_so_far(hours):
+    """A paid date may take place before the rest is paid. The rest arrives before or after the deadline."""
 
     async def scenario(simulation):
         platform = simulation.platform
@@ -166,7 +171,7 @@ async def test_a_free_first_date_neither_waits_for_the_transfer_nor_confirms_the
 
 
 async def test_events_with_different_bank_accounts_share_no_transfer():
-    """The first account would get the money of both."""
+    """Otherwise the first account would receive the money for both events."""
     async with running_platform() as platform:
         other = PRICED | {"payment": {"transfer": ACCOUNT | {"iban": "FR1420041010050500013M02606"}}}
         events = await open_dates(platform, [3], **PRICED) + await open_dates(platform, [3], "other", **other)

@@ -1,4 +1,10 @@
-"""A payment that arrives after a booking's holds have expired confirms all of its occurrences or none."""
+"""Tests that a payment arriving after a booking's reservations have expired confirms all of its dates or
+none.
+
+The booking has three €25 dates (occurrences). `full` is the index of the date that sells out in the meantime,
+or None. Scenarios run in virtual time, most under both the legacy decision rules (version 10) and the newest.
+Replacing the provider's `look` and `close` calls keeps the server from learning of a payment.
+"""
 
 import asyncio
 import re
@@ -23,7 +29,7 @@ full_occurrences = pytest.mark.parametrize("full", [None, 0, 2])
 
 
 async def held_booking(platform):
-    """Return the events of three occurrences with one seat each, and the link of the first registration."""
+    """Book three one-seat dates without paying. Return the event ids and the first registration's link."""
     assert (
         await platform.organizer.put(
             "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
@@ -35,6 +41,7 @@ async def held_booking(platform):
 
 
 async def expire(simulation, events, full):
+    """Wait until the holds have expired, then sell the seat of date number `full`, if given."""
     for _ in range(2):
         await simulation.wait_hours(25)
     assert await simulation.taken(events) == [0] * 3

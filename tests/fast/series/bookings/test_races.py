@@ -1,4 +1,9 @@
-"""Bookings that compete for seats, through two processes and on several partitions."""
+"""Tests all-or-nothing bookings of several dates (occurrences) that compete for seats.
+
+`simulate` runs several server processes in virtual time with random delays. A booking is in the state
+"taking" while it reserves (holds) a seat at each date in turn. `process.writes_left = n` kills the process
+after n more storage writes. `open_dates` opens one event per listed capacity.
+"""
 
 import asyncio
 from collections import Counter
@@ -40,7 +45,7 @@ def test_a_rush_for_a_course_sells_every_seat(seed):
 
 
 @pytest.mark.parametrize("seed", range(25))
-def test_no_booking_is_sold_out_if_its_seats_are_free_at_the_end(seed):
+def test_booking_is_refused_only_if_one_of_its_dates_ends_up_with_too_few_seats(seed):
     """Random parties want overlapping sets of occurrences, and some send their request twice."""
 
     async def scenario(simulation):
@@ -79,11 +84,12 @@ def test_no_booking_is_sold_out_if_its_seats_are_free_at_the_end(seed):
 
 
 def test_hold_of_a_killed_request_causes_503_instead_of_sold_out():
+    """The abandoned hold will be released, so other buyers are asked to retry."""
 
     async def scenario(simulation):
         events = await open_dates(simulation.platform, [1, 1])
         process, key = await simulation.start_process(), new_idempotency_key()
-        process.writes_left = 3  # the key, the booking and its first hold
+        process.writes_left = 3  # the idempotency key, the booking and its first hold
         assert await book(process, booking(events), key) is None
         assert (await book(simulation.platform, booking(events, "Bo"))).status_code == 503
         assert (

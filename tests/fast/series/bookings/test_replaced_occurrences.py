@@ -1,5 +1,8 @@
-"""Invoices, refunds and monthly accounting exports when a course date is cancelled or replaced in a later
-month.
+"""Tests invoices, refunds and monthly accounting exports when a course date is cancelled or replaced in a
+later month.
+
+A course is a series sold only as a whole; the sample has six €25 dates from 18 March 2031. The export of a
+past month must not change afterwards.
 """
 
 import re
@@ -70,7 +73,9 @@ async def open_in_february(platform):
 
 @pytest.mark.parametrize(("paid_minor", "still_due"), [(15000, []), (13500, ["€15.00"])])
 async def test_new_invoice_does_not_request_money_already_paid(paid_minor, still_due):
-    """Under rules 10 the new date has an invoice of its own, which is issued when the money is there."""
+    """Under version 10 of the decision rules, the new date gets its own invoice once the payment has moved
+    to it.
+    """
     async with invoicing_platform(rules_version=10) as platform:
         new = await pay_and_replace_last_date(platform, paid_minor)
         path = f"/v1/registrations/{new}/invoices"
@@ -84,6 +89,7 @@ async def test_new_invoice_does_not_request_money_already_paid(paid_minor, still
 
 
 async def test_replacement_date_keeps_the_refund_deadlines_of_the_course():
+    """The course has begun, so no refund is promised, and the organizer has to decide about the €25."""
     async with invoicing_platform() as platform:
         path = f"/v1/registrations/{await pay_and_replace_last_date(platform, 15000)}"
         await platform.organizer.post(f"{path}/cancel", json={})
@@ -106,8 +112,8 @@ async def test_replacement_leaves_the_previous_months_export_unchanged():
         assert [row[-1] for row in (await sheets_of_month(platform, "2031-02"))[1]] == [135]
 
 
-async def test_a_refund_whose_correction_follows_in_the_next_month_is_not_owed():
-    """An invoice for several dates is corrected a minute later."""
+async def test_invoice_is_not_open_when_a_refund_precedes_its_correction_by_a_month_end():
+    """The refund is recorded at the end of February, and the invoice is corrected in March."""
     async with invoicing_platform() as platform:
         advance_clock_to(platform, "2031-02-10T12:00")
         _, ids, _ = await book_course_by_transfer(
@@ -146,8 +152,7 @@ async def test_an_invoice_stays_open_when_only_its_first_date_is_cancelled():
         assert await open_in_february(platform) == [15000]
 
 
-async def test_an_invoice_was_open_in_the_months_before_its_event_was_cancelled():
-    """The books of a month do not change afterwards."""
+async def test_cancelling_an_event_leaves_its_invoice_open_in_earlier_exports():
     async with invoicing_platform() as platform:
         advance_clock_to(platform, "2031-02-10T12:00")
         times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}

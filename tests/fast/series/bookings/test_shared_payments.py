@@ -1,4 +1,8 @@
-"""One payment or refund for all occurrences of a booking, under the current rules and version 10."""
+"""Tests that one payment or refund is split across all dates of a booking.
+
+Each date costs €25 and has its own registration, whose account lists its shares of the payments. `rules` is
+the version of the decision rules; 10 is the last legacy version.
+"""
 
 import pytest
 
@@ -11,6 +15,7 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def test_the_shares_of_a_payment_have_one_id():
+    """The €40 payment is split 25 + 15 over dates 1 and 2, and the €35 payment 10 + 25 over dates 2 and 3."""
     async with running_platform(partitions=3) as platform:
         _, ids = await book_priced_dates(platform)
         for amount_minor in (4000, 3500):

@@ -1,4 +1,9 @@
-"""A payment for a booking also pays the transferred tickets that are on its invoice."""
+"""Tests who pays for a date (occurrence) of a booking after its ticket is transferred to another person.
+
+Ada books six dates at €25 each and gives one to Bo. If she has an invoice, she still owes all six.
+`signer.link(id, n)` builds the link of a registration's n-th holder, and `payments.send` imports a bank
+statement line.
+"""
 
 import re
 
@@ -24,7 +29,10 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def transfer(platform, ids, index, *, whole):
-    """Transfer one occurrence to Bo, and return the ids of the registrations that have the tickets then."""
+    """Transfer one date to Bo, and return the ids of the registrations that now hold the six tickets.
+
+    If `whole` is true, the registration changes its holder. Otherwise the ticket moves to a new registration.
+    """
     seat = (await platform.ledger.registration(ids[index])).seats[0].number
     body = {"contact": person("Bo")["contact"]} | ({} if whole else {"seat": seat})
     assert (await platform.organizer.post(f"/v1/registrations/{ids[index]}/transfer", json=body)).is_success
@@ -32,6 +40,7 @@ async def transfer(platform, ids, index, *, whole):
 
 
 async def payers(platform, ids):
+    """Return the payers of these registrations. A payer is identified by their `account.order`."""
     accounts = [(await platform.ledger.registration(registration)).account for registration in ids]
     return {payment.payer for account in accounts for payment in account.payments}
 

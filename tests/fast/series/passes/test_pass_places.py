@@ -1,4 +1,10 @@
-"""Booking a visit with a multi-visit pass: ticket types, access codes, entry times, seats and questions."""
+"""Tests booking a visit with a multi-visit pass: ticket types, access codes, entry times, seats and
+questions.
+
+The sample pass costs €30 for three visits to a series, and is sold through a separate event, `sale`. Price
+steps are ticket types that follow each other; `EARLY_BIRD` has two early tickets before the standard price.
+The API calls a pass `card`, a ticket `seat`, a numbered seat `spot` and a time `slot`.
+"""
 
 import asyncio
 
@@ -37,6 +43,7 @@ async def create_pass_sale(platform, **changes):
 
 
 async def visit(platform, link, event, **choices):
+    """Book a date with the pass, and return the new registration."""
     return await registration(
         platform, accepted(await post_as_holder(platform, link, "visits", event=event, **choices))["link"]
     )
@@ -54,8 +61,8 @@ async def test_passes_that_race_for_the_last_early_bird_place_all_get_a_place():
         assert events[1] in (await platform.public.get(f"/r/{late}")).text
 
 
-async def test_a_pass_outlasts_its_price_step_but_gets_no_other_ticket_type():
-    """The refused visit returns to the pass."""
+async def test_pass_falls_back_to_the_next_price_step_but_not_to_another_ticket_type():
+    """The second booking is refused although box seats are free, and uses up no visit."""
     async with running_platform() as platform:
         _, sale, events = await create_pass_sale(
             platform,
@@ -73,7 +80,10 @@ async def test_a_pass_outlasts_its_price_step_but_gets_no_other_ticket_type():
 
 
 async def test_buying_a_pass_needs_the_code_of_its_ticket_and_a_visit_needs_none():
-    """Each kind of pass follows its own ticket, and the code's discount does not apply."""
+    """A pass needs a code only if its ticket type does (`locks`).
+
+    The code's discount does not apply to the pass.
+    """
     async with running_platform() as platform:
         code = {"code": "MEMBER", "categories": ["member"], "locks": True, "discount": {"percent": 100}}
         categories = [ticket_type("member", 2000), ticket_type("std", 4000)]
@@ -91,7 +101,7 @@ async def test_buying_a_pass_needs_the_code_of_its_ticket_and_a_visit_needs_none
             assert (await visit(platform, link, events[1]))["status"] == "confirmed"
 
 
-async def test_the_sale_of_passes_follows_when_the_dates_gain_and_lose_a_code():
+async def test_pass_sale_requires_an_access_code_only_while_the_dates_do():
     """A pass that was bought before keeps working."""
     async with running_platform() as platform:
         series, sale, events = await create_pass_sale(platform)
@@ -167,8 +177,7 @@ async def test_the_page_asks_for_time_and_seat_only_if_the_date_has_a_choice(cha
         ]
 
 
-async def test_a_visit_loses_only_the_answer_that_the_date_refuses():
-    """The date has other choices for one question."""
+async def test_visit_copies_only_the_answers_that_are_valid_for_its_date():
     diet = {"key": "diet", "label": "Diet"}
     size = {"key": "size", "label": "Size", "kind": "choice", "choices": {"s": "S", "m": "M"}}
     async with running_platform() as platform:

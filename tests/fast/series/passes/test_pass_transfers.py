@@ -1,6 +1,8 @@
-"""Transferring a multi-visit pass, or a ticket booked with one.
+"""Tests transferring a multi-visit pass, or a ticket booked with one, to another person.
 
-A withdrawal is the buyer's statutory cancellation of the pass.
+The sample pass (`card` in the API) costs €30 for three visits. A withdrawal is the buyer's statutory
+cancellation of the pass, and rebooking moves a ticket to another date. Some tests also run under older
+versions of the decision rules, which stay in use until an upgrade completes.
 """
 
 import pytest
@@ -29,7 +31,10 @@ async def used_pass(platform):
 
 
 async def transfer(platform, ref, name="Bob", *, whole=False):
-    """Transfer a registration or its ticket as the organizer, and return the new holder's registration id."""
+    """Transfer a whole registration or only its ticket, and return the new holder's registration id.
+
+    `ref` is a registration id or a secret link, which starts with "r1".
+    """
     client = platform.public if ref.startswith("r1") else platform.organizer
     before = (await client.get(f"/v1/registrations/{ref}")).json()["registration"]
     seat = before["seats"][0]["number"]
@@ -47,8 +52,8 @@ async def rebook(platform, link, event):
 @pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(rules):
     async with running_platform(rules_version=rules) as platform:
-        link, visit, _ = await used_pass(platform)
-        ticket = await transfer(platform, await transfer(platform, visit), "Cy")
+        link, visit_link, _ = await used_pass(platform)
+        ticket = await transfer(platform, await transfer(platform, visit_link), "Cy")
         assert (await post_as_holder(platform, link, "withdraw")).is_success
         await wait_for_status(platform, ticket, "cancelled")
 
@@ -57,9 +62,9 @@ async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(rules):
 @pytest.mark.parametrize("rules", [11, NEWEST_RULES])
 async def test_a_transferred_ticket_that_is_cancelled_in_time_returns_its_visit(rules, whole):
     async with running_platform(rules_version=rules) as platform:
-        link, visit, _ = await used_pass(platform)
+        link, visit_link, _ = await used_pass(platform)
         left = (await registration(platform, link))["card"]["left"]
-        ticket = await transfer(platform, visit, whole=whole)
+        ticket = await transfer(platform, visit_link, whole=whole)
         assert (await platform.organizer.post(f"/v1/registrations/{ticket}/cancel", json={})).is_success
 
         async def is_returned():
@@ -72,11 +77,11 @@ async def test_a_withdrawal_cancels_a_ticket_that_is_transferred_at_that_moment(
     """The transfer is decided just before the cancellation."""
     submit, received = SystemCommands.submit_named, []
     async with running_platform() as platform:
-        link, visit, _ = await used_pass(platform)
+        link, visit_link, _ = await used_pass(platform)
 
         async def transfer_first(self, entry, command, about, name):
             if isinstance(command, Cancel) and not received:
-                received.append(await transfer(platform, visit))
+                received.append(await transfer(platform, visit_link))
             return await submit(self, entry, command, about, name)
 
         async def was_transferred():
@@ -90,8 +95,8 @@ async def test_a_withdrawal_cancels_a_ticket_that_is_transferred_at_that_moment(
 async def test_a_withdrawal_charges_a_transferred_ticket_that_was_checked_in():
     """One of three visits costs 10 of 30 euros."""
     async with running_platform() as platform:
-        link, visit, events = await used_pass(platform)
-        ticket = await registration(platform, await link_of(platform, await transfer(platform, visit)))
+        link, visit_link, events = await used_pass(platform)
+        ticket = await registration(platform, await link_of(platform, await transfer(platform, visit_link)))
         scan = {"ticket": ticket["seats"][0]["ticket"], "scan_id": "scan-0001"}
         checked_in = await platform.organizer.post(f"/v1/events/{events[0]}/check-ins", json=scan)
         assert checked_in.is_success, checked_in.text
@@ -104,7 +109,7 @@ async def test_a_withdrawal_charges_a_transferred_ticket_that_was_checked_in():
 async def test_the_new_holder_gets_the_remaining_visits_and_sees_none_of_the_others(whole):
     """The previous holder keeps her ticket. If she cancels it, the visit returns to the transferred pass."""
     async with running_platform() as platform:
-        link, visit, events = await used_pass(platform)
+        link, visit_link, events = await used_pass(platform)
         bob_link = await link_of(platform, await transfer(platform, link, whole=whole))
 
         async def balance():
@@ -114,9 +119,9 @@ async def test_the_new_holder_gets_the_remaining_visits_and_sees_none_of_the_oth
             return (await balance())["left"] == 3
 
         assert ((await balance())["left"], (await balance())["items"]) == (2, [])
-        assert visit not in (await platform.public.get(f"/r/{bob_link}")).text
-        assert bob_link not in (await platform.public.get(f"/r/{visit}")).text
-        assert (await post_as_holder(platform, visit, "cancel")).is_success
+        assert visit_link not in (await platform.public.get(f"/r/{bob_link}")).text
+        assert bob_link not in (await platform.public.get(f"/r/{visit_link}")).text
+        assert (await post_as_holder(platform, visit_link, "cancel")).is_success
         await eventually(is_unused)
         bob_visit = (await book(platform, bob_link, events[1])).json()
         assert (await balance())["items"] == [bob_visit]
@@ -124,8 +129,8 @@ async def test_the_new_holder_gets_the_remaining_visits_and_sees_none_of_the_oth
 
 async def test_withdrawal_by_the_new_holder_cancels_the_previous_holders_visits():
     async with running_platform() as platform:
-        link, visit, _ = await used_pass(platform)
-        ticket = (await registration(platform, visit))["id"]
+        link, visit_link, _ = await used_pass(platform)
+        ticket = (await registration(platform, visit_link))["id"]
         assert (
             await post_as_holder(
                 platform, await link_of(platform, await transfer(platform, link)), "withdraw"
@@ -138,16 +143,16 @@ async def test_withdrawal_by_the_new_holder_cancels_the_previous_holders_visits(
 async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
     """A cancelled visit returns to the pass, which now belongs to the new holder."""
     async with running_platform() as platform:
-        link, visit, events = await used_pass(platform)
+        link, visit_link, events = await used_pass(platform)
         promises = ("To keep the visit", "returns to your pass", "on your pass.")
 
         async def promised(ticket):
             page = " ".join([await read(platform, f"/r/{ticket}{path}") for path in ("", "/cancel", "/date")])
             return [promise for promise in promises if promise in page]
 
-        assert await promised(visit)
+        assert await promised(visit_link)
         bob_link = await link_of(platform, await transfer(platform, link, whole=whole))
-        assert not await promised(visit)
+        assert not await promised(visit_link)
         assert await promised((await book(platform, bob_link, events[1])).json()["link"])
         series = (await platform.ledger.event(events[0])).event.spec.series.id
         change = {"event": events[0], "what": "cancel"}
@@ -163,8 +168,10 @@ async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
 async def test_a_transferred_ticket_names_its_pass_and_is_not_rebooked():
     """The ticket's new holder gets no access to the pass."""
     async with running_platform() as platform:
-        link, visit, events = await used_pass(platform)
-        cy_link = await link_of(platform, await transfer(platform, await transfer(platform, visit), "Cy"))
+        link, visit_link, events = await used_pass(platform)
+        cy_link = await link_of(
+            platform, await transfer(platform, await transfer(platform, visit_link), "Cy")
+        )
         assert (await registration(platform, cy_link))["booked_with"] == (await registration(platform, link))[
             "id"
         ]
@@ -178,8 +185,8 @@ async def test_a_transferred_ticket_names_its_pass_and_is_not_rebooked():
 async def test_a_ticket_that_rules_11_transferred_keeps_its_visit_when_it_is_rebooked():
     """Such a ticket has no reference to its visit. A withdrawal must still cancel its replacement."""
     async with running_platform(rules_version=11) as platform:
-        link, visit, events = await used_pass(platform)
-        bob_link = await link_of(platform, await transfer(platform, visit))
+        link, visit_link, events = await used_pass(platform)
+        bob_link = await link_of(platform, await transfer(platform, visit_link))
         await platform.adopt_newest_rules()
         replacement = await registration(
             platform, (await rebook(platform, bob_link, events[1])).json()["link"]
@@ -196,8 +203,8 @@ async def test_a_ticket_that_rules_11_transferred_keeps_its_visit_when_it_is_reb
 async def test_a_ticket_that_rules_11_transferred_is_not_rebooked_from_a_cancelled_date(rebookings):
     """The visit is restored to the pass, so a rebooking would give a free ticket."""
     async with running_platform(rules_version=11) as platform:
-        _, visit, events = await used_pass(platform)
-        link = await link_of(platform, await transfer(platform, visit))
+        _, visit_link, events = await used_pass(platform)
+        link = await link_of(platform, await transfer(platform, visit_link))
         await platform.adopt_newest_rules()
         if rebookings:
             replacement = (await rebook(platform, link, events[1])).json()["link"]

@@ -1,6 +1,8 @@
-"""Passes: buying several visits to a series at once, and choosing the dates later.
+"""Tests passes, with which a buyer pays for several visits to a series and chooses the dates later.
 
-The API calls a pass a card. Passes are sold through a separate event, called the sale.
+The API calls a pass a card. Passes are sold through a separate event, called the sale. The sample pass costs
+€30 for three visits to six one-seat dates from 18 March 2031. A withdrawal is the buyer's statutory
+cancellation within 14 days, and `begin=True` is the consent to use the pass during that period.
 """
 
 import re
@@ -41,9 +43,9 @@ async def test_booking_a_date_uses_one_visit_and_is_idempotent():
         assert (view["registration"]["status"], view["contact"]["name"]) == ("confirmed", "Ada")
         assert view["registration"]["payment"]["total_minor"] == 0
         assert (await book(platform, link, second)).status_code == 200
-        card = (await platform.public.get(f"/v1/registrations/{link}/visits")).json()
-        assert (card["visits"], card["used"], card["left"]) == (3, 2, 1)
-        assert [item["event"] for item in card["items"]] == [second, first]
+        visit_pass = (await platform.public.get(f"/v1/registrations/{link}/visits")).json()
+        assert (visit_pass["visits"], visit_pass["used"], visit_pass["left"]) == (3, 2, 1)
+        assert [item["event"] for item in visit_pass["items"]] == [second, first]
         numbers = (await platform.organizer.get(f"/v1/series/{series}/cards")).json()
         assert (numbers["sold"], numbers["visits"], numbers["used"], numbers["left"]) == (1, 3, 2, 1)
 
@@ -110,6 +112,10 @@ async def test_visit_is_restored_when_its_ticket_or_date_is_cancelled():
 
 
 async def test_cancel_page_says_whether_the_visit_will_be_restored():
+    """Free cancellation ends 48 hours before a date.
+
+    The first date is 30 hours away, the second a week later.
+    """
     soon = datetime.now(UTC) + timedelta(hours=30)
     times = {"starts_at": f"{soon:%Y-%m-%dT%H:00}", "ends_at": f"{soon + timedelta(hours=2):%Y-%m-%dT%H:00}"}
     rule = {"returning": True, "refund_steps": [{"hours": 48, "percent": 100}]}
@@ -226,11 +232,11 @@ async def test_withdrawal_charges_for_a_checked_in_visit_and_cancels_the_rest():
             "due_minor"
         ] == -2000
 
-        async def only_the_first():
+        async def only_first_seat_is_taken():
             seats = [(await platform.public.get(f"/v1/events/{item}/seats")).json() for item in events]
             return [item["pools"][0]["taken"] for item in seats] == [1, 0]
 
-        await eventually(only_the_first)
+        await eventually(only_first_seat_is_taken)
 
 
 async def test_only_the_organizer_can_add_visits_or_extend_a_pass():
@@ -244,8 +250,8 @@ async def test_only_the_organizer_can_add_visits_or_extend_a_pass():
             {"more": 2, "valid_until": "2032-01-01T00:00:00Z"},
         )
         assert (await platform.organizer.post(path, json=body)).status_code == 200
-        card = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["card"]
-        assert card == {"visits": 5, "left": 5, "valid_until": "2032-01-01T00:00:00.000Z"}
+        visit_pass = (await platform.public.get(f"/v1/registrations/{link}")).json()["registration"]["card"]
+        assert visit_pass == {"visits": 5, "left": 5, "valid_until": "2032-01-01T00:00:00.000Z"}
 
 
 async def test_pass_page_books_a_date_and_shows_the_remaining_visits():
@@ -389,11 +395,15 @@ async def test_pay_at_door_invoice_for_a_pass_names_no_day():
         await platform.wait_for_rules_adoption()
         assert (await platform.organizer.put("/v1/invoice-details", json=SELLER)).status_code == 200
         _, sale = await create_pass_sale(platform)
-        for wish in ({"invoice": {}}, {}):
-            link = (await platform.register(sale, person("Ada", category="visits-3") | wish)).json()["link"]
+        for invoice_fields in ({"invoice": {}}, {}):
+            link = (
+                await platform.register(sale, person("Ada", category="visits-3") | invoice_fields)
+            ).json()["link"]
             listed = f"/v1/registrations/{link}/invoices"
             view = (
-                (await platform.public.get(listed)).json() if wish else await request_invoice(platform, link)
+                (await platform.public.get(listed)).json()
+                if invoice_fields
+                else await request_invoice(platform, link)
             )
             pdf = await platform.public.get(f"{listed}/{view['items'][0]['id']}/pdf")
             assert "Please pay €30.00 at the entrance." in " ".join(text_of_pdf(pdf.content).split())
@@ -472,12 +482,15 @@ def evening_ticket_types(percent, *parts):
 
 def taxes(sale):
     """Return the first pass's VAT rate, followed by the (amount, rate) of each part."""
-    card = sale["categories"][0]
-    return card["tax_percent"], *((item["amount_minor"], item["tax_percent"]) for item in card["tax_parts"])
+    visit_pass = sale["categories"][0]
+    return visit_pass["tax_percent"], *(
+        (item["amount_minor"], item["tax_percent"]) for item in visit_pass["tax_parts"]
+    )
 
 
 @pytest.mark.parametrize("all_drafts", [True, False])
 async def test_pass_sale_opens_with_the_draft_dates_and_uses_their_final_vat(all_drafts):
+    """A quarter of the €20 ticket is taxed at 7%, so €7.50 of the €30 pass is too."""
     async with running_platform() as platform:
         times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
         body = EVENT | AT_DOOR | times | {"categories": evening_ticket_types(0)}
@@ -512,18 +525,18 @@ async def test_new_wording_alone_does_not_change_the_sale(monkeypatch):
         assert updated["title"]["values"]["en"] == "Clay: basics: reworded"
 
 
-@pytest.mark.parametrize("of_event", [[], ["fr"]])
-async def test_generated_texts_have_only_the_offered_languages(of_event):
+@pytest.mark.parametrize("event_languages", [[], ["fr"]])
+async def test_generated_texts_have_only_the_offered_languages(event_languages):
     """Otherwise each installed language would appear on the pages and in the mails of every organizer."""
     async with running_platform() as platform:
         (await platform.organizer.put("/v1/branding", json={"languages": ["en"]})).raise_for_status()
-        series, _ = await create_pass_sale(platform, title="Clay", languages=of_event)
+        series, _ = await create_pass_sale(platform, title="Clay", languages=event_languages)
         await platform.organizer.post(f"/v1/series/{series}/cards", json=OFFER | {"visits": 5})
         sale = await sale_of(platform, series)
         first, second = sale["categories"]
         label = sale["form"]["questions"][-1]["label"]
         for text in (sale["title"], sale["description"], label, first["title"], second["summary"]):
-            assert set(text["values"]) == {"en", *of_event}
+            assert set(text["values"]) == {"en", *event_languages}
 
 
 async def test_the_sale_is_renamed_wherever_a_translation_puts_the_title(monkeypatch):

@@ -15,7 +15,9 @@ def test_cover_is_deterministic_small_varied_and_in_the_brand_colour():
     covers = [cover_svg(f"evt_{number}") for number in range(100)]
     assert max(map(len, covers)) < 1_300
     pictures = [ElementTree.fromstring(cover) for cover in covers]
-    assert len({tuple(part.tag for part in picture.iter()) for picture in pictures}) >= 4, "motifs"
+    assert len({tuple(part.tag for part in picture.iter()) for picture in pictures}) >= 4, (
+        "too few distinct designs"
+    )
     assert len({picture[0][0].get("stop-color") for picture in pictures}) > 5
 
 

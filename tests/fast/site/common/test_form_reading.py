@@ -1,4 +1,4 @@
-"""Forms are read as the standard library reads them."""
+"""A property test that `read_form` parses URL-encoded bodies exactly like `urllib.parse.parse_qsl`."""
 
 from urllib.parse import parse_qsl
 

@@ -1,4 +1,8 @@
-"""Caching of public pages in the server and in proxies."""
+"""Tests the server's cache of rendered public pages, and the cache headers for proxies.
+
+`/e/<event>` is an event's page, `?step=details` is its checkout form, and `/e/acme` lists the sample
+organizer's events.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +31,9 @@ def _request(path):
 
 
 async def test_a_page_is_rendered_once_for_each_change(monkeypatch):
-    """Tracking, cookies, forged hosts and other spellings of the languages change nothing."""
+    """Tracking parameters, cookies, forged hosts and equivalent Accept-Language headers share one cache
+    entry.
+    """
     rendered, render = [], Pages.page
     monkeypatch.setattr(Pages, "page", lambda *args, **kwargs: rendered.append(1) or render(*args, **kwargs))
     async with running_platform() as platform:
@@ -47,6 +53,7 @@ async def test_a_page_is_rendered_once_for_each_change(monkeypatch):
 
 @pytest.mark.parametrize("query", ["", "?step=details&js=1&n.std=2"])
 async def test_order_invalidates_a_page_only_once_it_shows_remaining_seats(query, monkeypatch):
+    """The page shows the number of free seats from `FEW_TICKETS_LEFT` down, which the third order reaches."""
     rendered, render = [], Pages.page
     monkeypatch.setattr(Pages, "page", lambda *args, **kwargs: rendered.append(1) or render(*args, **kwargs))
     async with running_platform() as platform:
@@ -54,7 +61,7 @@ async def test_order_invalidates_a_page_only_once_it_shows_remaining_seats(query
         wall_clock.freeze()
         counts = []
         for number in range(5):
-            await platform.public.get(f"/e/{event}")  # reads the ledger, which the details do once a second
+            await platform.public.get(f"/e/{event}")  # refreshes the details step's cached availability
             await platform.public.get(f"/e/{event}{query}")
             counts.append(len(rendered))
             await platform.register(event, person(f"P{number}"))
@@ -63,7 +70,10 @@ async def test_order_invalidates_a_page_only_once_it_shows_remaining_seats(query
 
 @pytest.mark.parametrize("edge", ["opens_at", "closes_at"])
 async def test_no_page_is_kept_past_the_opening_or_closing_of_a_sale(edge):
-    """The proxy's cache lifetime allows one second for rounding."""
+    """The proxy lifetime (`s-maxage`) is normally 3 s.
+
+    It drops to 1 and 0 as the change approaches, allowing one second for rounding, and is 3 again afterwards.
+    """
     async with running_platform() as platform:
         at_s = platform.clock.now_ms() // 1000 + 3600
         event = await platform.open_event(windows=[{edge: f"{datetime.fromtimestamp(at_s, UTC):%FT%TZ}"}])

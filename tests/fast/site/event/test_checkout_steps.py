@@ -1,4 +1,11 @@
-"""The checkout steps (tickets, details, payment) without JavaScript."""
+"""Tests the checkout steps (tickets, details, payment) by submitting their HTML forms, which `Outline`
+parses.
+
+In the form, `n.<type>` is a number of tickets, and `s0.` prefixes the first ticket's add-ons (`a.`), choice
+within an add-on group (`g.`) and answers (`q.`). `redraw` redisplays the form without ordering. `CONFERENCE`
+has a €100 ticket (`conf`), a free day ticket, two alternative workshops (`rust`, `go`) and a €25 dinner
+(`eat`). The payment provider "practice" is test mode.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +30,7 @@ async def test_the_event_page_is_the_same_for_everybody():
         assert Outline(first.text).values == {"n.std": "0", "n.vip": "0", "lang": "en"}
 
 
-async def test_details_step_needs_neither_ledger_nor_processor(monkeypatch):
+async def test_details_step_works_without_event_queries_or_command_processing(monkeypatch):
     monkeypatch.setattr(limits, "CHECKOUT_VIEW_FRESH_S", 600.0)
     async with running_platform() as platform:
         code = {"code": "HALF", "discount": {"percent": 50}}
@@ -106,6 +113,10 @@ async def test_addon_ticked_in_the_details_shows_the_new_total_before_ordering()
 
 
 async def test_free_event_has_a_one_step_form_with_and_without_javascript():
+    """The page's script posts to `/line/…`.
+
+    Both requests have the same idempotency key, so they create one order.
+    """
     async with running_platform() as platform:
         event = await platform.open_event(**MEETUP)
         page = await fetch_html(platform, f"/e/{event}")
@@ -170,8 +181,7 @@ async def test_only_a_ticket_without_an_alternative_is_preselected():
         assert "s0.category" not in Outline(await fetch_html(platform, f"/e/{one_each}")).values
 
 
-async def test_every_ticket_shows_the_field_for_its_name():
-    """A parent who registers a child does not have to find a link first."""
+async def test_attendee_name_fields_are_visible_without_expanding_anything():
     async with running_platform() as platform:
         page = await details(platform, await platform.open_event(attendee_names=True), "n.std=2")
         assert {"s0.attendee", "s1.attendee"} <= set(Outline(page).fields) and "data-reveal" not in page

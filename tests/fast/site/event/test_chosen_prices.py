@@ -1,4 +1,8 @@
-"""Pay-what-you-like ticket types, which have a suggested and a minimum price."""
+"""Tests pay-what-you-like ticket types, which have a suggested and a minimum price.
+
+The form field `s0.price.conf` is the price entered for the first ticket, of type `conf`. `redraw="total"`
+recalculates the total without ordering.
+"""
 
 from __future__ import annotations
 
@@ -93,6 +97,7 @@ async def test_api_charges_the_suggested_price_unless_one_is_given():
 
 
 async def test_chosen_prices_are_refused_until_the_rules_are_upgraded():
+    """Version 6 of the decision rules predates buyer-chosen prices."""
     async with running_platform(rules_version=6) as platform:
         response = await platform.organizer.post("/v1/events", json=EVENT | {"slug": "new"} | EVENING)
         assert response.json()["type"].endswith("upgrade_in_progress")

@@ -1,4 +1,8 @@
-"""The countdown on an event's page before sales open, with and without JavaScript."""
+"""Tests the countdown on an event's page before sales open.
+
+The attribute `data-fetches` tells the page's script to fetch the tickets when the countdown ends. Without
+JavaScript, a meta refresh reloads the page instead.
+"""
 
 from __future__ import annotations
 
@@ -17,11 +21,12 @@ def timestamp_in(platform, seconds):
 
 
 def refresh_s(page):
+    """Return the delay of the page's meta refresh in seconds, or None."""
     refresh = re.search(r'<noscript>\s*<meta http-equiv="refresh" content="(\d+)"', page)
     return refresh and int(refresh[1])
 
 
-async def test_the_time_is_exact_and_never_cached():
+async def test_time_endpoint_returns_milliseconds_and_is_never_cached():
     """Whole seconds would put some visitors a second behind others."""
     async with running_platform() as platform:
         wall_clock.freeze()
@@ -51,11 +56,11 @@ async def test_page_with_a_fillable_form_counts_down_without_reloading():
         assert "countdown" not in (await platform.public.get(f"/e/{await platform.open_event()}")).text
 
 
-@pytest.mark.parametrize(("left_s", "counts"), [(3600, True), (30 * 86_400, False)])
-async def test_ticket_type_on_sale_later_has_a_countdown_only_on_the_last_day(left_s, counts):
+@pytest.mark.parametrize(("left_s", "has_countdown"), [(3600, True), (30 * 86_400, False)])
+async def test_ticket_type_on_sale_later_has_a_countdown_only_on_the_last_day(left_s, has_countdown):
     async with running_platform() as platform:
         later = {"key": "general", "title": "General", "opens_at": timestamp_in(platform, left_s)}
         event = await platform.open_event(categories=[{"key": "std"}, later])
         page = (await platform.public.get(f"/e/{event}?lang=en")).text
-        assert ("General: on sale from" in page, "data-fetches" in page) == (counts, counts)
+        assert ("General: on sale from" in page, "data-fetches" in page) == (has_countdown, has_countdown)
         assert refresh_s(page) is None

@@ -1,6 +1,8 @@
-"""The pages for verifying a draw (a ticket lottery).
+"""Tests the pages on which anybody can verify a draw (a ticket lottery).
 
-A draw combines a secret, committed to in advance, with a random value from the public drand beacon.
+The server publishes a hash of a secret (the commitment), and later the closed list of entries. It then
+shuffles the entries using the secret and a numbered round of drand, a public randomness beacon.
+`beacon=False` uses the secret alone, which is weaker because the operator knows it.
 """
 
 import re
@@ -21,16 +23,25 @@ async def test_public_page_reveals_commitment_then_entries_then_secret_and_round
         closed = (await platform.public.get(path)).text
         event = await draw.finish()
         done = (await platform.public.get(path)).text
-        others = [await platform.public.get(f"{path}?lang={language}") for language in STANDARD_LANGUAGES]
+        translations = [
+            await platform.public.get(f"{path}?lang={language}") for language in STANDARD_LANGUAGES
+        ]
 
     assert opened.headers["cache-control"].startswith("public")
     assert len(re.findall("<li>", re.search(r"<ol>.*?</ol>", opened.text, re.DOTALL)[0])) == 5
-    facts = (event.spec.draw.commitment, "/draw/entries", event.draw.secret, f"/public/{event.draw.round}")
-    assert [sum(fact in page for fact in facts) for page in (opened.text, closed, done)] == [1, 2, 4]
+    disclosures = (
+        event.spec.draw.commitment,
+        "/draw/entries",
+        event.draw.secret,
+        f"/public/{event.draw.round}",
+    )
+    assert [
+        sum(disclosure in page for disclosure in disclosures) for page in (opened.text, closed, done)
+    ] == [1, 2, 4]
     assert "can’t check drand’s signature" in done
     assert "weaker:" not in done
     assert ada["registration"]["entry"]["id"] not in done
-    assert [page.headers["content-language"] for page in others] == list(STANDARD_LANGUAGES)
+    assert [page.headers["content-language"] for page in translations] == list(STANDARD_LANGUAGES)
 
 
 async def test_entry_page_shows_id_and_place_unless_the_entry_was_late():
@@ -51,20 +62,23 @@ async def test_entry_page_shows_id_and_place_unless_the_entry_was_late():
 
 
 async def test_page_warns_of_no_beacon_late_closing_or_a_test_beacon():
+    """Any public key other than drand's marks the beacon as a test source."""
     async with running_platform(fast_settings(beacon_public_key="a" * 192)) as platform:
         without_beacon = await open_draw(platform, beacon=False)
         announced = (await platform.public.get(draw_page_path(await without_beacon.stored_event()))).text
         without_beacon.advance_clock(without_beacon.closes_ms + 30_000)
         late = (await platform.public.get(draw_page_path(await without_beacon.finish()))).text
-        tested = (await platform.public.get(draw_page_path(await (await open_draw(platform)).finish()))).text
+        test_beacon_page = (
+            await platform.public.get(draw_page_path(await (await open_draw(platform)).finish()))
+        ).text
     assert "which is weaker" in announced
     assert "known the result in advance" in late
     assert "closed later than announced" in late
-    assert "from a test source, not from drand" in tested
-    assert "api.drand.sh" not in tested
+    assert "from a test source, not from drand" in test_beacon_page
+    assert "api.drand.sh" not in test_beacon_page
 
 
-async def test_an_event_without_a_draw_has_no_such_pages():
+async def test_draw_pages_return_404_for_an_event_without_a_draw():
     async with running_platform() as platform:
         event = await platform.open_event(slug="plain")
         link = (await platform.register(event)).json()["link"]

@@ -1,4 +1,10 @@
-"""The registration form on an event's page: what it shows and how submissions are validated."""
+"""Tests what the registration form on an event's page shows, and how submissions are validated.
+
+`details` fetches the form's second step, and `Outline` parses its fields. `n.<type>` is a number of tickets,
+`s0.` prefixes the first ticket's fields, `q.` is an answer and `a.` an add-on. `key` is the idempotency key,
+and `redraw` redisplays the form without ordering. A successful order redirects with 303. The default event
+has three seats.
+"""
 
 from __future__ import annotations
 
@@ -277,7 +283,7 @@ async def test_refused_form_can_be_corrected_and_resubmitted_with_the_same_key()
         assert (await platform.public.post(f"/e/{event}", data=form_data)).status_code == 409
         corrected = form_data | {"email": "eve@example.org"}
         responses = [await platform.public.post(f"/e/{event}", data=corrected) for _ in range(2)]
-        assert [answer.status_code for answer in responses] == [303, 303]
+        assert [response.status_code for response in responses] == [303, 303]
         assert await registration_count(platform, event) == 2
 
 
@@ -368,6 +374,9 @@ def contrast(first: str, second: str) -> float:
 
 
 async def test_text_colours_meet_wcag_contrast_in_light_and_dark_mode():
+    """Opacity would lower the contrast, so outside graphics only a keyframe (`to`) and a disabled button
+    use it.
+    """
     async with running_platform() as platform:
         style = (await platform.public.get("/assets/kit.css")).text
     faded = re.findall(r"([^{}]*)\{[^{}]*opacity: 0\.", style)

@@ -1,6 +1,8 @@
-"""Going back from the payment page and changing the order replaces the unpaid one.
+"""Tests that a buyer who goes back from the payment page and changes the form replaces their unpaid order.
 
-The buyer is recognized by a cookie together with the form's idempotency key.
+The buyer is recognized by a cookie together with the form's idempotency key (`key`). An unpaid order has the
+status "held", and a replaced one "cancelled". `Outline` parses a page's form, in which `n.std` is the number
+of standard tickets. The payment provider "practice" is test mode.
 """
 
 from __future__ import annotations
@@ -41,7 +43,7 @@ async def unpaid_order(query="", **overrides):
 
 
 async def submit_order(platform, event, form):
-    """Sends the form, and returns the path at which the browser ends up."""
+    """Submit the form, and return the path to which the browser is finally redirected."""
     response = await platform.public.post(f"/e/{event}", data=form)
     assert response.status_code == 303, words(response.text)
     location = response.headers["location"]
@@ -78,21 +80,21 @@ async def statuses(platform, event):
 @pytest.mark.parametrize("overrides", [{}, {"waitlist": {"size": 5}, "one_per_email": True}])
 async def test_a_changed_form_replaces_the_unpaid_order(change, overrides):
     """This works for the last tickets too, and a double click replaces the order only once."""
-    async with unpaid_order(**overrides) as (platform, event, form, payment):
-        assert await submit_order(platform, event, form) == payment
+    async with unpaid_order(**overrides) as (platform, event, form, payment_path):
+        assert await submit_order(platform, event, form) == payment_path
         first, second = [await platform.public.post(f"/e/{event}", data=form | change) for _ in range(2)]
         assert (first.status_code, first.headers["location"]) == (303, second.headers["location"])
         assert await statuses(platform, event) == ["cancelled", "held"]
 
 
 async def test_resubmitting_the_original_form_creates_a_new_order():
-    async with unpaid_order() as (platform, event, form, payment):
+    async with unpaid_order() as (platform, event, form, payment_path):
         await submit_order(platform, event, form | {"name": "Ada King"})
-        assert await submit_order(platform, event, form) != payment
+        assert await submit_order(platform, event, form) != payment_path
         assert await statuses(platform, event) == ["cancelled", "cancelled", "held"]
 
 
-async def test_the_steps_offer_the_reserved_tickets_and_their_code():
+async def test_change_order_link_reuses_the_reserved_tickets_and_discount_code():
     """The event's page stays the same for everybody; its script asks for the notice."""
     async with unpaid_order("code=half", access_codes=[HALF]) as (platform, event, form, _):
         assert RESERVED not in await fetch_html(platform, f"/e/{event}")
@@ -123,8 +125,8 @@ async def test_form_key_without_a_valid_cookie_gives_no_access_to_the_order():
 
 
 async def test_paid_order_is_not_replaced_even_before_the_provider_reports_it():
-    async with unpaid_order() as (platform, event, form, payment):
-        await platform.public.post(payment, data={"do": "pay"})
+    async with unpaid_order() as (platform, event, form, payment_path):
+        await platform.public.post(payment_path, data={"do": "pay"})
         response = await platform.public.post(f"/e/{event}", data=form | {"payment": "transfer"})
         assert "/paid?" in response.headers["location"]
         assert await statuses(platform, event) == ["confirmed"]
@@ -145,10 +147,10 @@ async def test_a_change_that_would_fail_keeps_the_reservation():
 
 @pytest.mark.parametrize("is_paid", [False, True])
 async def test_new_form_in_the_same_browser_cannot_see_or_replace_the_order(is_paid):
-    async with unpaid_order(pools=FOUR_SEATS) as (platform, event, form, payment):
+    async with unpaid_order(pools=FOUR_SEATS) as (platform, event, form, payment_path):
         (order,), path = await registrations(platform, event), await order_path(platform, event, form)
         if is_paid:
-            await platform.public.post(payment, data={"do": "pay"})
+            await platform.public.post(payment_path, data={"do": "pay"})
         page = await details(platform, event, f"n.std=2&replaces={order['id']}")
         assert RESERVED not in page and path not in page
         other = Outline(page).values | GUS | {"name": "Ada", "replaces": order["id"]}
@@ -158,14 +160,14 @@ async def test_new_form_in_the_same_browser_cannot_see_or_replace_the_order(is_p
 
 
 async def test_another_person_in_the_same_tab_makes_an_order_of_their_own():
-    async with unpaid_order(pools=FOUR_SEATS) as (platform, event, form, payment):
+    async with unpaid_order(pools=FOUR_SEATS) as (platform, event, form, payment_path):
         path = await order_path(platform, event, form)
         refused = await platform.public.post(f"/e/{event}", data=form | GUS | {"email": "gus"})
         assert RESERVED not in refused.text and path not in refused.text
         assert (
             await submit_order(platform, event, form | GUS)
             == await submit_order(platform, event, form | GUS)
-            != payment
+            != payment_path
         )
         assert await statuses(platform, event) == ["held", "held"]
         await submit_order(platform, event, form | GUS | {"name": "Gus King"})
@@ -225,8 +227,8 @@ async def test_checkout_steps_keep_the_slug_url():
         assert (await platform.public.post(path, data=Outline(page).values | ADA)).status_code == 303
 
 
-async def test_a_bank_transfer_instead_keeps_the_chosen_seats(monkeypatch):
-    """On the map, the buyer's own seats are free."""
+async def test_switching_to_bank_transfer_keeps_the_chosen_seats(monkeypatch):
+    """The seat map must offer the seats ("spots") that the buyer's own unpaid order holds."""
     monkeypatch.setattr(limits, "SPOTS_FRESH_S", 0)
     async with unpaid_order(hall="[hall]\nA-C: 1-4", choose_spots=True) as (platform, event, form, _):
         path, chosen = await order_path(platform, event, form), ["/C/1", "/C/2"]

@@ -1,5 +1,9 @@
-"""Price steps (such as early bird, then regular) and buyer-chosen prices, combined with groups, codes,
-multi-date bookings and rebooking.
+"""Tests price steps and buyer-chosen prices with groups, discount codes, multi-date bookings and date
+changes.
+
+Price steps are ticket types that follow each other: here one €15 early ticket, then €20 regular ones. If the
+total exceeds what the buyer saw, the form returns with 409 for review. In the form, `n.<type>` is a number of
+tickets and `d.<event>` selects a date. `rules` is the version of the decision rules.
 """
 
 from __future__ import annotations
@@ -26,17 +30,17 @@ CHOSEN = STEPS | {"pools": STEPS["pools"][:1], "categories": [REGULAR | {"minimu
 
 
 async def send(platform, path, page, **fields):
-    """Return the response to Ada's form on this page."""
+    """Submit the page's form as Ada, and return the response."""
     return await platform.public.post(path, data=Outline(page).hidden | ADA | fields)
 
 
 async def prices(platform, event):
-    """Return the prices of the seats of the event's latest registration."""
+    """Return the ticket prices of the event's latest registration, in cents."""
     return [seat["price"]["amount_minor"] for seat in (await registrations(platform, event))[-1]["seats"]]
 
 
 async def order_form(platform, series, events, **tickets):
-    """Return the path and the second page of booking these dates."""
+    """Return the booking form's path and the HTML of its details step for these dates."""
     path = f"/e/acme/{series}/dates"
     query = {f"d.{event}": 1 for event in events} | {f"n.{key}": count for key, count in tickets.items()}
     return path, (await platform.public.get(path, params=query)).text
@@ -62,7 +66,7 @@ async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(rules, w
 
 
 @both_rules
-async def test_a_buyer_is_asked_again_if_the_step_runs_out(rules):
+async def test_buyer_reviews_the_new_total_if_the_early_price_sells_out(rules):
     async with running_platform(rules_version=rules) as platform:
         event = await platform.open_event(**STEPS, waitlist={"size": 5})
         page = await details(platform, event, "n.early=2")
@@ -74,7 +78,8 @@ async def test_a_buyer_is_asked_again_if_the_step_runs_out(rules):
         assert await prices(platform, event) == [2000, 2000]
 
 
-async def test_a_buyer_is_asked_again_if_the_code_runs_low():
+async def test_buyer_reviews_the_new_total_if_the_code_has_too_few_uses_left():
+    """The page's script posts to `/line/…` with the total that it showed, and is refused too."""
     async with running_platform() as platform:
         code = {"code": "half", "uses": 2, "discount": {"percent": 50}}
         event = await platform.open_event(**CHOSEN | {"categories": [REGULAR]}, access_codes=[code])

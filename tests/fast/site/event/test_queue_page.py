@@ -1,4 +1,9 @@
-"""Queueing of registrations under load: arrival order, and streaming the queue position to the client."""
+"""Tests the queueing of registrations under load.
+
+`Intake` admits 50 registrations per event loop iteration, in arrival order. The checkout's script posts to
+`/line/<event>`, which streams the queue position ("place") and then the decision as server-sent events. The
+query parameter `gets` says what the buyer expects: a seat or a place on the waitlist.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,10 @@ FAST_STREAM_SETTINGS = fast_settings(line_shown_after_s=0.01, stream_coalesce_s=
 
 
 async def test_intake_admits_in_arrival_order_and_reports_positions():
-    """Only a limited number are admitted per event loop iteration. A cancelled request blocks nobody."""
+    """The first 50 are admitted at once, so entry 149 has 99 ahead of it.
+
+    A cancelled request blocks nobody.
+    """
     intake, started = Intake(), []
     entries = [QueueEntry() for _ in range(180)]
 
@@ -35,8 +43,8 @@ async def test_intake_admits_in_arrival_order_and_reports_positions():
     assert intake.ahead(entries[179]) == 0
 
 
-async def test_a_rush_for_one_event_does_not_hold_up_the_others():
-    """Only a few pass in each step, so that the rush is not held up either."""
+async def test_requests_for_other_events_bypass_the_backlog_of_a_busy_event():
+    """At most 10 requests bypass the queue per iteration, so the eleventh waits behind the backlog."""
     intake, started = Intake(), []
 
     async def arrive(event):
@@ -49,6 +57,7 @@ async def test_a_rush_for_one_event_does_not_hold_up_the_others():
 
 
 def test_demand_is_estimated_per_event_and_ticket_type():
+    """Four sampled registrations requested six "std" tickets, which scales to 150 for 100 registrations."""
     demand = DemandEstimator()
     for _ in range(3):
         demand.add("evt_a", ["std", "std"])
@@ -64,6 +73,9 @@ def events_in(text):
 
 
 async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch):
+    """Once the command is stored, updates include the result's URL and the address to be notified
+    (`writes_to`).
+    """
     streamed = []
     monkeypatch.setattr(
         queue_page, "event_of", lambda name, data: streamed.append(data) or event_of(name, data)
@@ -71,7 +83,7 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
     async with running_platform(FAST_STREAM_SETTINGS) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
         await platform.stop_processing()
-        sent = [
+        requests = [
             asyncio.create_task(
                 platform.public.post(
                     f"/line/{event}", json=person(name), headers={"idempotency-key": new_idempotency_key()}
@@ -81,11 +93,11 @@ async def test_stream_sends_the_queue_position_and_then_the_decision(monkeypatch
         ]
         await until(lambda: all(any(name in item for item in streamed) for name in (b"ada@", b"bob@")))
         await platform.start_processing()
-        ada, bob = [events_in((await item).text) for item in sent]
+        ada, bob = [events_in((await item).text) for item in requests]
         assert ada[0][0] == bob[0][0] == "place"
-        stored = [data for name, data in bob if name == "place" and "location" in data]
-        assert stored[0]["place_in_line"] == 1
-        assert stored[-1]["writes_to"] == "bob@example.org"
+        stored_updates = [data for name, data in bob if name == "place" and "location" in data]
+        assert stored_updates[0]["place_in_line"] == 1
+        assert stored_updates[-1]["writes_to"] == "bob@example.org"
         assert ada[-1][1]["registration"]["status"] == "confirmed"
         assert (bob[-1][0], bob[-1][1]["refusal"]) == ("decision", "full")
 

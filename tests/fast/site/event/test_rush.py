@@ -1,4 +1,10 @@
-"""A traffic spike for one event does not starve other requests. Time is measured in event loop iterations."""
+"""Tests that a traffic spike for one event does not starve other requests.
+
+In each event loop iteration, `Intake` admits up to 50 orders and 8 page requests per stage. The stage sets
+the priority: a buyer's result page comes before an order, and an order before a new visitor's arrival. Orders
+are posted to `/line/<event>`; a high `line_shown_after_s` makes it respond with plain JSON instead of a
+stream.
+"""
 
 from __future__ import annotations
 
@@ -19,6 +25,9 @@ def order(platform, event, name):
 
 
 async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeypatch):
+    """A query that takes ten loop iterations must finish before more than half of the 400 orders are
+    parsed.
+    """
     parsed_orders, read_order = [], QueuedRegistrationOperations._read_order
     monkeypatch.setattr(
         QueuedRegistrationOperations,
@@ -28,13 +37,13 @@ async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeyp
     async with running_platform(fast_settings(line_shown_after_s=600.0)) as platform:
         event = await platform.open_event(pools=[{"key": "main", "capacity": 3}], waitlist=None)
         other, queries = await platform.open_event(), platform.service.base.ports.queries
-        query_event, read_meanwhile = queries.event, []
+        query_event, parsed_counts = queries.event, []
 
         async def slow_query(event_id):
             if event_id == other:
                 for _ in range(10):
                     await asyncio.sleep(0)
-                read_meanwhile.append(len(parsed_orders))
+                parsed_counts.append(len(parsed_orders))
             return await query_event(event_id)
 
         monkeypatch.setattr(queries, "event", slow_query)
@@ -43,7 +52,7 @@ async def test_order_backlog_does_not_starve_a_request_for_another_event(monkeyp
             *(order(platform, event, f"Fan{number}") for number in range(400)),
         )
         assert page.status_code == 200
-        assert 0 < read_meanwhile[0] <= 200
+        assert 0 < parsed_counts[0] <= 200
         assert [response.status_code for response in responses] == [201] * 3 + [409] * 397
 
 
@@ -60,7 +69,10 @@ async def test_backlog_for_one_page_keeps_its_order_and_delays_no_other_page():
 
 
 async def test_new_request_does_not_overtake_those_just_dequeued():
-    """Dequeued requests resume one loop iteration later."""
+    """Sixty requests arrive at once.
+
+    The last arrives one iteration later, before the ten queued ones have resumed.
+    """
     intake, started = Intake(), []
 
     async def arrive(number, steps):
@@ -90,6 +102,7 @@ async def test_a_refused_order_is_freed_without_the_garbage_collector():
 
 
 async def test_results_have_priority_over_orders_and_arrivals_without_starvation():
+    """Results finish first and arrivals last, but all three stages make progress in between."""
     intake, started = Intake(), []
 
     async def arrive(stage):

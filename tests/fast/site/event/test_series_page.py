@@ -1,4 +1,9 @@
-"""The public page of a series, its feed, and its line in the organizer's list."""
+"""Tests the public page of a series (a repeating event), its calendar feed, and its row in the organizer's
+event list.
+
+The page lists the next dates, then a month calendar (`id="month"`), then a button for the next available
+date. The sample series has Tuesdays from 18 March 2031, with three seats each.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ async def test_page_lists_available_dates_and_shows_full_ones_only_in_the_calend
         first, calendar = page.split('id="month"')
         assert re.findall(r'href="/e/(evt_\w+)', first) == [occurrences[0], *occurrences[2:4]]
         assert re.findall(r'href="/e/(evt_\w+)', calendar) == [*occurrences[:2], occurrences[0]], (
-            "March, and the button"
+            "the two dates in March, then the button's link"
         )
         april = (await platform.public.get(f"/e/acme/{series}?month=2031-04&lang=de")).text
         assert re.findall(r'href="/e/(evt_\w+)', april.split('id="month"')[1]) == [
@@ -80,7 +85,7 @@ async def test_a_postponed_date_is_offered_until_it_begins():
         wall_clock.move_to("2031-03-27T12:00")
         page = (await platform.public.get(f"/e/acme/{series}")).text
         assert re.findall(r'href="/e/(evt_\w+)', page) == [occurrences[2], occurrences[1], occurrences[2]], (
-            "the list, and the button"
+            "the two listed dates, then the button's link"
         )
         assert (await platform.organizer.get(f"/v1/series/{series}")).json()["coming"] == 2
 
@@ -109,8 +114,7 @@ async def test_draft_dates_are_hidden_from_page_and_feed():
         assert (await platform.public.get(f"/e/acme/{series}/calendar.ics")).text.count("BEGIN:VEVENT") == 1
 
 
-async def test_lists_have_one_line_and_feeds_have_all_dates():
-    """The organizer's list leads to the series. Calendars get each date."""
+async def test_event_list_has_one_row_per_series_and_feeds_have_every_date():
     async with running_platform() as platform:
         series = await create_weekly_series(platform)
         await platform.open_event(title="Concert", slug="concert")

@@ -1,4 +1,10 @@
-"""Tickets, add-ons, access codes, attendees and payment methods in the checkout, without JavaScript."""
+"""Tests tickets, add-ons, access codes, attendees and payment methods in the checkout, without JavaScript.
+
+`CONFERENCE` has a €100 ticket (`conf`), a free day ticket, two alternative workshops (`rust`, with one seat,
+and `go`) and a €25 dinner (`eat`). In the form, which `Outline` parses, `n.<type>` is a number of tickets,
+and `s0.` prefixes the first ticket's add-ons (`a.`), workshop (`g.slot`) and answers (`q.`). `redraw`
+redisplays the form without ordering.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +43,7 @@ async def test_add_ons_are_chosen_with_their_ticket():
 
 
 async def test_a_full_add_on_has_a_waitlist_and_costs_nothing_yet():
-    """The page says so before anybody chooses it, and the ticket is confirmed nevertheless."""
+    """The page announces the add-on's waitlist in advance, and the main ticket is still confirmed."""
     async with running_platform() as platform:
         event = await platform.open_event(**CONFERENCE)
         body = person("Eve", category="conf")
@@ -78,6 +84,7 @@ async def test_total_includes_tickets_addons_and_discount():
 
 
 async def test_code_reveals_hidden_ticket_types_and_wrong_codes_are_rate_limited():
+    """Searching for "peaker" covers both the key "speaker" and the title "Speaker"."""
     async with running_platform() as platform:
         hidden = {"key": "speaker", "title": "Speaker", "pools": ["hall"], "hidden": True}
         categories = [*CONFERENCE["categories"], hidden]
@@ -92,8 +99,10 @@ async def test_code_reveals_hidden_ticket_types_and_wrong_codes_are_rate_limited
         assert speaker_field in (await platform.public.get(f"/e/{event}?code=talk&utm_source=x")).text
         typed = ADA | {"n.conf": "1", "code": "talk", "redraw": "code"}
         assert speaker_field in (await platform.public.post(f"/e/{event}", data=typed)).text
-        wrong = "Invalid access code"
-        assert f'id="new_code-error">{wrong}' in (await platform.public.get(f"/e/{event}?code=x")).text
+        error_message = "Invalid access code"
+        assert (
+            f'id="new_code-error">{error_message}' in (await platform.public.get(f"/e/{event}?code=x")).text
+        )
         assert (await submit_order_form(platform, event, code="x")).status_code == 403
         pages = [(await platform.public.get(f"/e/{event}?code=x{n}")).text for n in range(50)]
         assert 'id="new_code-error">Too many wrong codes' in pages[-1]
@@ -192,6 +201,7 @@ async def test_attendee_email_is_validated_and_stored():
 
 
 async def test_every_question_kind_is_stored_and_redisplayed_after_an_error():
+    """`KINDS` maps each kind of question to a submitted value and the value that is stored."""
     async with running_platform() as platform:
         questions = [{"key": kind, "label": kind, "kind": kind, "required": True} for kind in KINDS]
         several = {"key": "several", "label": "several", "kind": "multiple", "choices": {"a": "A", "b": "B"}}

@@ -1,4 +1,10 @@
-"""Required questions that start to apply when an order is changed, for example by adding an extra."""
+"""Tests required questions that start to apply when an order is changed, for example by adding an add-on
+(extra).
+
+At the sample tasting, the "wine" add-on and the "bar" ticket require an adult's date of birth (form field
+`s0.q.born`). The order page's `addons` dialog adds an add-on, and `slots?seat=2` swaps the existing one. The
+API calls tickets and add-ons `seats`, and numbers them from 1.
+"""
 
 import pytest
 
@@ -17,6 +23,10 @@ TASTING = {
 
 
 async def create_order(platform, *seats, **settings):
+    """Open the tasting and register Ada.
+
+    Return the event id, the order id and the path of the order's page.
+    """
     await platform.wait_for_rules_adoption()
     event = await platform.open_event(**(TASTING | settings))
     body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": seats or [{"category": "std"}]}
@@ -53,7 +63,7 @@ async def test_an_added_or_swapped_extra_needs_valid_answers(dialog):
 
 
 async def test_an_extra_for_a_guest_stores_the_answer_with_the_guest():
-    """A guest with an address has personal data of their own."""
+    """The personal data of a guest with an e-mail address is stored separately from the buyer's."""
     guest = {"category": "std", "attendee": {"name": "Bo", "email": "bo@example.org"}}
     async with running_console() as (platform, _, _):
         _, order, page = await create_order(platform, {"category": "std"}, guest)

@@ -1,6 +1,8 @@
-"""The pages of an event with a draw (a ticket lottery), and of an entry in each state.
+"""Tests the pages of an event with a draw (a ticket lottery), and of an entry in each state.
 
-The beacon is the public source of randomness for the draw.
+An entry counts once it is confirmed with a mailed code. After closing, the entries are shuffled, optionally
+using a public source of randomness (the beacon), and those without a seat are waitlisted. `pass_time`
+advances the draw until it is closed or finished. `data-stream` marks a page that subscribes to live updates.
 """
 
 from __future__ import annotations
@@ -88,7 +90,7 @@ async def test_entry_is_confirmed_only_by_posting_the_mailed_code():
         assert "close this page" in order_page and "data-stream" not in order_page
 
 
-async def test_a_mailbox_enters_again_only_after_withdrawing():
+async def test_same_email_address_can_enter_again_only_after_withdrawing():
     """The refused entry's page keeps saying why, and no longer asks to confirm."""
     async with running_platform() as platform:
         event = await open_draw(platform)
@@ -172,6 +174,10 @@ async def test_an_entrant_without_a_script_is_shown_no_place_in_line():
 
 
 async def test_waitlisted_group_is_told_that_too_few_tickets_were_left():
+    """Two pairs compete for three seats.
+
+    The last check simulates a later, smaller entry getting the spare seat.
+    """
     async with running_platform() as platform:
         draw = await draws.open_draw(platform, beacon=False)
         entries = [await draw.enter(name, seats=2) for name in ("Ada", "Bob")]
@@ -195,7 +201,7 @@ async def test_promoted_entrant_is_told_that_they_moved_up():
         assert WORDS["moved_up"] in text and WORDS["won"] not in text and "went to place" not in text
 
 
-async def test_an_entrant_reads_that_the_beacon_is_overdue():
+async def test_entry_page_says_when_the_beacon_is_overdue():
     async with running_platform() as platform:
         draw = await draws.open_draw(platform)
         path = f"/r/{(await draw.enter())['link']}"

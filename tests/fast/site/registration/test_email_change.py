@@ -1,4 +1,9 @@
-"""Changing a registration's e-mail address, and requesting ticket links by address."""
+"""Tests changing a registration's e-mail address, and requesting lost ticket links by address.
+
+A change is requested at `/r/<link>/address` and confirmed through a link (`/a/…`) mailed to the new address.
+It replaces the secret links and ticket codes; the last argument of `signer.ticket_link` is the link's
+version. A claim link lets a guest fill in a ticket that was ordered with `answers_later`.
+"""
 
 from __future__ import annotations
 
@@ -116,7 +121,10 @@ async def test_email_change_takes_effect_after_confirmation():
     ],
 )
 async def test_page_shows_the_delivery_status_of_the_confirmation_mail(status, message):
-    """The token in the page's URL works only for this registration and cannot confirm the change."""
+    """The test acts as the mail worker and stores a delivery result for the mail (a notice).
+
+    The token in the page's URL works only for this registration and cannot confirm the change.
+    """
     async with running_platform() as platform:
         event = await platform.open_event()
         link, other = [
@@ -330,8 +338,8 @@ async def test_ticket_mail_distinguishes_registrations_in_the_page_language():
         event = await platform.open_event()
         for seats in (1, 2):
             assert (await platform.register(event, person("Ada", seats))).status_code == 201
-        form_data = await platform.public.post("/tickets?lang=fr", data={"email": "ada@example.org"})
-        assert form_data.status_code == 303
+        response = await platform.public.post("/tickets?lang=fr", data={"email": "ada@example.org"})
+        assert response.status_code == 303
         await wait_for_ticket_mails(platform)
         ((_, mail),) = mails(platform)
         text = mail.get_body(("plain",)).get_content()
@@ -341,7 +349,7 @@ async def test_ticket_mail_distinguishes_registrations_in_the_page_language():
 async def test_ticket_mail_includes_a_cancelled_registration_only_if_a_refund_is_owed():
     async with running_platform() as platform:
         event = await platform.open_event(payment={"at_door": True})
-        paid, free = [
+        paid, unpaid = [
             await register_with_email(platform, event, f"{name}@example.org") for name in ("ada", "eve")
         ]
         view = (await platform.public.get(f"/v1/registrations/{paid}")).json()["registration"]
@@ -349,7 +357,7 @@ async def test_ticket_mail_includes_a_cancelled_registration_only_if_a_refund_is
         assert (
             await platform.organizer.post(f"{path}/payments", json={"amount_minor": 2500})
         ).status_code == 200
-        for link in (paid, free):
+        for link in (paid, unpaid):
             assert (await platform.public.post(f"/v1/registrations/{link}/cancel")).status_code == 200
         for email in ("ada@example.org", "eve@example.org"):
             assert (await platform.public.post("/v1/tickets", json={"email": email})).status_code == 204
@@ -361,7 +369,10 @@ async def test_ticket_mail_includes_a_cancelled_registration_only_if_a_refund_is
 
 
 async def test_ticket_search_over_many_events_yields_to_the_event_loop(monkeypatch):
-    """Reads from a file-based ledger never yield by themselves."""
+    """Reads from an embedded database never yield by themselves.
+
+    The test counts the reads per loop iteration.
+    """
     async with running_platform() as platform:
         for _ in range(40):
             event = await platform.open_event()

@@ -1,4 +1,8 @@
-"""Prices and deadlines shown to an applicant who is still waitlisted after a prorated course has begun."""
+"""Tests the prices and deadlines shown to an applicant who is still waitlisted after a course has begun.
+
+The course has two days and one seat. Its €180 price is prorated, so it drops to €90 after the first day. The
+exam is an add-on (extra) that always costs €40.
+"""
 
 import re
 
@@ -26,7 +30,10 @@ COURSE = {
 
 
 async def seated_and_waiting(platform):
-    """Return the id of the order that has the seat, and the page of the order that waits."""
+    """Confirm Ada, waitlist Bo, and move the clock to 10 May, between the two days.
+
+    Return Ada's order id and the path of Bo's order page.
+    """
     event = await platform.open_event(**COURSE)
     seats = {"seats": [{"category": "std", "addons": ["exam"]}]}
     orders = [(await platform.register(event, person(name) | seats)).json() for name in ("Ada", "Bo")]
@@ -39,7 +46,7 @@ async def seated_and_waiting(platform):
 
 @pytest.mark.parametrize(("rules", "price", "total"), [(12, "€180", "€220"), (13, "€90", "€130")])
 async def test_waitlisted_ticket_shows_the_prorated_price(rules, price, total):
-    """Rules 12 charge the full price."""
+    """Version 12 of the decision rules still charges the full price."""
     async with running_platform(rules_version=rules) as platform:
         await platform.wait_for_rules_adoption()
         seated, page = await seated_and_waiting(platform)
@@ -48,8 +55,8 @@ async def test_waitlisted_ticket_shows_the_prorated_price(rules, price, total):
         assert f"Please transfer {total}" in words(await fetch_html(platform, page))
 
 
-async def test_an_extra_is_not_due_before_its_reserved_ticket():
-    """Applicants have seven days to pay, and the extra cannot expire meanwhile."""
+async def test_add_on_has_the_same_payment_deadline_as_its_ticket():
+    """Applicants have seven days to pay (until 17 May), instead of the five days for other bank transfers."""
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         seated, page = await seated_and_waiting(platform)

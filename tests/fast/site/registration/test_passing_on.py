@@ -1,6 +1,10 @@
-"""After a ticket transfer, the buyer (Ada) and the new holder (Bo) each see only their own data and money.
+"""Tests that after a ticket transfer, the buyer (Ada) and the new holder (Bo) each see only their own data
+and money.
 
-A buyer who transfers the whole registration gets an order link, which shows only invoices and refunds.
+`way` is how the transfer happens: by an accepted "offer", for one ticket ("seat"), or for the whole
+registration ("all"). In the last case the buyer gets an order link (`c1…` instead of `r1…`), which shows only
+invoices and refunds. `harness.seen` collects the pages and mails shown to each person. A standard ticket
+costs €40, a box ticket €74 and a supper €13, and cancelling refunds half.
 """
 
 import pytest
@@ -20,70 +24,72 @@ ADAS_ACCOUNT = {"account_holder": "Ada Lovelace", "iban": "DE8937040044053201300
 GUEST = {"name": "Cleo Guest", "email": "cleo@example.org"}
 
 
-async def pay_and_cancel_box_ticket(scene):
+async def pay_and_cancel_box_ticket(harness):
     """Leave Ada with a €40 ticket. Of her cancelled €74 ticket, €37 is a fee and €37 is owed to her."""
-    registration, link = await scene.register("std", "box")
-    await scene.pay(registration, 11400)
-    await scene.post(link, "cancel", {"seat": 2})
-    await scene.mails()
+    registration, link = await harness.register("std", "box")
+    await harness.pay(registration, 11400)
+    await harness.post(link, "cancel", {"seat": 2})
+    await harness.mails()
     return registration, link
 
 
 @pytest.mark.parametrize(("way", "by"), WAYS)
 async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
     """Bo adds a supper, pays it and cancels everything. Each is notified of their own refund."""
-    async with transfer_harness() as scene:
-        public = scene.platform.public
-        registration, first_link = await pay_and_cancel_box_ticket(scene)
-        received, ada_link, bo_link = await scene.pass_on(way, first_link if by == "holder" else registration)
-        scene.seen["bo"] = [scene.seen["bo"][0].replace("Ada Lovelace has passed a ticket on to you", "")]
+    async with transfer_harness() as harness:
+        public = harness.platform.public
+        registration, first_link = await pay_and_cancel_box_ticket(harness)
+        received, ada_link, bo_link = await harness.pass_on(
+            way, first_link if by == "holder" else registration
+        )
+        harness.seen["bo"] = [harness.seen["bo"][0].replace("Ada Lovelace has passed a ticket on to you", "")]
         assert (received == registration) == (ada_link != first_link) == (way == "all")
-        assert "You get €37 back" in await scene.page("ada", ada_link)
-        page = await scene.page("bo", bo_link)
+        assert "You get €37 back" in await harness.page("ada", ada_link)
+        page = await harness.page("bo", bo_link)
         assert "Paid by someone else" in page and "€" not in page
-        assert "€" not in scene.seen["bo"][0]
-        assert "Someone else paid for this ticket" in await scene.page("bo", bo_link, dialog="cancel")
-        assert "refund-account" not in scene.seen["bo"][-1]
+        assert "€" not in harness.seen["bo"][0]
+        assert "Someone else paid for this ticket" in await harness.page("bo", bo_link, dialog="cancel")
+        assert "refund-account" not in harness.seen["bo"][-1]
 
         ticket = (await public.get(f"/v1/registrations/{bo_link}")).json()["registration"]["seats"][0][
             "number"
         ]
-        scene.seen["bo"].append(
-            str(await scene.post(bo_link, "addons", {"seat": ticket, "category": "meal"}))
+        harness.seen["bo"].append(
+            str(await harness.post(bo_link, "addons", {"seat": ticket, "category": "meal"}))
         )
-        assert (await scene.mails()).keys() == {"bo"}
-        assert (await scene.pay(received, 1300)).keys() == {"bo"}
-        own_invoices = (await scene.post(bo_link, "invoices", {"buyer": {"name": "Newman Ltd"}}))["items"]
+        assert (await harness.mails()).keys() == {"bo"}
+        assert (await harness.pay(received, 1300)).keys() == {"bo"}
+        own_invoices = (await harness.post(bo_link, "invoices", {"buyer": {"name": "Newman Ltd"}}))["items"]
         assert [(invoice["id"], invoice["total_minor"]) for invoice in own_invoices] == [(4, 1300)]
-        page = await scene.page("bo", bo_link, dialog="cancel")
+        page = await harness.page("bo", bo_link, dialog="cancel")
         assert "You get €6.50 back By bank transfer." in page
         assert "What someone else paid is refunded to them." in page
 
-        scene.seen["bo"].append(str(await scene.post(bo_link, "cancel")))
-        mails = await scene.mails()
+        harness.seen["bo"].append(str(await harness.post(bo_link, "cancel")))
+        mails = await harness.mails()
         assert all(sums in mails["bo"] for sums in ("To be refunded: €6.50", "Fee: €6.50 Paid: €13 "))
         assert f"To be refunded: {'€57' if way == 'all' else '€20'} " in mails["ada"]
         assert link_in(mails["ada"]) == ada_link
-        await scene.wait_for_document_mail(ada_link, 6 if way == "all" else 8)
-        assert ("Passed on" if way == "all" else "What you passed on") in await scene.page("ada", ada_link)
+        await harness.wait_for_document_mail(ada_link, 6 if way == "all" else 8)
+        assert ("Passed on" if way == "all" else "What you passed on") in await harness.page("ada", ada_link)
 
         saved = await public.post(f"/r/{ada_link}/refund-account", data=ADAS_ACCOUNT)
         assert saved.status_code == 303
-        assert "DE89 … 3000" in await scene.page("ada", ada_link)
-        assert "Which account should it go to?" in await scene.page("bo", bo_link)
-        mails = await scene.pay(received, -6350 if way == "all" else -2650)
+        assert "DE89 … 3000" in await harness.page("ada", ada_link)
+        assert "Which account should it go to?" in await harness.page("bo", bo_link)
+        mails = await harness.pay(received, -6350 if way == "all" else -2650)
         assert "been refunded €6.50" in mails["bo"]
         assert f"been refunded {'€57' if way == 'all' else '€20'} " in mails["ada"]
-        await scene.page("ada", ada_link)
-        await scene.page("bo", bo_link)
+        await harness.page("ada", ada_link)
+        await harness.page("bo", bo_link)
         for path in ("", "/export", "/invoices"):
-            scene.seen["bo"].append((await public.get(f"/v1/registrations/{bo_link}{path}")).text)
+            harness.seen["bo"].append((await public.get(f"/v1/registrations/{bo_link}{path}")).text)
         invoices = (await public.get(f"/v1/registrations/{ada_link}/invoices")).json()["items"]
-        scene.seen["ada"].append(str(invoices))
+        harness.seen["ada"].append(str(invoices))
 
         numbers = [invoice["number"] for invoice in invoices]
         assert numbers
-        assert numbers[0] in await scene.page("ada", ada_link, dialog="invoice")
+        assert numbers[0] in await harness.page("ada", ada_link, dialog="invoice")
         ada_private = [
             *ADA.values(),
             ada_link,
@@ -95,66 +101,68 @@ async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
             *numbers,
         ]
         ada_private += ["€37", "€74", "€20", "€57"]
-        assert [word for word in ada_private if word in " ".join(scene.seen["bo"])] == []
+        assert [word for word in ada_private if word in " ".join(harness.seen["bo"])] == []
         bo_private = ["Newman", BO["email"], own_invoices[0]["number"], bo_link, "Supper", "€13", "€6.50"]
-        assert [word for word in bo_private if word in " ".join(scene.seen["ada"])] == []
+        assert [word for word in bo_private if word in " ".join(harness.seen["ada"])] == []
 
 
 @pytest.mark.parametrize("way", ["seat", "all"])
 @pytest.mark.parametrize("invoice", [True, False])
 async def test_buyer_still_owes_a_transferred_ticket_only_if_invoiced(way, invoice):
-    async with transfer_harness() as scene:
-        registration, link = await scene.register("std", invoice=invoice)
-        _, ada_link, bo_link = await scene.pass_on(way, link)
-        assert "Please transfer €40 " in await scene.page("bo", bo_link)
-        assert ("Please transfer €40 " in await scene.page("ada", ada_link)) == invoice
-        await scene.post(registration, "payments", {"amount_minor": 4000})
-        assert "You’re going" in await scene.page("bo", bo_link)
-        assert "Please transfer" not in await scene.page("ada", ada_link)
+    async with transfer_harness() as harness:
+        registration, link = await harness.register("std", invoice=invoice)
+        _, ada_link, bo_link = await harness.pass_on(way, link)
+        assert "Please transfer €40 " in await harness.page("bo", bo_link)
+        assert ("Please transfer €40 " in await harness.page("ada", ada_link)) == invoice
+        await harness.post(registration, "payments", {"amount_minor": 4000})
+        assert "You’re going" in await harness.page("bo", bo_link)
+        assert "Please transfer" not in await harness.page("ada", ada_link)
 
 
 @pytest.mark.parametrize("way", ["seat", "all"])
 async def test_payer_gets_the_refund_after_the_new_holder_rebooks_and_cancels(way):
-    async with transfer_harness() as scene:
-        _, (scene.event, other_date, *_) = await create_rebookable_series(scene.platform, **EVENT)
-        registration, link = await scene.register("std", invoice=False)
-        await scene.pay(registration, 4000)
-        _, ada_link, bo_link = await scene.pass_on(way, link)
-        bo_link = link_in((await submit_date_change(scene.platform, bo_link, other_date)).headers["location"])
-        assert (await scene.mails()).keys() == {"bo"}
-        await scene.page("bo", bo_link)
-        await scene.post(bo_link, "cancel")
-        mail = (await scene.mails())["ada"]
+    async with transfer_harness() as harness:
+        _, (harness.event, other_date, *_) = await create_rebookable_series(harness.platform, **EVENT)
+        registration, link = await harness.register("std", invoice=False)
+        await harness.pay(registration, 4000)
+        _, ada_link, bo_link = await harness.pass_on(way, link)
+        bo_link = link_in(
+            (await submit_date_change(harness.platform, bo_link, other_date)).headers["location"]
+        )
+        assert (await harness.mails()).keys() == {"bo"}
+        await harness.page("bo", bo_link)
+        await harness.post(bo_link, "cancel")
+        mail = (await harness.mails())["ada"]
         assert ("To be refunded: €20" in mail, "25 March 2031" in mail, link_in(mail)) == (
             True,
             True,
             ada_link,
         )
         assert (
-            await scene.platform.public.post(f"/r/{ada_link}/refund-account", data=ADAS_ACCOUNT)
+            await harness.platform.public.post(f"/r/{ada_link}/refund-account", data=ADAS_ACCOUNT)
         ).status_code == 303
-        assert "You get €20 back By bank transfer to DE89" in await scene.page("ada", ada_link)
-        assert "You get €" not in await scene.page("bo", bo_link)
-        assert (bo_link in " ".join(scene.seen["ada"]), ada_link in " ".join(scene.seen["bo"])) == (
+        assert "You get €20 back By bank transfer to DE89" in await harness.page("ada", ada_link)
+        assert "You get €" not in await harness.page("bo", bo_link)
+        assert (bo_link in " ".join(harness.seen["ada"]), ada_link in " ".join(harness.seen["bo"])) == (
             False,
             False,
         )
 
 
 async def test_an_order_link_opens_nothing_but_the_order():
-    """The old link stays dead. The page has a label for each field, in every language."""
-    async with transfer_harness() as scene:
-        public = scene.platform.public
-        registration, first_link = await pay_and_cancel_box_ticket(scene)
-        _, ada_link, bo_link = await scene.pass_on("all", registration)
+    """The original link stays revoked. The page has a label for each field, in every language."""
+    async with transfer_harness() as harness:
+        public = harness.platform.public
+        registration, first_link = await pay_and_cancel_box_ticket(harness)
+        _, ada_link, bo_link = await harness.pass_on("all", registration)
         assert "link_replaced" in (await public.get(f"/v1/registrations/{first_link}")).json()["type"]
         for language, heading in {
             "en": "Your order",
             "de": "Ihre Bestellung",
             "fr": "Votre commande",
         }.items():
-            assert heading in await scene.page("ada", ada_link, language)
-            outline = Outline(scene.seen["ada"][-1])
+            assert heading in await harness.page("ada", ada_link, language)
+            outline = Outline(harness.seen["ada"][-1])
             assert set(outline.fields) <= outline.labels
             assert len(outline.ids) == len(set(outline.ids))
         paths = [
@@ -172,112 +180,119 @@ async def test_an_order_link_opens_nothing_but_the_order():
 
 async def test_the_buyer_corrects_their_invoice_with_the_order_link():
     """The invoice does not name the new holder, who is not notified."""
-    async with transfer_harness() as scene:
-        registration, _ = await scene.register("std")
-        _, ada_link, _ = await scene.pass_on("all", registration)
+    async with transfer_harness() as harness:
+        registration, _ = await harness.register("std")
+        _, ada_link, _ = await harness.pass_on("all", registration)
         form = ADDRESS | {"name": "Analytical Engines", "key": new_idempotency_key()}
-        assert (await scene.platform.public.post(f"/r/{ada_link}/invoice", data=form)).status_code == 303
-        await scene.wait_for_document_mail(ada_link, 3)
-        assert len(scene.seen["bo"]) == 1
-        export = await scene.platform.organizer.get("/v1/people/export", params={"email": ADA["email"]})
+        assert (await harness.platform.public.post(f"/r/{ada_link}/invoice", data=form)).status_code == 303
+        await harness.wait_for_document_mail(ada_link, 3)
+        assert len(harness.seen["bo"]) == 1
+        export = await harness.platform.organizer.get("/v1/people/export", params={"email": ADA["email"]})
         assert ("Analytical Engines" in export.text, BO["name"] in export.text) == (True, False)
 
 
 async def test_transferring_a_free_registration_gives_the_buyer_no_order_link():
     """The new holder does not see the ticket that was cancelled earlier."""
-    async with transfer_harness(categories=[{"key": "std"}], refund_steps=[]) as scene:
-        registration, link = await scene.register("std", "std", invoice=False)
-        await scene.post(link, "cancel", {"seat": 2})
-        await scene.mails()
-        await scene.post(registration, "transfer", {"contact": BO})
-        mails = await scene.mails()
+    async with transfer_harness(categories=[{"key": "std"}], refund_steps=[]) as harness:
+        registration, link = await harness.register("std", "std", invoice=False)
+        await harness.post(link, "cancel", {"seat": 2})
+        await harness.mails()
+        await harness.post(registration, "transfer", {"contact": BO})
+        mails = await harness.mails()
         assert "/r/" not in mails["ada"]
-        assert "Ticket 2" not in await scene.page("bo", link_in(mails["bo"]))
+        assert "Ticket 2" not in await harness.page("bo", link_in(mails["bo"]))
 
 
 async def test_a_mail_has_the_amount_due_after_everything_was_refunded():
-    """The total alone does not say it, because a payment and its refund stand beside it."""
-    async with transfer_harness() as scene:
-        registration, link = await scene.register("std", invoice=False)
-        await scene.pay(registration, 4000)
-        await scene.pay(registration, -4000)
-        await scene.post(link, "addons", {"seat": 1, "category": "meal"})
-        mail = (await scene.mails())["ada"]
+    """The mail also lists a payment and its refund, so the total alone would not make the amount due
+    clear.
+    """
+    async with transfer_harness() as harness:
+        registration, link = await harness.register("std", invoice=False)
+        await harness.pay(registration, 4000)
+        await harness.pay(registration, -4000)
+        await harness.post(link, "addons", {"seat": 1, "category": "meal"})
+        mail = (await harness.mails())["ada"]
         assert "To pay: €53 " in mail and "Total: €53 Paid: €40 Refunded so far: €40 " in mail
 
 
-async def erase(scene, person):
-    path = f"/v1/events/{scene.event}/erasures"
-    response = await scene.platform.organizer.post(path, json={"email": person["email"]})
+async def erase(harness, person):
+    path = f"/v1/events/{harness.event}/erasures"
+    response = await harness.platform.organizer.post(path, json={"email": person["email"]})
     assert response.status_code == 200, response.text
-    await scene.mails()
+    await harness.mails()
     return response.json()
 
 
 @pytest.mark.parametrize("way", ["seat", "all"])
 @pytest.mark.parametrize(("erased", "other"), [(ADA, BO), (BO, ADA)], ids=["previous", "new"])
 async def test_erasure_removes_only_the_erased_holders_data_and_mails(way, erased, other):
-    """The invoice and the refund are reported for the previous holder, whose export has their notices."""
-    async with transfer_harness() as scene:
-        registration, _ = await pay_and_cancel_box_ticket(scene)
-        received, ada_link, _ = await scene.pass_on(way, registration)
-        await scene.post(received, "cancel")
-        await scene.wait_for_document_mail(ada_link, 4)
-        export = await scene.platform.organizer.get("/v1/people/export", params={"email": ADA["email"]})
+    """Only Ada's erasure reports retained invoices and an open refund.
+
+    Her data export lists her mails (notices).
+    """
+    async with transfer_harness() as harness:
+        registration, _ = await pay_and_cancel_box_ticket(harness)
+        received, ada_link, _ = await harness.pass_on(way, registration)
+        await harness.post(received, "cancel")
+        await harness.wait_for_document_mail(ada_link, 4)
+        export = await harness.platform.organizer.get("/v1/people/export", params={"email": ADA["email"]})
         (event,) = export.json()["events"]
         assert {"handed_over", "refund_owed"} <= {notice["kind"] for notice in event["notices"]}
         assert BO["name"] not in export.text
-        sent = dict(scene.mailbox.sent)
-        response = await erase(scene, erased)
+        sent = dict(harness.mailbox.sent)
+        response = await erase(harness, erased)
         assert ("kept_invoices" in response) == ("not_returned" in response) == (erased is ADA)
         remaining = {notice for notice, mail in sent.items() if mail.recipient == other["email"]}
         if erased is ADA:
             remaining = {notice for notice in remaining if b"Lovelace" not in sent[notice].content}
-        assert scene.mailbox.sent.keys() == remaining != set()
-        assert (await scene.pay(received, -2000)).keys() == ({"ada"} if other is ADA else set())
+        assert harness.mailbox.sent.keys() == remaining != set()
+        assert (await harness.pay(received, -2000)).keys() == ({"ada"} if other is ADA else set())
 
 
-async def former_holders_data(scene, registration):
-    (former,) = (await scene.platform.ledger.registration(registration)).former_holders
-    (person,) = await decrypt_payloads(scene.platform.vault, scene.event, [former.box])
+async def former_holders_data(harness, registration):
+    (former,) = (await harness.platform.ledger.registration(registration)).former_holders
+    (person,) = await decrypt_payloads(harness.platform.vault, harness.event, [former.box])
     return person
 
 
 async def test_erasing_a_former_holders_guest_keeps_the_former_holder():
     """The data of both was encrypted under one key."""
-    async with transfer_harness() as scene:
-        registration, link = await scene.register("std", invoice=False)
-        await scene.pay(registration, 4000)
-        changed = await scene.platform.public.patch(
+    async with transfer_harness() as harness:
+        registration, link = await harness.register("std", invoice=False)
+        await harness.pay(registration, 4000)
+        changed = await harness.platform.public.patch(
             f"/v1/registrations/{link}", json={"seats": [{"number": 1, "attendee": GUEST}]}
         )
         assert changed.is_success, changed.text
-        await scene.mails()
-        await scene.post(registration, "transfer", {"contact": BO})
-        await scene.mails()
-        assert GUEST["name"] in str(await former_holders_data(scene, registration))
-        await erase(scene, GUEST)
-        person = await former_holders_data(scene, registration)
+        await harness.mails()
+        await harness.post(registration, "transfer", {"contact": BO})
+        await harness.mails()
+        assert GUEST["name"] in str(await former_holders_data(harness, registration))
+        await erase(harness, GUEST)
+        person = await former_holders_data(harness, registration)
         assert (person.name, GUEST["name"] in str(person)) == (ADA["name"], False)
 
 
 async def test_answer_deletion_covers_former_holders_but_keeps_their_names():
     form = {"questions": [{"key": "diet", "kind": "text", "label": "Diet"}]}
-    async with transfer_harness(form=form, answers_kept_days=1) as scene:
-        platform = scene.platform
-        registration, _ = await scene.register("std", invoice=False, answers={"diet": "vegan"})
-        await scene.pay(registration, 4000)
-        await scene.pass_on("all", registration)
-        ends_ms = (await platform.ledger.event(scene.event)).event.spec.ends_ms()
+    async with transfer_harness(form=form, answers_kept_days=1) as harness:
+        platform = harness.platform
+        registration, _ = await harness.register("std", invoice=False, answers={"diet": "vegan"})
+        await harness.pay(registration, 4000)
+        await harness.pass_on("all", registration)
+        ends_ms = (await platform.ledger.event(harness.event)).event.spec.ends_ms()
         wall_clock.freeze(ends_ms + 2 * limits.DAY_MS)
         await platform.service.features.answer_deletion.start_due_jobs()
 
         async def has_ended():
-            (job,) = (await platform.organizer.get("/v1/jobs", params={"event": scene.event})).json()["items"]
+            (job,) = (await platform.organizer.get("/v1/jobs", params={"event": harness.event})).json()[
+                "items"
+            ]
             return job["ended_at"]
 
         await eventually(has_ended)
-        person = await former_holders_data(scene, registration)
+        person = await former_holders_data(harness, registration)
         assert (person.name, person.answers) == (ADA["name"], {})
-        await erase(scene, ADA)
-        assert await former_holders_data(scene, registration) is None
+        await erase(harness, ADA)
+        assert await former_holders_data(harness, registration) is None

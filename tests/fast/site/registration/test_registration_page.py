@@ -1,4 +1,10 @@
-"""The pages of registrations, single tickets and ticket transfer offers, without JavaScript."""
+"""Tests the pages of registrations, single tickets and ticket transfer offers, without JavaScript.
+
+`conference` registers Ada, by default for a €100 ticket (`conf`), a €25 dinner (`eat`) and the full Rust
+workshop. A ticket link shows a guest only their own ticket. An offer (`/o/…`) is a link with which another
+person takes over a ticket. The API calls tickets `seats`, and the form field `s0.q.<key>` is an answer for
+the first ticket.
+"""
 
 from __future__ import annotations
 
@@ -206,16 +212,18 @@ async def test_fully_transferred_order_shows_passed_on_instead_of_cancelled():
         assert "cancelled" not in text.lower()
 
 
-@pytest.mark.parametrize("rule", ["passing_on", "returning"])
-async def test_pages_offer_only_what_the_event_allows(rule):
+@pytest.mark.parametrize("setting", ["passing_on", "returning"])
+async def test_pages_offer_only_what_the_event_allows(setting):
+    """`passing_on` allows ticket transfers, and `returning` allows cancellations."""
     async with running_platform() as platform:
-        _, path = await conference(platform, {"category": "conf"}, {"category": "conf"}, **{rule: False})
+        _, path = await conference(platform, {"category": "conf"}, {"category": "conf"}, **{setting: False})
         text = await read(platform, path)
-        assert ("/offer" in text) is (rule != "passing_on")
-        assert ("/cancel" in text) is (rule != "returning")
+        assert ("/offer" in text) is (setting != "passing_on")
+        assert ("/cancel" in text) is (setting != "returning")
 
 
 async def test_pages_show_the_cancellation_deadline_and_hide_the_button_after_it():
+    """The event is about two days away, and `returning_until` is the deadline in hours before its start."""
     day = datetime.now(UTC) + timedelta(days=2)
     soon = {"starts_at": f"{day:%Y-%m-%dT10:00}", "ends_at": f"{day:%Y-%m-%dT18:00}"}
     for hours, expected in (
@@ -261,15 +269,15 @@ async def test_an_attendee_changes_their_own_answers():
         assert re.findall(r'name="(s\d+)\.q\.diet\.b"', buyer_form) == ["s0"], "only the buyer's ticket"
 
 
-@pytest.mark.parametrize("waits", [False, True])
-async def test_accepting_an_offer_is_idempotent_only_for_the_same_key(waits):
+@pytest.mark.parametrize("is_waitlisted", [False, True])
+async def test_accepting_an_offer_is_idempotent_only_for_the_same_key(is_waitlisted):
     async with running_platform() as platform:
         event = await platform.open_event(
             **CONFERENCE | {"pools": [{"key": "hall", "capacity": 1}], "categories": [{"key": "conf"}]}
         )
         created = [
             (await platform.register(event, person(name, category="conf"))).json() for name in ("Eve", "Ada")
-        ][waits]
+        ][is_waitlisted]
         ref = f"/v1/registrations/{created['link']}"
         seat = created["registration"]["seats"][0]["number"]
         offer = (await platform.public.post(f"{ref}/offers", json={"seat": seat})).json()["offer"]

@@ -1,4 +1,9 @@
-"""Numbered seats ("spots" in the API) on the buyer's pages and in mails."""
+"""Tests numbered seats on the buyer's pages and in mails.
+
+The API calls a numbered seat `spot`, with the key "section/row/number", and a ticket `seat`. `party` builds
+an order that requests the given seats. In a hall plan, `= Name` starts a section, `[name]` a price area and
+`A: 1-8` a row; `w` marks a wheelchair space and `c` a companion seat.
+"""
 
 from dataclasses import replace
 
@@ -15,16 +20,19 @@ from veltrix.kit.seat_maps import MapTicket, SeatMap
 
 
 async def test_each_order_shows_its_own_seats_and_warnings():
-    """Orders that look alike share a rendering, but not their seats."""
+    """Similar orders share a cached page, which must not mix up their seats.
+
+    Cy requests seats that Ada has.
+    """
     async with running_platform() as platform:
         event = await platform.open_event(**THEATRE)
-        for name, wishes, seat, replaced, apart in (
+        for name, requested_seats, seat, replaced, apart in (
             ("Ada", ("A/1", "A/2"), "Row A, seat 2", False, False),
             ("Bo", ("B/1", "B/2"), "Row B, seat 2", False, False),
             ("Cy", ("A/1", "A/2"), "Row A, seat 3", True, False),
             ("Di", ("C/1", "C/8"), "Row C, seat 8", False, True),
         ):
-            link = (await platform.register(event, party(name, *wishes))).json()["link"]
+            link = (await platform.register(event, party(name, *requested_seats))).json()["link"]
             page = (await platform.public.get(f"/r/{link}?all=1")).text
             assert seat in page
             assert ("nearest seats" in page, "not all next to" in page) == (replaced, apart)
@@ -57,7 +65,7 @@ def test_three_consecutive_seat_numbers_are_shown_as_a_range():
 
 
 def test_the_mail_marks_every_changed_seat():
-    """The recorded fact names only the first changed seat."""
+    """The change record (`fact`) names only the first changed seat."""
     order = registration()
     before, after = (
         replace(order, seats=tuple(replace(ticket, spot=f"/{row}/{ticket.number}") for ticket in order.seats))
@@ -88,7 +96,10 @@ async def test_a_wheelchair_ticket_names_its_companion_seat():
 
 
 async def test_seats_in_a_large_hall_are_changed_without_a_script():
-    """The list has one part of the hall. After a refusal, the same dialog takes another seat."""
+    """The dialog lists one part of the hall at a time.
+
+    After a taken seat is refused, another can be chosen.
+    """
     async with running_platform() as platform:
         event = await platform.open_event(**THEATRE | {"hall": "= Stalls\n[main]\n1-20: 1-60"})
         await platform.register(event, party("Ada", "20/1"))
@@ -104,7 +115,7 @@ async def test_seats_in_a_large_hall_are_changed_without_a_script():
         assert "Row 20, seat 2" in (await platform.public.get(page.headers["location"])).text
 
 
-def test_maps_share_their_lists_but_not_the_choice():
+def test_seat_maps_of_one_hall_show_their_own_selection_and_free_seats():
     """Only hall parts in the ticket's price area are offered, and section names are escaped."""
     hall = parse_hall('= <"Box">\nA: 1-3\n= Gallery\n[gallery]\nA: 1-3')
     first, second, third, *_ = hall.spots

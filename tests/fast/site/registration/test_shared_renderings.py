@@ -1,6 +1,8 @@
-"""Similar orders share one rendering of their page, yet each reader sees only their own data.
+"""Tests that similar orders share one cached rendering of their page, yet each reader sees only their own
+data.
 
-A skeleton is a cached page model with placeholders for the personal values.
+There are two caches: a skeleton is the page's view model, and a shared rendering is its HTML. Both have
+placeholders for personal values. Most tests compare the cached page with one rendered without these caches.
 """
 
 from __future__ import annotations
@@ -58,7 +60,7 @@ def plain_rendering():
 
 
 def without_keys(page: str) -> str:
-    """Return the page without its forms' keys, which are new in each response."""
+    """Return the page without its forms' idempotency keys, which are new in each response."""
     return re.sub(r'name="key" value="\w+"', "", page)
 
 
@@ -228,7 +230,7 @@ async def test_skeleton_is_refreshed_every_second():
                     assert f"Second {second}" in (await platform.public.get(f"/r/{link}")).text
 
 
-def test_a_rendering_lasts_a_minute_and_needs_comparable_inputs():
+def test_rendering_is_cached_per_minute_and_never_for_inputs_of_unknown_type():
     """Pages may show the current time, and an unknown object may hide a difference."""
     renderings, versions = SharedRenderings(), iter(b"%d" % number for number in range(9))
 
@@ -245,7 +247,7 @@ def test_a_rendering_lasts_a_minute_and_needs_comparable_inputs():
     assert [page(unknown, 60_000), page(unknown, 60_000)] == [b"3", b"4"]
 
 
-async def test_a_proxy_may_keep_the_service_worker_but_no_order():
+async def test_service_worker_is_cacheable_but_order_pages_are_not():
     """Order pages are not compressed either, because the compressed size could leak the secret link."""
     async with running_platform() as platform:
         link = (await platform.register(await platform.open_event())).json()["link"]

@@ -1,4 +1,10 @@
-"""The checkout offers and charges the same for several dates as for each date alone."""
+"""Tests that the checkout for several dates of a series offers and charges the same as for each date alone.
+
+The samples are a €20 class, two add-ons or extras (a €3 mat and a €9 massage) and the half-price code MEMBER.
+In the form, which `Outline` parses, `n.<type>` is a number of tickets, `d.<event>` selects a date, and `s0.`
+prefixes the first ticket's fields. `redraw` redisplays the form without ordering, and a `spot` is a numbered
+seat.
+"""
 
 import re
 from random import Random
@@ -63,7 +69,7 @@ def random_sale(random):
 
 
 async def sell_some(platform, events, random):
-    """Other buyers use up early tickets, mats and the code, differently on each date but one."""
+    """Use up a random share of the early tickets, mats and code uses on all dates but one."""
     for event in random.sample(events, len(events) - 1):
         for number in range(random.randint(0, 3)):
             seat = {"category": random.choice(["early", "std"]), "addons": random.choice([[], ["mat"]])}
@@ -75,7 +81,7 @@ async def sell_some(platform, events, random):
 
 
 async def buy(platform, path, selection, typed):
-    """Go through both steps. Returns the visible fields of the pages, and the total that was shown."""
+    """Complete both checkout steps. Return the names of the visible fields and the total shown, in cents."""
     first_page, page = (await platform.public.get(path)).text, await details_page(platform, path, selection)
     if 'id="new_code-error"' in page:  # the code is used up on this date
         page = await details_page(platform, path, selection | {"code": ""})
@@ -122,9 +128,10 @@ async def test_dates_have_the_same_fields_and_prices_together_as_one_by_one(seed
 
 
 @pytest.mark.parametrize("waitlist", [None, {"size": 5}])
-async def test_the_summary_names_a_date_without_the_code_and_the_extra(waitlist):
-    """Resubmitting the form returns the same order, although that order has used up the code and the
-    extra.
+async def test_summary_names_the_date_on_which_code_and_add_on_are_unavailable(waitlist):
+    """Bo takes the second date's only mat and code use. Ada pays €20 there and €11.50 on the other dates.
+
+    Resubmitting the form returns the same order.
     """
     async with running_platform() as platform:
         path, events = await three_dates(platform, **YOGA, waitlist=waitlist)
@@ -190,22 +197,22 @@ async def test_a_buyer_who_just_misses_the_early_price_sees_the_new_total(monkey
 
 
 @pytest.mark.parametrize("opens_map", [False, True])
-async def test_a_subscriber_gets_the_same_seat_on_every_date(opens_map):
+async def test_booking_gets_the_same_seat_on_every_date(opens_map):
     """Row A is taken on one date, and row B on another."""
     async with running_platform() as platform:
         path, events = await three_dates(platform, **THEATRE)
         for event, row in zip(events[1:], "AB", strict=True):
             await platform.register(event, party("Bo", *(f"{row}/{seat}" for seat in range(1, 9))))
-        page, wish = await details_page(platform, path, {"n.std": 1}), {}
+        page, seat_choice = await details_page(platform, path, {"n.std": 1}), {}
         if opens_map:
-            page, wish = (
+            page, seat_choice = (
                 (await submit(platform, path, page, {"redraw": "spots"})).text,
                 {"s0.spot": "Stalls/C/8"},
             )
             assert [f'value="Stalls/{row}/8"' in page for row in "ABC"] == [False, False, True]
-        assert (await submit(platform, path, page, wish)).status_code == 303
+        assert (await submit(platform, path, page, seat_choice)).status_code == 303
         seats = [order["seats"][0]["spot"] for order in await last_orders(platform, events)]
-        assert seats == [wish.get("s0.spot", "Stalls/C/4")] * 3
+        assert seats == [seat_choice.get("s0.spot", "Stalls/C/4")] * 3
 
 
 async def test_a_ticket_that_one_date_lacks_is_not_replaced_by_another():
@@ -218,7 +225,7 @@ async def test_a_ticket_that_one_date_lacks_is_not_replaced_by_another():
 
 
 async def test_a_question_of_only_one_date_is_asked_for_that_date():
-    """The booking could otherwise never be sent."""
+    """Otherwise the buyer could never give the required answer."""
     async with running_platform() as platform:
         path, events = await three_dates(platform)
         form = {

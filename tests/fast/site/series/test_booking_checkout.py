@@ -1,4 +1,8 @@
-"""The checkout and order page for a booking of several dates."""
+"""Tests the checkout and the order page for a booking of several dates of a series.
+
+The sample series has six weekly €25 dates; as a course, they are sold only together. In the form, `n.std` is
+the number of standard tickets, `d.<event>` selects a date, and `redraw=tickets` goes back to the first step.
+"""
 
 import re
 
@@ -49,8 +53,8 @@ async def test_going_back_to_the_dates_keeps_the_details_without_a_script():
         assert (await platform.public.post(path, data=hidden_inputs(details) | ADA)).status_code == 303
 
 
-async def test_a_form_that_is_changed_after_ordering_asks_before_it_orders_again():
-    """Going back restores the form's key."""
+async def test_resubmitting_a_changed_form_warns_before_a_second_order():
+    """The browser's back button restores the form with its used idempotency key."""
     async with running_platform() as platform:
         series, _ = await create_course_series(platform)
         path = f"/e/acme/{series}/dates"
@@ -102,7 +106,7 @@ async def test_a_changed_form_with_the_same_address_asks_only_once():
         ).status_code == 303
 
 
-async def test_the_page_of_a_paid_course_leads_with_the_whole_amount():
+async def test_page_of_a_paid_course_shows_the_total_of_all_dates():
     """The confirmation mail offers to add the dates to a calendar, not to update them."""
     async with running_platform() as platform:
         _, events = await create_course_series(platform)
@@ -137,7 +141,7 @@ async def test_page_of_a_rebooked_registration_says_moved_instead_of_cancelled()
 
 
 async def test_the_mail_and_the_page_name_the_seats_of_each_date():
-    """The seats of the first date may be somebody else's on the second."""
+    """Row A is taken on the second date, so the buyer has a different seat there."""
     async with running_platform() as platform:
         await platform.wait_for_rules_adoption()
         event = await platform.open_event(**TIMES, **THEATRE, payment={"at_door": True})

@@ -1,4 +1,8 @@
-"""The texts that attendees see when dates of a series are cancelled, rebooked, full or over."""
+"""Tests the texts that attendees see when dates of a series are cancelled, rebooked, full or over.
+
+The sample series has six €25 Tuesdays from 18 March to 22 April 2031. A course is a series sold only as a
+whole, and a pass is a ticket for several visits. `sums` extracts the labelled amounts from a page.
+"""
 
 import re
 
@@ -147,20 +151,20 @@ async def test_visit_page_links_to_its_pass_and_says_when_the_visit_is_restored(
     async with running_platform() as platform:
         series, sale = await create_pass_sale(platform)
         assert ">All dates<" in await fetch_html(platform, f"/e/{sale}")
-        card, events = (
+        pass_link, events = (
             await buy_pass(platform, sale),
             [item["event"] for item in await dates(platform, series)],
         )
-        links = [(await visit(platform, card, item)).json()["link"] for item in events[:2]]
+        links = [(await visit(platform, pass_link, item)).json()["link"] for item in events[:2]]
         page = await fetch_html(platform, f"/r/{links[0]}")
-        assert (f"/r/{card}?" in page, "is back on your pass" in page) == (True, False)
+        assert (f"/r/{pass_link}?" in page, "is back on your pass" in page) == (True, False)
         assert (await post_as_holder(platform, links[0], "cancel")).is_success
         assert (await platform.organizer.post(f"/v1/events/{events[1]}/cancel")).is_success
 
-        async def are_back():
+        async def visits_are_restored():
             return all(["is back on your pass" in await fetch_html(platform, f"/r/{item}") for item in links])
 
-        await eventually(are_back)
+        await eventually(visits_are_restored)
         assert "Cancel it" not in await fetch_html(platform, f"/r/{links[1]}")
 
 
