@@ -1,6 +1,6 @@
-"""Decides whether a mail goes through its organizer's own account or the deployment's transport.
+"""Decides whether a mail is sent through its organizer's own mail account or the deployment's transport.
 
-Each account is a target with a queue, a circuit breaker and a limit of its own, so it delays no other mail.
+Each account has its own queue, circuit breaker and limit, so a failing account delays no other mail.
 """
 
 from __future__ import annotations
@@ -15,18 +15,22 @@ from veltrix.ports.notification.notices import Notice
 
 @dataclass(slots=True)
 class MailRouter:
-    """Assigns mails to queues.
+    """Assigns notices (planned mails) to the queue of the organizer's account or to the shared queue.
 
-    Accounts are not cached, because no mail may be written to a file once its organizer has added an account.
+    Accounts are not cached: the deployment's transport may only write mails to files, which must stop as soon
+    as an organizer adds an account.
     """
 
     accounts: MailAccounts
     servers: MailServers
     action_executor: ActionExecutor
     has_seen_account: bool = False
+    """Whether any lookup by this router has found an organizer's account."""
 
     async def accounts_for(self, notices: Sequence[Notice]) -> list[MailAccount | None]:
-        """The account that each notice goes through now."""
+        """Return the organizer's account for each notice, or None where the deployment's transport
+        applies.
+        """
         organizers = dict.fromkeys(notice.organizer for notice in notices if notice.may_use_account)
         accounts = {organizer: await self.accounts.find(organizer) for organizer in organizers}
         self.has_seen_account |= any(accounts.values())

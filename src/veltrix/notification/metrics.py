@@ -1,4 +1,7 @@
-"""The metrics of notification, and the gauges of what is still to be sent."""
+"""The metrics interface of the notification service, and the periodic update of its backlog gauges.
+
+A notice is one mail or webhook to one recipient.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from veltrix.ports.notification.notices import Deliveries, Notices, NoticeStatus
 from veltrix.ports.system import Clock
 
 _TIME_SHARE_MAX: Final = 0.02
-"""The part of the time that counting may take: a long queue is counted less often."""
+"""The largest share of time spent on counting the backlog. Slow counts are repeated less often."""
 
 
 class NotificationMetrics(Protocol):
@@ -31,21 +34,25 @@ class NotificationMetrics(Protocol):
         ...
 
     def notices(self, by_status: Mapping[str, int], oldest_pending_s: float) -> None:
-        """How many notices have each status, and the age of the oldest that is due."""
+        """Set the number of notices by status, and the age of the oldest due notice."""
         ...
 
     def queues(self, by_channel: Mapping[str, int], held: int, unknown_attempts: int) -> None:
-        """How many notices wait for each channel, how many for an operator, and how many attempts ever ended
-        unknown."""
+        """Set the number of queued notices by channel, the number held for an operator's decision, and the
+        total number of attempts with an unknown outcome.
+        """
         ...
 
     def targets(self, by_state: Mapping[str, int]) -> None:
-        """How many endpoints and relays are in each state, of those that ever failed."""
+        """Set the number of webhook endpoints and mail relays by circuit breaker state.
+
+        Targets that have never failed are not counted.
+        """
         ...
 
 
 class NoMetrics:
-    """Records nothing."""
+    """A `NotificationMetrics` implementation that records nothing."""
 
     def planned(self, kind: str, notices: int) -> None:
         """Does nothing."""
@@ -68,18 +75,18 @@ class NoMetrics:
 
 @dataclass(slots=True)
 class BacklogGauges:
-    """Counts what is still to be sent, every `limits.NOTICE_GAUGE_S`. `in_flight_ms` has the creation times
-    of the notices that this process is sending."""
+    """Updates the gauges of unsent notices, at most every `limits.NOTICE_GAUGE_S` seconds."""
 
     notices: Notices
     deliveries: Deliveries | None
     clock: Clock
     metrics: NotificationMetrics
     in_flight_ms: dict[str, int] = field(default_factory=dict)
+    """The creation times of the notices that this process is currently sending."""
     _next_s: float = float("-inf")
 
     async def update(self, now_ms: int, breakers: CircuitBreakers | None) -> None:
-        """Set the gauges if it is time. Raises the ports' errors."""
+        """Update the gauges if the interval has passed. Storage errors propagate."""
         began_s = self.clock.monotonic_s()
         if began_s < self._next_s:
             return

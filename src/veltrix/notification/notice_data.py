@@ -1,8 +1,11 @@
-"""Loads the data for notices in batches: facts, registrations, events and decrypted personal data.
+"""Loads, in batches, the data needed to render notices, and suppresses notices that are outdated.
 
-It also suppresses notices that are outdated.
+A notice is one planned message to one recipient. It refers to the fact (a change recorded in the ledger) that
+caused it, so the fact, registration, event and decrypted personal data are loaded at sending time. The
+`_why_*` functions return the reason for suppressing a notice, or an empty string to send it.
 
-`registration.seats` holds the tickets, and `box` a person's encrypted payload.
+Stored names: `registration.seats` holds the tickets, `box` is a person's encrypted payload,
+`registration.person` a keyed hash that identifies the contact, and `visit.card` the id of a pass.
 """
 
 from __future__ import annotations
@@ -104,9 +107,10 @@ class NoticeData:
 
 
 class RecentFacts:
-    """The facts of the notices that were planned last, because the dispatcher usually needs them next.
+    """A cache of the facts of recently planned notices, which the dispatcher usually needs next.
 
-    Each is taken once. When it is full the oldest is dropped, and read from the ledger instead.
+    Reading an entry removes it. A full cache evicts its oldest entry, whose fact is then read from the
+    ledger.
     """
 
     def __init__(self, most: int = limits.NOTICE_RECENT_MAX) -> None:
@@ -127,7 +131,7 @@ class RecentFacts:
 
 @dataclass(slots=True)
 class NoticeEvents:
-    """A cache of events: at most `limits.EVENT_FRESH_S` old, and newer if a fact had a newer version."""
+    """A cache of events. Entries expire after `limits.EVENT_FRESH_S`, and facts update them sooner."""
 
     queries: Queries
     clock: Clock
@@ -155,7 +159,10 @@ class NoticeEvents:
         return self._cache[event][0]  # a fact may have had a newer version, also during the read
 
     def skipped(self, event: str) -> int:
-        """How many numbers restores have skipped in an event that `get` has returned."""
+        """Return how many ticket numbers were skipped by restores from backup.
+
+        Call `get` for the event first.
+        """
         return self._skipped.get(event, 0)
 
     def _keep(self, event: Event) -> None:
@@ -176,12 +183,14 @@ class _Encrypted:
     payload: EncryptedPayload
     event: Event
     others: Sequence[EncryptedPayload] = ()
+    """The payloads of other people whom the message names."""
     giver: str = ""
     contact: str = ""
+    """The key id of the contact before a ticket transfer, if that differs from `giver`."""
     previous_holder: BuyerContact | None = None
     rebooked: BuyerContact | None = None
     successors: Mapping[str, EncryptedPayload] = field(default_factory=dict)
-    """The same people's present payloads, by the ids of destroyed keys."""
+    """Re-encrypted payloads, by the id of the destroyed key that they replace."""
 
     def decrypt(self, payload: EncryptedPayload, event: str, keys: Mapping[str, bytes]) -> Person | None:
         payload = self.successors.get(payload.key_id, payload)
@@ -200,9 +209,9 @@ class NoticeDataLoader:
     _offers: OfferLimit = field(default_factory=OfferLimit)
 
     async def load(self, claimed: Sequence[Claimed]) -> list[NoticeData | NoMessage]:
-        """The data of each notice, or why there is none. Raises the ports' errors.
+        """Return the data for each notice, or a `NoMessage` that says why it cannot be sent.
 
-        A fault in one notice does not delay the others.
+        A problem with one notice does not delay the others. Storage errors propagate.
         """
         facts = await self._facts([item.notice for item in claimed])
         encrypted = [await self._encrypted(item.notice, facts) for item in claimed]
@@ -249,6 +258,7 @@ class NoticeDataLoader:
                     loaded[index] = NoMessage(NoticeStatus.SUPPRESSED, "they had enough such mails today")
 
     async def _is_combined(self, data: NoticeData) -> bool:
+        """Return whether a combined mail replaces this notice because the mailbox is over its mail limit."""
         notice, person, now_ms = data.notice, data.person, self.events.clock.now_ms()
         if is_waitlist_offer(data.fact):
             is_exempt = self._offers.admit(notice.organizer, person.combined, notice.id, now_ms)
@@ -280,12 +290,13 @@ class NoticeDataLoader:
         for data in new if earlier_ids else ():
             earlier = earlier_ids.get(data.registration.id)
             registration = None if earlier is None else await self.queries.registration(earlier)
-            # Where only friends' tickets are left, nobody should cancel it.
+            # Mention the earlier order only if the contact still has a ticket in it, so that the mail does
+            # not prompt them to cancel their guests' tickets.
             if registration is not None and any(ticket.box is None for ticket in registration.tickets()):
                 data.earlier = registration
 
     async def facts(self, notices: Sequence[Notice]) -> dict[str, NumberedFact]:
-        """The facts of these notices by notice; those that cannot be read are missing."""
+        """Return the notices' facts by notice id, omitting facts that cannot be read."""
         return {notice: numbered for notice, (numbered, _) in (await self._facts(notices)).items()}
 
     async def _reread(self, notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> _Encrypted:
@@ -387,7 +398,9 @@ class NoticeDataLoader:
         return data
 
     async def _rebooked(self, registration: Registration) -> BuyerContact | None:
-        """The holder at the last occurrence that they have moved to; None if they have not moved."""
+        """Follow the order's rebookings, and return its buyer in the last occurrence; None if not
+        rebooked.
+        """
         order, contact = order_of(registration), None
         for _ in range(limits.TRANSFERS_FOLLOWED_MAX):
             handover = registration.account and registration.account.rebooked
@@ -490,7 +503,7 @@ def _possible_buyers(notice: Notice, fact: Fact) -> list[Buyer]:
 
 
 def is_named_by_contact(ticket: Ticket) -> bool:
-    """Whether the contact may see who has this ticket: they registered them, and it was not passed on."""
+    """Return whether the contact registered this ticket's current holder, and so may see the name."""
     return ticket.person is not UNSET and not ticket.is_transferred
 
 
@@ -508,9 +521,11 @@ def is_first_mail(fact: Fact) -> bool:
 
 
 def registration_for(fact: Fact, kind: NoticeKind) -> Registration | None:
-    """The registration of a fact as this kind of notice shows it: its former holder sees the former state."""
-    lost = kind in (NoticeKind.HANDED_OVER, NoticeKind.TICKET_WITHDRAWN)
-    if kind is NoticeKind.ENTRY_READDRESSED or (lost and fact.kind is FactKind.REGISTRATION_TRANSFERRED):
+    """Return the registration version that a notice shows. A former holder sees the state before the fact."""
+    recipient_lost_ticket = kind in (NoticeKind.HANDED_OVER, NoticeKind.TICKET_WITHDRAWN)
+    if kind is NoticeKind.ENTRY_READDRESSED or (
+        recipient_lost_ticket and fact.kind is FactKind.REGISTRATION_TRANSFERRED
+    ):
         return fact.previous
     return fact.registration
 
@@ -534,7 +549,7 @@ def _payload_of(registration: Registration, person: str) -> EncryptedPayload | N
 
 
 def _successor(payload: EncryptedPayload, data: _Encrypted, present: Registration) -> EncryptedPayload | None:
-    """The present payload of the same guest, contact or previous holder."""
+    """Return the payload in the current registration that belongs to the same person as `payload`."""
     if old := next((ticket for ticket in data.registration.seats if ticket.box is payload), None):
         guest = old.number, old.person or old.holder
         return next(
@@ -578,7 +593,7 @@ def _decrypted(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> Noti
 
 
 def _is_new_link(kind: str, fact: Fact) -> bool:
-    """Whether this notice is only about the link to a held date, after the address was corrected."""
+    """Return whether the notice only resends the link to a held order after an address correction."""
     return kind == NoticeKind.HELD and fact.reason == ADDRESS_CORRECTED
 
 
@@ -596,7 +611,7 @@ def _is_quiet(kind: str, registration: Registration) -> bool:
 
 
 def _names(data: _Encrypted, event: str, keys: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
-    """The names of the other people, by key. Those of people who were erased are missing."""
+    """Yield the key id and name of each other person in the message, skipping erased people."""
     for payload in data.others:
         try:
             person = data.decrypt(payload, event, keys)
@@ -607,8 +622,10 @@ def _names(data: _Encrypted, event: str, keys: Mapping[str, bytes]) -> Iterator[
 
 
 def _cancelled_before(event: Event, numbered: NumberedFact) -> bool:
-    """Whether the event was cancelled before this fact: then its registrants got a notice of that
-    (`existed_at_change`). A cancelled event does not change any more."""
+    """Return whether the event was cancelled before this fact, so that its registrants were already notified.
+
+    A cancelled event no longer changes, so `changed_ms` is the time of its cancellation.
+    """
     return event.status is EventStatus.CANCELLED and event.changed_ms <= numbered.log_time_ms
 
 
@@ -630,7 +647,7 @@ def _why_not_sent(
 
 
 def _why_outdated(kind: NoticeKind, numbered: NumberedFact, registration: Registration, event: Event) -> str:
-    """Why this notice is not needed any more; empty if it is."""
+    """Return why the notice is no longer needed, or an empty string if it should be sent."""
     if registration.status is RegistrationStatus.UNVERIFIED and kind is not NoticeKind.UNVERIFIED:
         return "they have not confirmed their address"
     if kind is NoticeKind.DRAW_MOVED and registration.status is not RegistrationStatus.ENTERED:
@@ -690,7 +707,7 @@ def _is_next_reminder_due(reminder: NumberedFact, event: Event, now_ms: int) -> 
 
 
 def _why_not_requested(held: Fact, registration: Registration, event: Event, now_ms: int) -> str:
-    """Why the delayed request for an online payment is not needed; empty if it is."""
+    """Return why a delayed request for an online payment is no longer needed, or an empty string."""
     assert held.registration is not None, "it held a registration"
     if not awaits_payment(registration) or event.status is EventStatus.CANCELLED:
         return NOTHING_TO_PAY

@@ -1,4 +1,7 @@
-"""Tells whether a mail that was held is outdated, because a later one was sent meanwhile."""
+"""Detects mails that became outdated while they were held back for an operator's decision.
+
+Such a mail is "overtaken" if its recipient has since been sent a newer mail on the same topic.
+"""
 
 from __future__ import annotations
 
@@ -8,8 +11,10 @@ from veltrix.ports.notification.notices import HELD, HELD_UNKNOWN, Claimed, Noti
 
 
 async def is_overtaken(notices: Notices, claimed: Claimed) -> bool:
+    """Return whether the notice was held, and a newer notice on the same topic has been delivered."""
     notice = claimed.notice
-    if claimed.fence <= 1 or notice.to_endpoint or not notice.registration:  # a release raises the fence
+    # Releasing a held notice increments its fencing token, so a token of 1 means that it was never held.
+    if claimed.fence <= 1 or notice.to_endpoint or not notice.registration:
         return False
     if spec_of(notice.kind).topic is Topic.PERIOD:
         return False
@@ -24,6 +29,10 @@ async def is_overtaken(notices: Notices, claimed: Claimed) -> bool:
 
 
 def _topic(notice: Notice) -> tuple[str, str, str]:
+    """Return the key shared by notices that supersede each other: recipient, channel and kind.
+
+    All notices about the state of the registration share one topic, so their kind is left empty.
+    """
     return (
         notice.recipient,
         notice.channel,

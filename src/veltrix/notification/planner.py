@@ -1,9 +1,11 @@
-"""The planner: reads facts in order and records the notices (mails and webhooks) that they cause.
+"""The planner: reads facts in order and stores the notices (mails and webhooks) that they cause.
 
-The same transaction advances the inbox position, the last planned fact of the partition.
+A fact is a change to an event or registration, numbered per partition in the ledger. The dispatcher later
+sends the stored notices. A fact that concerns everybody at an event is stored as a fan-out job instead.
 
-Facts usually arrive through the feed, which may lose or repeat them. After a gap they are read from the
-ledger instead. A compare-and-swap on the inbox position ensures that every fact is planned exactly once.
+Facts usually arrive through the feed, which may lose or repeat them; after a gap they are read from the
+ledger. The transaction that stores the notices also advances the partition's inbox position, the number of
+its last planned fact. A compare-and-swap on that position ensures that every fact is planned exactly once.
 """
 
 from __future__ import annotations
@@ -60,14 +62,12 @@ _ATTRIBUTE: Final = KIND_OF[AttributeKey]
 
 @dataclass(slots=True)
 class NoticeMaker:
-    """Creates the notices of a fact, and caches the fact for the dispatcher.
-
-    `channels` are the channels to people.
-    """
+    """Creates the notices for a fact, and caches the fact for the dispatcher."""
 
     notices: Notices
     recent: RecentFacts
     channels: tuple[str, ...]
+    """The names of the channels that reach people, as opposed to webhooks."""
     clock: Clock
     router: MailRouter | None = None
 
@@ -78,7 +78,7 @@ class NoticeMaker:
     async def for_people(
         self, numbered: NumberedFact, people: Sequence[Addressee], planned: Sequence[Notice]
     ) -> list[Notice]:
-        """A notice for each person and channel; `planned` are those that will be recorded with them."""
+        """Create a notice for each person and channel. `planned` holds the batch's notices not yet stored."""
         notices: list[Notice] = []
         for addressee in people:
             recipient = addressee.recipient
@@ -115,8 +115,10 @@ class NoticeMaker:
         notice.created_ms = due_ms
 
     def payment_reminders(self, numbered: NumberedFact, due_ms: int) -> Iterator[Notice]:
-        """A reminder for the contact by each channel, at this time. There is one for each hold: a later fact
-        of the same hold leads to the same id, which is recorded once."""
+        """Yield a payment reminder to the contact for each channel, due at `due_ms`.
+
+        Later facts about the same hold produce the same notice id, so the reminder is stored only once.
+        """
         fact, registration = numbered.fact, numbered.fact.registration
         assert registration is not None, "a payment reminder needs a registration"
         partition, person = follow_up_partition(numbered.partition), registration.person
@@ -166,7 +168,7 @@ class NoticeMaker:
             yield notice
 
     def _created_ms(self, numbered: NumberedFact) -> int:
-        """The fact's log time, but not in the future: it may have followed a wrong clock."""
+        """Return the fact's log time, capped at the current time in case it came from a wrong clock."""
         return min(numbered.log_time_ms, self.clock.now_ms())
 
     async def _holder(self, addressee: Addressee, planned: Sequence[Notice]) -> str:
@@ -184,8 +186,7 @@ class NoticeMaker:
 
 @dataclass(slots=True)
 class Planner:
-    """Plans the notices of every partition. `forget` deletes sent messages, `wake_dispatcher` and
-    `wake_fan_out` are called for new work. Without `endpoints` there are no webhooks."""
+    """Plans the notices of every partition."""
 
     feed: Feed
     queries: Queries
@@ -195,26 +196,35 @@ class Planner:
     metrics: NotificationMetrics
     partitions: int
     forget: Callable[[list[str], list[str]], Awaitable[None]]
+    """Deletes stored mails after an erasure, given the ids of the notices to the person and of the notices
+    that name the person.
+    """
     wake_dispatcher: Callable[[], None]
     wake_fan_out: Callable[[], None]
     throttle: Callable[[], Awaitable[None]]
     clock: Clock
     tracer: Tracer = OFF
     endpoints: WebhookEndpoints | None = None
+    """The organizers' webhook endpoints; None disables webhooks."""
     requests_first: Callable[[], bool] = lambda: False
+    """Returns True while planning should pause in favour of incoming requests."""
     positions: dict[int, int] = field(default_factory=dict)
+    """The cached inbox position of each partition."""
     _received: dict[int, deque[NumberedFact]] = field(default_factory=dict)
+    """Facts from the feed that are not planned yet, by partition."""
     _unread: set[int] = field(default_factory=set)
+    """Partitions whose facts must be read from the ledger."""
     _planned_elsewhere: dict[int, int | None] = field(default_factory=dict)
+    """Partitions that another process plans, with the inbox position last seen."""
     _upgraded: set[int] = field(default_factory=set)
     _pinned: set[int] = field(default_factory=set)
-    """Partitions that were found not to be upgraded during the present run of facts."""
+    """Partitions for which `_is_upgraded` returned False during the current batch."""
     _swept_s: float = 0.0
     _wake: asyncio.Event = field(default_factory=asyncio.Event)
     _stopping: bool = False
 
     def stop(self) -> None:
-        """Let `run` end after what it is recording."""
+        """Make `run` return after the current batch."""
         self._stopping = True
         self._wake.set()
 
@@ -254,7 +264,7 @@ class Planner:
             if self._stopping:
                 return False
             if partition in done and len(self._received.get(partition, ())) < limits.NOTICE_BATCH_MAX:
-                continue  # these few share a transaction with the next ones
+                continue  # wait for more facts, to store them in one transaction
             if partition in self._planned_elsewhere and await self._still_planned_elsewhere(partition):
                 self._unread.discard(partition)
                 continue
@@ -275,9 +285,9 @@ class Planner:
                 except Fenced as error:
                     self._leave_to_other(partition, error)
                     continue
-                if complete:  # whatever is there now arrived meanwhile
+                if complete:  # any queued facts arrived during the write
                     done.add(partition)
-                if partition in self._received:  # to the end: a busy partition must not delay the others
+                if partition in self._received:  # move it last, so that it does not starve the others
                     self._received[partition] = self._received.pop(partition)
                 return True
         return False
@@ -382,7 +392,7 @@ class Planner:
             erased_notices = await self.notices.record(
                 partition, after_seq, after_seq, Planned(erased=[person])
             )
-            if self.endpoints is not None:  # no notice says that a test mail went to them
+            if self.endpoints is not None:  # test mails are not linked to the person by a notice
                 organizer, channels = part[0].fact.organizer, self.maker.channels
                 erased_notices += await ids_of_erased_mails(
                     self.endpoints.notification_settings, organizer, channels
@@ -517,7 +527,7 @@ class Planner:
             self.sweep()
 
     def _has_room(self) -> bool:
-        """Whether the received facts can wait. Too many would have to be read from the ledger again."""
+        """Return whether the buffers have room for more facts, so that planning can be postponed."""
         return all(len(facts) < limits.NOTICE_RECENT_MAX for facts in self._received.values())
 
     def sweep(self) -> None:
@@ -532,9 +542,10 @@ class Planner:
 
 
 def _thread(registration: Registration, key_id: str) -> str:
-    """Return the thread that orders a notice among the mails about its order.
+    """Return the notice's thread: the key under which mails about one order are sent in sequence.
 
-    It is empty for guests and where it equals the registration id, so most notices need no index entry.
+    The thread is empty for guests, and if it would equal the registration id, so most notices need no index
+    entry.
     """
     thread = thread_of(order_of(registration))
     return thread if thread != registration.id and key_id == registration.box.key_id else ""
@@ -554,10 +565,10 @@ def _split_at_erasures(batch: Sequence[NumberedFact]) -> Iterator[Sequence[Numbe
 
 
 async def _notices_naming(queries: Queries, notices: Notices, event: str, person: str) -> list[str]:
-    """Ids of notices to others whose mails name this person, or are being written.
+    """Return the ids of other people's notices, sent or being sent, whose mails may name this person.
 
-    Mails name the contact to attendees, attendees to the contact, and a giver to the new holder. Keys are
-    attributed to attendees before they are erased, so that is how their registrations are found.
+    Mails name the contact to attendees, attendees to the contact, and a previous holder to the new holder. An
+    attendee's registrations are found through the `AttributeKey` commands that precede the erasure.
     """
     attends: dict[str, bool] = {}
     async for decision, _ in history_of(queries, event, person):

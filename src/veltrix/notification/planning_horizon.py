@@ -1,7 +1,8 @@
-"""Delays a mail while an earlier mail about the same order may not be planned yet.
+"""Delays a mail while an earlier mail about the same order may not have been planned (queued) yet.
 
-The notice store only orders the mails that it has. Partitions, fan-outs and direct mails are planned
-independently, and after a pause they catch up in any order.
+The notice store can only keep mails in sequence once they are stored. Mails come from three independent
+sources: each partition's facts, fan-out jobs (mails to everybody at an event) and admin actions. After a
+pause, these sources catch up in any order.
 """
 
 from __future__ import annotations
@@ -28,10 +29,11 @@ class PlanningHorizon:
     planned_ms: int = 0
 
     def is_early(self, claimed: Claimed) -> bool:
-        """Return whether a claimed mail may have unplanned predecessors: in its thread, or the event
-        cancellation that caused its refund.
+        """Return whether the mail must wait because a mail that should precede it may not be planned yet.
 
-        The wait is bounded, in case planning is stuck.
+        This applies to mails in a thread (a sequence about one order), and to mails to a payer, since a
+        refund should follow the event's cancellation. `claimed.fence` grows with every claim, which bounds
+        the wait if planning is stuck.
         """
         notice = claimed.notice
         return (
@@ -41,9 +43,13 @@ class PlanningHorizon:
         )
 
     async def refresh(self) -> None:
+        """Set `planned_ms` to the time of the oldest unplanned fact or admin action, or to now if there is
+        none.
+        """
         times_ms = [self.clock.now_ms()]
         positions = [(number, await self.notices.position(number)) for number in range(self.partitions)]
-        # After the positions, because a job is recorded when the position passes its fact.
+        # Read the fan-out jobs after the positions, because a job is stored when the position passes its
+        # fact.
         positions += [(job.partition, job.seq - 1) for job in await self.notices.jobs(1)]
         for partition, after_seq in positions:
             times_ms += [fact.log_time_ms for fact in await self.queries.facts(partition, after_seq, 1)]

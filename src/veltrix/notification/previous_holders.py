@@ -1,8 +1,8 @@
-"""Finds the previous holders of transferred tickets who are notified about their money or invoice
-(`domain/notices.py`).
+"""Finds people who have transferred their tickets but must still be notified about their money or invoice.
 
-Such a notice belongs to the registration that stores the previous holder's name and address, which may differ
-from the fact's. So erasing the previous holder ends the notice, and erasing the new holder does not.
+`domain/notices.py` decides which facts (recorded changes) cause such a notice. The notice is attached to the
+registration that stores the previous holder's name and address, which may not be the registration that the
+fact is about. Erasing the previous holder therefore cancels the notice, and erasing the new holder does not.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from veltrix.ports.queries import Filter, Queries
 async def previous_holder_addressees(
     queries: Queries, fact: Fact, holders: Sequence[Addressee]
 ) -> list[Addressee]:
-    """Each previous holder once, unless they are among the `holders` who are notified of the fact."""
+    """Return the previous holders to notify of a fact, without duplicates or people already in `holders`."""
     addressees: list[Addressee] = []
     for kind, buyer in buyer_notices(fact):
         contact = await find_previous_holder(queries, fact, buyer)
@@ -35,7 +35,10 @@ async def previous_holder_addressees(
 async def payers_of_cancelled_event(
     queries: Queries, fact: Fact, registration: Registration
 ) -> list[Addressee]:
-    """The previous holders who paid for a registration, unless they are notified as holders of another."""
+    """Return the previous holders who paid for a registration, to notify them that the event is cancelled.
+
+    People with another registration for the event are skipped, because they get the regular notice.
+    """
     addressees, statuses = [], NoticeKind.EVENT_CANCELLED.spec.audience
     for buyer in paying_previous_holders(registration):
         contact = await find_previous_holder(queries, fact, buyer)

@@ -1,4 +1,6 @@
-"""Decides what follows from an attempt, for its notice and for its target.
+"""The retry policy for notices (mails and webhooks).
+
+Each delivery attempt updates the notice, and the circuit breaker of its target: the mail relay or endpoint.
 
 Adapters only say what happened, as an `Attempt`: `adapters/smtp/answers.py` reads SMTP replies,
 `adapters/webhook/responses.py` HTTP statuses. Whether to try again is decided here:
@@ -58,7 +60,6 @@ class Schedule:
 
     @property
     def attempts_max(self) -> int:
-        """How many attempts there are."""
         return len(self.delays_s)
 
 
@@ -76,13 +77,15 @@ def result_of(
     hold: bool = False,
     started_ms: int | None = None,
 ) -> Result:
-    """What an attempt means for its notice. With `hold` an unknown outcome waits for an operator.
+    """Return the notice's new state after a delivery attempt.
 
-    Otherwise it is tried again: a duplicate is better than no message. An unreachable relay spends no
-    attempt, so that an outage does not use up the attempts of mails that were never refused.
+    If the outcome is unknown, the notice waits for an operator when `hold` is set. Otherwise it is retried,
+    because a duplicate is better than a lost message. An unreachable relay does not count as an attempt, so
+    that an outage does not exhaust the retries.
     """
     if attempt.unreached:
-        # Longer from the second time on: a relay may take other mails but never this one.
+        # Wait longer from the second claim on, because a relay may accept other mails but never this one.
+        # Each claim and each result increments `fence`.
         claims = min((claimed.fence + 1) // 2, 2)
         wait_ms = delay_ms(claims, entropy, attempt.retry_after_s, schedule)
         return put_back(claimed, attempt.detail, now_ms, wait_ms)
@@ -124,7 +127,7 @@ def _next_state(
 
 
 def target_change(notice: Notice, attempt: Attempt, now_ms: int) -> TargetChange:
-    """What an attempt means for the notice's target: the endpoint, or the relay of the channel."""
+    """Return a function that applies the attempt's outcome to the target's circuit breaker state."""
     if attempt.gone:
         return lambda target: disabled(target, now_ms, attempt.detail)
     if attempt.sent in (Sent.ACCEPTED, Sent.REFUSED):
@@ -155,8 +158,8 @@ def delay_ms(
     A longer `retry_after_s` is followed, up to the schedule's maximum.
     """
     planned_s = schedule.delays_s[min(attempt, schedule.attempts_max - 1)]
-    draw = int.from_bytes(entropy.token(2), "big") / 0xFFFF
-    delay_s = planned_s * (1 + limits.MAIL_RETRY_JITTER * (2 * draw - 1))
+    random_fraction = int.from_bytes(entropy.token(2), "big") / 0xFFFF
+    delay_s = planned_s * (1 + limits.MAIL_RETRY_JITTER * (2 * random_fraction - 1))
     if retry_after_s is not None:
         delay_s = max(delay_s, min(retry_after_s, schedule.retry_after_max_s))
     return round(delay_s * 1000)

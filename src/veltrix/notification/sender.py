@@ -1,4 +1,8 @@
-"""The `Sender` protocol, which every notification channel implements."""
+"""The `Sender` protocol, which the mail and webhook channels implement.
+
+The dispatcher claims due notices (planned messages) from the store, and has the channel's sender turn each
+into a message that is ready to send.
+"""
 
 from __future__ import annotations
 
@@ -13,21 +17,22 @@ from veltrix.ports.notification.notices import Claimed, NoticeStatus
 
 @dataclass(slots=True)
 class PreparedMessage:
-    """A message that can be sent now. `address` is the hash of the recipient's address, if it is a
-    person's."""
+    """A message that is ready to send."""
 
     send: Callable[[], Awaitable[Attempt]]
     address: str = ""
+    """The hash of the recipient's e-mail address; empty for webhooks."""
 
 
 @dataclass(slots=True)
 class NoMessage:
-    """Why a notice has no message. With the status `pending` there may be one later, after `wait_ms` if that
-    is known."""
+    """The reason why no message could be prepared for a notice."""
 
     status: NoticeStatus
+    """The notice's new status. `PENDING` means that it is retried later."""
     detail: str
     wait_ms: int | None = None
+    """The delay before the retry, if known."""
 
 
 class Sender(Protocol):
@@ -39,16 +44,18 @@ class Sender(Protocol):
         ...
 
     async def prepare(self, claimed: Sequence[Claimed]) -> list[Callable[[], PreparedMessage | NoMessage]]:
-        """Read the data of all these notices at once. Returns a function for each that makes its message.
+        """Load the data for a batch of notices, and return one function per notice that builds its message.
 
-        A fault in one notice gives that notice a `NoMessage`. Raises the ports' errors.
+        A problem with a single notice results in a `NoMessage`. Storage errors propagate.
         """
         ...
 
     def holds_unknown(self, target: str) -> bool:
-        """Whether a notice to this target waits for an operator when an attempt's outcome is unknown."""
+        """Return whether a notice to this endpoint or relay waits for an operator, instead of being
+        retried, when it is unknown whether it was delivered.
+        """
         ...
 
     async def forget(self, notices: list[str]) -> None:
-        """Delete whatever is kept of these notices."""
+        """Delete any stored copies of the messages with these notice ids."""
         ...

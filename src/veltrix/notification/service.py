@@ -1,4 +1,9 @@
-"""The notification service: plans, fans out and dispatches notices until it is stopped."""
+"""The notification service, which sends mails and webhooks (together called notices).
+
+It runs four tasks. The planner turns facts (recorded changes) into stored notices, the fan-out creates
+notices for everybody at an event, the admin action runner handles requests such as resending, and the
+dispatcher delivers the notices.
+"""
 
 from __future__ import annotations
 
@@ -38,13 +43,13 @@ async def _yield() -> None:
 
 
 class NotificationService:
-    """Connects the parts of notification. `mail` has the mail transports: a person gets a notice by each of
-    them.
+    """Creates, starts and stops the notification tasks. The caller closes the ports after `stop`.
 
-    With `attachments`, mails have their invoices. `throttle` is awaited between pieces of at
-    most about 10 ms of work, so that other services on the event loop go first; `before_sending` replaces it
-    before and between sends. While `requests_first`, notices are not even planned, as long as memory has room
-    for the facts. The caller closes the ports, after `stop`.
+    - `mail`: the mail transports. A person gets each notice through every transport.
+    - `attachments`: supplies the invoices to attach.
+    - `throttle`: awaited after at most about 10 ms of work, to let other services on the event loop run.
+    - `before_sending`: awaited instead of `throttle` before and between sends.
+    - `requests_first`: while it returns True, planning pauses for as long as the facts fit in memory.
     """
 
     def __init__(  # noqa: PLR0913 - a keyword for each port shows how the service is connected

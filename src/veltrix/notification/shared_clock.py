@@ -30,8 +30,11 @@ class SharedClock:
     _last_ms: int = 0
 
     async def synchronize(self) -> None:
-        """Ask the store for its time, unless that was done recently. Raises the ports' errors, and
-        `Unavailable` if the first answer takes too long to be useful."""
+        """Read the store's time and update the offset, unless that was done recently.
+
+        Raises `Unavailable` if the response is slow and does not confirm an earlier offset. Storage errors
+        propagate.
+        """
         requested_ms = self._monotonic_ms()
         if (
             self._synchronized_ms is not None
@@ -55,8 +58,10 @@ class SharedClock:
         self._synchronized_ms = requested_ms
 
     def now_ms(self) -> int:
-        """Milliseconds since the epoch, by the store's clock. If that is set back a little, this one stands
-        still until the store's has caught up."""
+        """Return the store's estimated time in milliseconds since the epoch.
+
+        If the store's clock is set back slightly, the result stays constant until that clock has caught up.
+        """
         assert self._synchronized_ms is not None, "nobody has asked the store yet"
         self._last_ms = max(self._last_ms, self._monotonic_ms() + self._offset_ms)
         return self._last_ms

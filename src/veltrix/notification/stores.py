@@ -1,4 +1,4 @@
-"""The stores and transports that notification uses beside mail."""
+"""Groups the notification service's dependencies for webhooks, settings and admin actions."""
 
 from __future__ import annotations
 
@@ -13,16 +13,15 @@ from veltrix.ports.notification.settings import NotificationSettingsStore
 
 @dataclass(frozen=True, slots=True)
 class NotificationStores:
-    """The ports for webhooks, suppressions, custom texts and admin actions.
-
-    `deliveries` and `action_executor` belong to the store that holds the notices. `secret_key` (32 bytes)
-    decrypts the secrets that the registration service stores. Without `router`, organizers' mail accounts are
-    not used.
-    """
+    """The stores and transports for webhooks, suppressed addresses, custom texts and admin actions."""
 
     notification_settings: NotificationSettingsStore
     deliveries: Deliveries
+    """Delivery state and backlog, from the store that holds the notices (queued messages)."""
     action_executor: ActionExecutor
+    """Applies admin actions, such as resending, to the store that holds the notices."""
     poster: WebhookTransport
     secret_key: bytes
+    """The 32-byte key that decrypts the secrets stored by the registration service."""
     router: MailRouter | None = None
+    """Routes mails through organizers' own mail accounts; None disables such accounts."""

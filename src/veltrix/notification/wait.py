@@ -1,4 +1,4 @@
-"""Waits for an event, with a timeout."""
+"""Waits for an `asyncio.Event`, with a timeout."""
 
 from __future__ import annotations
 

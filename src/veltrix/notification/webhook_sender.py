@@ -1,4 +1,9 @@
-"""The webhook channel: posts facts to organizers' endpoints, signed anew for each attempt."""
+"""The webhook channel: posts notices to organizers' endpoints, with a new signature for each attempt.
+
+A notice usually announces a fact (an entry in the ledger) or one of the finer-grained changes derived from a
+fact. Notices in `ACTION_PARTITION` come from admin actions instead: they are pings, or announce a change to a
+record that is stored outside the ledger.
+"""
 
 from __future__ import annotations
 
@@ -39,11 +44,12 @@ from veltrix.ports.system import Clock
 
 
 class Subscription(NamedTuple):
-    """An endpoint's subscription to a fact (`position` 0), or to the fact's change at `position`."""
+    """A match between an endpoint and a fact, or one of the fact's changes."""
 
     endpoint: Endpoint
     kind: str
     position: int = 0
+    """0 for the fact itself, otherwise the 1-based index of the change."""
 
 
 @dataclass(slots=True)
@@ -62,7 +68,7 @@ class WebhookEndpoints:
     _secrets: dict[str, list[SigningSecret]] = field(default_factory=dict)
 
     async def refresh(self) -> None:
-        """Read what changed. Raises the ports' errors, and then keeps what it has."""
+        """Reload the endpoints and secrets if they changed. On a storage error, the cache stays as it is."""
         # Read first: the endpoints may be newer than this revision, but never older.
         revision = await self.notification_settings.revision()
         if revision == self._revision:
@@ -83,7 +89,9 @@ class WebhookEndpoints:
         return self._by_id
 
     def subscribed_to_changes(self, numbered: NumberedFact) -> list[Subscription]:
-        """The endpoints that name the kind of one of a fact's changes."""
+        """Return a subscription for each change of the fact and each endpoint that lists the change's
+        kind.
+        """
         endpoints = [
             endpoint
             for endpoint in self._by_organizer.get(numbered.fact.organizer, ())
@@ -97,7 +105,7 @@ class WebhookEndpoints:
         ]
 
     def subscribed_to(self, numbered: NumberedFact) -> list[Subscription]:
-        """The endpoints that get a fact."""
+        """Return a subscription for each enabled endpoint that should receive the fact."""
         endpoints = self._by_organizer.get(numbered.fact.organizer)
         if not endpoints or not is_public(numbered.fact):
             return []
@@ -108,7 +116,7 @@ class WebhookEndpoints:
         ]
 
     def secrets(self, endpoint: str, now_ms: int) -> tuple[str, ...]:
-        """The texts of an endpoint's valid secrets, the newest first. Raises `DecryptionError`."""
+        """Return an endpoint's unexpired signing secrets, newest first. Raises `DecryptionError`."""
         return tuple(
             decrypt_secret(secret.sealed, self.secret_key, endpoint, secret.id).decode()
             for secret in self._secrets.get(endpoint, ())
@@ -118,7 +126,7 @@ class WebhookEndpoints:
 
 @dataclass(slots=True)
 class WebhookSender:
-    """Posts to endpoints as they are configured when the post is sent."""
+    """The `Sender` for webhooks. It uses each endpoint's configuration at the time of sending."""
 
     endpoints: WebhookEndpoints
     data_loader: NoticeDataLoader
@@ -128,7 +136,7 @@ class WebhookSender:
     schedule: Schedule = WEBHOOKS
 
     async def prepare(self, claimed: Sequence[Claimed]) -> list[Callable[[], PreparedMessage | NoMessage]]:
-        """Read the facts, and the endpoints if they changed."""
+        """Load the notices' facts, and return one function per notice that builds its request."""
         await self.endpoints.refresh()
         facts = await self.data_loader.facts(
             [claim.notice for claim in claimed if claim.notice.partition != ACTION_PARTITION]

@@ -1,7 +1,8 @@
-"""Checks invariants on samples of the ledger while the system runs. One process at a time does this.
+"""Checks invariants on samples of the ledger (the state database) while the system runs.
 
-Each round checks some events in turn, the newest decisions and facts of every partition, and their notices.
-`veltrix audit` is the complete check.
+One elected process runs the checks. Each round verifies some events' seat counts, that each partition's
+newest decisions and facts (recorded changes) are numbered without gaps, and that these facts have their
+notices (planned mails). Violations are logged and counted. `veltrix audit` is the complete check.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ def over_capacity(balance: Balance) -> list[str]:
 
 
 def gaps(label: str, run: Run) -> list[str]:
-    """Gaps in the newest sequence numbers."""
+    """Describe the gap in a run of sequence numbers, or return an empty list if there is none."""
     if run.whole:
         return []
     return [f"{run.count} {label} from {run.first} to {run.last}, and the next is {run.following}"]
@@ -94,7 +95,7 @@ def decreased(before: Head, now: Head) -> list[str]:
 
 @dataclass(slots=True)
 class Checker:
-    """Runs rounds of checks while it holds the grant `checker`. `partitions` is the number of partitions."""
+    """Runs rounds of checks while this process holds the cluster-wide lock (grant) named `checker`."""
 
     samples: Samples
     queries: Queries
@@ -104,7 +105,9 @@ class Checker:
     partitions: int
     interval_s: float = limits.CHECK_INTERVAL_S
     _after: str = ""
+    """The last event id checked in rotation; empty to start from the beginning."""
     _rests_until_s: float = 0.0
+    """The monotonic time until which seat counts are not checked."""
     _heads: dict[int, Head] = field(default_factory=dict)
     _logged: set[tuple[str, str]] = field(default_factory=set)
 

@@ -96,27 +96,31 @@ def diagnosed(checks: Mapping[str, bool], found: Iterable[Diagnosis] = ()) -> li
 
 
 def of_error(check: str, what: str, error: str, remedy: str = "") -> Diagnosis:
-    """A diagnosis from an error of a port. Its own remedy, a second sentence or the part after the last
-    semicolon, replaces `remedy`."""
-    problem, _, own_remedy = error.partition(". ") if ". " in error else error.rpartition("; ")
-    if problem and own_remedy:
-        return Diagnosis(check, f"{what}: {problem}", (own_remedy[0].lower() + own_remedy[1:]).rstrip("."))
+    """Build a diagnosis from an adapter's error message, prefixed with `what` (the part that fails).
+
+    If the message includes a remedy, as a second sentence or after its last semicolon, it replaces `remedy`.
+    """
+    problem, _, error_remedy = error.partition(". ") if ". " in error else error.rpartition("; ")
+    if problem and error_remedy:
+        return Diagnosis(
+            check, f"{what}: {problem}", (error_remedy[0].lower() + error_remedy[1:]).rstrip(".")
+        )
     return Diagnosis(check, f"{what}: {error}", remedy)
 
 
 def by_partition(check: str, problems: Mapping[int, str], what: str, remedy: str = "") -> list[Diagnosis]:
-    """One diagnosis for all partitions with the same problem. `what` is what does not work there."""
-    shared: dict[str, list[int]] = {}
+    """Return one diagnosis per distinct problem, listing its partitions. `what` names the part that fails."""
+    partitions_by_problem: dict[str, list[int]] = {}
     for partition, problem in sorted(problems.items()):
-        shared.setdefault(problem, []).append(partition)
+        partitions_by_problem.setdefault(problem, []).append(partition)
     return [
         of_error(check, f"{partitions_of(numbers)}: {what}", problem, remedy)
-        for problem, numbers in shared.items()
+        for problem, numbers in partitions_by_problem.items()
     ]
 
 
 def partitions_of(numbers: Sequence[int]) -> str:
-    """Sorted numbers as text: partition 3; partitions 0 to 4, 7."""
+    """Format sorted partition numbers, such as "partition 3" or "partitions 0 to 4, 7"."""
     runs: list[list[int]] = [[numbers[0]]]
     for before, number in pairwise(numbers):
         if number == before + 1:

@@ -94,7 +94,7 @@ def _head(metric: Metric, name: str) -> str:
 
 
 def _prefixes(metric: Metric, values: tuple[str, ...]) -> list[str]:
-    """One prefix for a number; for a histogram one per bucket, then count and sum."""
+    """Return the text before each sample's value: one prefix, or a histogram's buckets, count and sum."""
     labels = [f'{name}="{_escaped(value)}"' for name, value in zip(metric.labels, values, strict=True)]
     plain = f"{{{','.join(labels)}}} " if labels else " "
     if metric.type is not Type.HISTOGRAM:

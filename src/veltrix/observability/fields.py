@@ -1,6 +1,7 @@
-"""The keys of log lines. A test checks that every line uses them.
+"""The keys allowed in structured log lines, with their meanings. A test checks that no other key is used.
 
-None of them contains personal data; `masking` hides the values of keys that could.
+`ALWAYS` lists the keys of every line, and `FIELDS` the optional keys. None of them holds personal data;
+`masking.py` hides the values of keys that could.
 """
 
 from __future__ import annotations

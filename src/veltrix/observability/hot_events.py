@@ -17,7 +17,10 @@ _OUTCOMES: Final = ("accepted", "refused")
 
 
 class HotEvents:
-    """Counts commands by event. With `decides`, this process knows their decisions and counts these, too."""
+    """Counts commands per event, as [total, accepted, refused].
+
+    `decides` says whether this process decides commands. If not, only the totals are reported.
+    """
 
     def __init__(
         self, monotonic_s: Callable[[], float], most: int = limits.HOT_EVENTS_MAX, *, decides: bool = True
@@ -43,10 +46,10 @@ class HotEvents:
         elif outcome == "refused":
             counts[2] += 1
 
-    def top(self, most: int) -> list[dict[str, Any]]:
+    def top(self, limit: int) -> list[dict[str, Any]]:
         """The busiest events of the last one to two minutes, or longer after a pause, in descending order."""
         span_s, total = self._merged()
-        ranked = sorted(total.items(), key=lambda item: (-item[1][0], item[0]))[:most]
+        ranked = sorted(total.items(), key=lambda item: (-item[1][0], item[0]))[:limit]
         return [
             {
                 "event": event,
@@ -57,14 +60,14 @@ class HotEvents:
             for event, counts in ranked
         ]
 
-    def rates(self, most: int) -> list[float]:
+    def rates(self, limit: int) -> list[float]:
         """Commands per second of the busiest events, in descending order."""
-        return [row["per_second"] for row in self.top(most)]
+        return [row["per_second"] for row in self.top(limit)]
 
-    def document(self, most: int) -> dict[str, Any]:
+    def document(self, limit: int) -> dict[str, Any]:
         """The response of `/hot-events`."""
         span_s, _ = self._merged()
-        return {"window_s": round(span_s, 1), "events": self.top(most)}
+        return {"window_s": round(span_s, 1), "events": self.top(limit)}
 
     def _make_room(self) -> None:
         """Drop the less busy half."""

@@ -142,7 +142,7 @@ Child = TypeVar("Child", Number, Histogram)
 
 
 class Family(dict[tuple[str, ...], Child]):
-    """All children of a metric by label values; `family[labels]` is the same as `child(*labels)`."""
+    """All time series ("children") of one metric, keyed by label values and created on first access."""
 
     __slots__ = ("_make", "metric")
 

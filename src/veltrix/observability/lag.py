@@ -12,7 +12,10 @@ from veltrix.domain import limits
 
 
 class Lag:
-    """The lag of one partition in seconds."""
+    """Tracks how long one log partition's oldest unprocessed command has waited.
+
+    `_marks` holds the samples as (end offset of the log, time when that offset was first seen).
+    """
 
     __slots__ = ("_end", "_marks")
 

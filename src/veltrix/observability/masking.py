@@ -67,7 +67,9 @@ def mask(value: Any, depth: int = 0) -> Any:
 
 
 def mask_fields(fields: Mapping[Any, Any], depth: int = 0) -> dict[str, Any]:
-    """The fields with masked values; values of other keys are searched for personal data."""
+    """Return the fields with sensitive keys' values replaced, and personal data masked in all other
+    values.
+    """
     return {
         str(key): MASK if value is not None and is_masked_key(str(key)) else mask(value, depth)
         for key, value in fields.items()

@@ -48,7 +48,7 @@ def values_of(families: Iterable[AnyFamily]) -> Values:
 
 
 class MergedPage:
-    """The page of `metrics` and of other processes, whose ids `processes` returns."""
+    """Renders this process's metrics merged with those of other processes. `processes` returns their PIDs."""
 
     def __init__(self, metrics: Metrics, processes: Callable[[], Iterable[int]]) -> None:
         self._metrics = metrics

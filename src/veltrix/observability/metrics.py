@@ -1,7 +1,8 @@
-"""The metrics API of services and adapters: one method per observation.
+"""The API through which services and adapters record metrics, with one method per observation.
 
-`Metrics` implements the small protocols of registration (`Meters`), processing (`ProcessingMetrics`),
-notification and the adapters. There is one object per process; `page` renders `/metrics`.
+Each process has one `Metrics` object. It implements the metrics protocols of registration (`Meters`),
+processing (`ProcessingMetrics`), notification and the adapters, and its `page` method renders `/metrics`.
+Methods that take a function register it as a callback for each scrape. `catalogue.py` defines the metrics.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ def _read_or_none(read: Callable[[], T]) -> T | None:
 
 
 class Readings:
-    """Metrics that are read when the page is rendered, and the page."""
+    """Holds the callbacks that supply metric values at each scrape, and renders the `/metrics` page."""
 
     def __init__(self, families: Mapping[str, Family[Number] | Family[Histogram]]) -> None:
         self._families = families

@@ -11,7 +11,7 @@ from typing import Final
 
 from veltrix.observability.catalogue import CATALOGUE, FINE_S, Metric, Type
 
-# Longer lists (kinds of commands, reasons of refusals) have their place in the vocabulary.
+# Longer lists of label values, such as command kinds and refusal reasons, are omitted from the table.
 KNOWN_SHOWN_MAX: Final = 8
 
 _INTRODUCTION = """\

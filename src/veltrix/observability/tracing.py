@@ -112,19 +112,24 @@ class Tracer:
         self._epoch_ns = 0
 
     def _epoch(self) -> int:
-        """The time of day when the monotonic clock was 0. It is kept until the clock jumps, so that the spans
-        of a trace fit together."""
+        """Return the wall-clock time, in nanoseconds, at which the monotonic clock was 0.
+
+        The value is cached until the wall clock jumps, so that the spans of a trace line up.
+        """
         if self._clock is not None:
             now_ns = self._clock.now_ms() * 1_000_000 - round(self._clock.monotonic_s() * 1e9)
             if abs(now_ns - self._epoch_ns) > _JUMP_NS:
                 self._epoch_ns = now_ns
         return self._epoch_ns
 
-    def samples(self, random: bytes, wished: bool) -> bool:
-        """Decide whether to trace a request, by 4 random bytes; `wished` is the flag of its header."""
+    def samples(self, random: bytes, caller_sampled: bool) -> bool:
+        """Decide from 4 random bytes whether to trace a request.
+
+        `caller_sampled` is its header's sampled flag.
+        """
         if not self._sample_threshold:
-            return wished and self._trust
-        return int.from_bytes(random, "big") < self._sample_threshold or (wished and self._trust)
+            return caller_sampled and self._trust
+        return int.from_bytes(random, "big") < self._sample_threshold or (caller_sampled and self._trust)
 
     def sampled_context(self, header: str) -> Traceparent | None:
         """The context of a header if it is sampled, else None."""
@@ -157,7 +162,7 @@ class Tracer:
 
     def record_span(
         self,
-        place: Traceparent,
+        context: Traceparent,
         parent_id: str,
         name: str,
         kind: SpanKind,
@@ -173,8 +178,8 @@ class Tracer:
         self._sink(
             Span(
                 name,
-                place.trace_id,
-                place.span_id,
+                context.trace_id,
+                context.span_id,
                 parent_id,
                 kind,
                 epoch_ns + round(began_s * 1e9),

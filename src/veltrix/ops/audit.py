@@ -1,8 +1,9 @@
-"""The audit: replays the log and compares the result with the ledger.
+"""`veltrix audit`: replays the command log and compares the result with the ledger.
 
-The replay runs the code of processing, with the rules versions that were used, on an empty ledger in memory.
-It needs no keys for personal data. It reads one snapshot, so the platform can keep running.
-If the log replaced a lost one, the replay starts from a checkpoint (`checkpoint.py`).
+The ledger is the database of everything derived from the log: decisions, facts (recorded changes) and current
+state. The replay runs the processing service's code, with the original rules versions, on an empty in-memory
+ledger. It needs no keys for personal data, and reads one snapshot, so the platform can keep running. If the
+log replaced a lost one, the replay starts from a checkpoint (`checkpoint.py`).
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from veltrix.processing.loading import load_state
 
 Row = tuple[str, tuple[object, ...]]
 Step = Callable[[str, int, int], None]
-"""Called with the current step, how much of it is done, and the total."""
+"""A progress callback, called with the name of the current phase, the amount done and the total."""
 OnFact = Callable[[NumberedFact], None]
 _COLLECTED_EVERY: Final = 20_000
 """The number of commands between garbage collections. Surviving objects are not scanned again."""
@@ -59,16 +60,18 @@ class Difference:
 
 @dataclass(slots=True)
 class AuditReport:
-    """What was compared, and the first difference if there is one. `before_checkpoint` counts the decisions
-    of lost logs, which were checked only through their facts."""
+    """The audit's counts, and the first difference if there is one."""
 
     partitions: int = 0
     commands: int = 0
     before_checkpoint: int = 0
+    """The number of decisions from lost logs, which were checked only through their facts."""
     quarantined: int = 0
     rows: dict[str, int] = field(default_factory=dict)
+    """The number of matching rows, by table."""
     difference: Difference | None = None
     reason: str = ""
+    """Why the audit failed; empty if it passed."""
     journal: JournalReport | None = None
     vault: VaultReport | None = None
     draws: int = 0
@@ -221,10 +224,10 @@ async def _compare_all(
 ) -> None:
     row, done = first, report.partitions
     while True:
-        other = next(replayed_rows, None)
-        if row is None and other is None:
+        replayed_row = next(replayed_rows, None)
+        if row is None and replayed_row is None:
             return
-        if not _compare(report, row, other):
+        if not _compare(report, row, replayed_row):
             return
         done += 1
         if done % _REPORTED_EVERY == 0:
@@ -233,6 +236,7 @@ async def _compare_all(
 
 
 def _compare(report: AuditReport, stored: Row | None, replayed: Row | None) -> bool:
+    """Return whether two rows are equal, and record the match or the difference in `report`."""
     if stored == replayed:
         assert stored is not None
         report.rows[stored[0]] = report.rows.get(stored[0], 0) + 1

@@ -41,10 +41,11 @@ _NAME_PATTERN: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d-\d\d-\d\dZ")
 _LONGEST_S: Final = 24 * 3600.0
 _COPIED_FIRST: Final = ("journal.db", "ledger.db")
 _COPIED_LAST: Final = ("log.db", VAULT)
-"""The copy order, because the files' snapshots may be milliseconds apart.
+"""The databases to copy last. The order matters because the snapshots may be milliseconds apart.
 
-Extra log records are decided and planned again, whereas anything ahead of the log would be lost. The vault
-needs the keys of everything in the log. A journal that is ahead of the ledger would be rebuilt.
+The command log must be at least as new as the databases derived from it, because extra commands are simply
+processed again. The vault must have the encryption keys for everything in the log. The money journal is
+derived from the ledger, and would have to be rebuilt if it were newer.
 """
 
 
@@ -54,8 +55,10 @@ class BackupReport:
 
     directory: Path
     keys: Path
+    """The directory with the master key and the vault."""
     size_bytes: int
     removed: int
+    """The number of old backups that were deleted."""
     audit: AuditReport | None
 
     @property
@@ -64,7 +67,7 @@ class BackupReport:
         return self.audit is None or self.audit.passed
 
     def to_json(self) -> dict[str, Any]:
-        """For `--json`."""
+        """Return the report as `--json` prints it."""
         return {
             "verdict": "PASS" if self.passed else "FAIL",
             "directory": str(self.directory),
@@ -140,7 +143,7 @@ def record_latest_backup(data: Path, backup: Path) -> None:
 
 
 def _new_name(parents: list[Path]) -> str:
-    """The present time, or the next second that no backup is named after."""
+    """Return the current UTC time as a directory name, adding seconds until the name is unused."""
     moment = datetime.now(UTC)
     while True:
         name = moment.strftime(_NAME_FORMAT)
@@ -176,7 +179,7 @@ async def _copy_and_audit(
             copy.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
             shutil.copyfile(mail, copy)
         except FileNotFoundError:
-            continue  # its person was erased meanwhile
+            continue  # the recipient's data was erased meanwhile
         except OSError as error:
             raise Unavailable(f"{copy} cannot be written: {error.strerror}") from error
     report = None
@@ -230,7 +233,9 @@ def copy_file(source: Path, target: Path) -> None:
 
 
 def copy_uploads(source: Path, target: Path, previous: Path | None = None) -> None:
-    """Copy the uploaded files that `target` needs. Those in the folder `previous` become hard links."""
+    """Copy the uploads that the databases in `target` refer to, hard-linking files unchanged since
+    `previous`.
+    """
     for name in needed_names(target):
         original, copy = source / FILES / name, target / FILES / name
         copy.parent.mkdir(0o700, exist_ok=True)
@@ -265,8 +270,8 @@ def _backups(parent: Path) -> Iterator[tuple[str, Path]]:
 def _remove_unfinished(parents: list[Path], *, released: bool) -> None:
     """Remove the remains of interrupted backups.
 
-    With `released`, also remove those of version 0.1.0, which lack the `.incomplete` suffix. A directory with
-    only keys is kept, because it belongs to a backup elsewhere.
+    `include_legacy` also removes interrupted backups of version 0.1.0, which lack the `.incomplete` suffix. A
+    directory with only keys is kept, because it belongs to a backup elsewhere.
     """
     for parent in parents:
         for name, directory in list(_backups(parent)):
@@ -275,7 +280,7 @@ def _remove_unfinished(parents: list[Path], *, released: bool) -> None:
                     continue
             elif not released or (directory / FINISHED).exists() or not (directory / "ledger.db").exists():
                 continue
-            with suppress(OSError):  # such as another user's; it does not keep this backup from being made
+            with suppress(OSError):  # it may belong to another user; continue with the backup
                 _remove(parents if parent == parents[-1] else [parent], name)
 
 

@@ -1,7 +1,7 @@
 """The canary of `veltrix doctor`: a test registration that goes through the whole platform.
 
-It creates an event over HTTP, registers for it, waits for the notice, and cancels the event. The cancelled
-event of the organizer `veltrix-doctor` and one sent mail remain.
+It creates an event over HTTP, registers for it, waits for the confirmation mail (the notice), and cancels the
+event. It leaves behind the cancelled event, under the organizer `veltrix-doctor`, and one sent mail.
 """
 
 from __future__ import annotations
@@ -75,7 +75,10 @@ class Api:
 
 
 def register(api: Api, address: str) -> tuple[list[CheckResult], str, str]:
-    """Create an event and register for it. Returns (results, registration, event). Raises `Refused`."""
+    """Create an event and register for it.
+
+    Return (results, registration id, event id), or raise `Refused`.
+    """
     began_s = time.monotonic()
     event = str(api.request_ok("creating an event", "POST", "/v1/events", _event())["id"])
     api.request_ok("opening it", "POST", f"/v1/events/{event}/open")

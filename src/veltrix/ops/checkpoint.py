@@ -1,8 +1,9 @@
-"""The checkpoint of an audit: the ledger's state at the start of a log that replaced a lost one.
+"""Rebuilds the starting state for `veltrix audit` when the command log has replaced a lost log.
 
-The commands before it are gone, but the ledger has their decisions and facts. The state is rebuilt from those
-facts under all constraints of a ledger, so the audit still finds a row that they do not explain. It cannot
-tell whether the lost commands were decided correctly.
+The audit normally replays all commands. The lost log's commands are gone, but the ledger still has each
+command's decision and the facts (state changes) that it produced. Applying these facts to an empty ledger,
+with all constraints enforced, gives the checkpoint. The audit thus still detects rows that the facts do not
+explain, but cannot tell whether the lost commands were decided correctly.
 """
 
 from __future__ import annotations
@@ -27,12 +28,14 @@ from veltrix.ports.log import LogIdentity
 from veltrix.processing.batch import collect_changes
 
 AUDIT_TERM: Final = Term(0, 1)
+"""The fencing token with which the audit writes to its in-memory ledger."""
 
 
 async def rebuild_checkpoint(
     source: LedgerRows, target: Ledger, log: LogIdentity, on_fact: Callable[[NumberedFact], None]
 ) -> int:
-    """Fill the empty `target` with everything before `log`, and return the number of those decisions.
+    """Copy the decisions that predate `log` into the empty `target`, apply their facts, and return their
+    count.
 
     Raises `Rejected` if decisions or facts have a gap, or violate a constraint.
     """
@@ -44,9 +47,9 @@ async def rebuild_checkpoint(
             elif table == "decisions" and cast(int, row[1]) < first_offset(log.generation):
                 decision = msgspec.convert(dict(zip(Decision.__match_args__, row, strict=True)), Decision)
                 decisions[decision.partition].append(decision)
-    for partition, decided in decisions.items():
+    for partition, partition_decisions in decisions.items():
         state = PartitionState(partition)
-        for batch in _batches(decided):
+        for batch in _batches(partition_decisions):
             lost_log = replace(log, generation=generation_of(batch[0].offset))
             head = await target.rebind(partition, AUDIT_TERM, "audit", lost_log)
             state.next_offset, state.log_time_ms = batch[-1].offset + 1, batch[-1].log_time_ms

@@ -87,6 +87,7 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
     results: list[CheckResult] = []
 
     def add(new_results: Sequence[CheckResult]) -> bool:
+        """Record and report results, and return True if none of them failed."""
         results.extend(new_results)
         for result in new_results:
             report(result)
@@ -431,7 +432,7 @@ _START_REMEDY = "start {0}; if it runs, see its log"
 
 
 async def examine_owners(config: Config) -> list[CheckResult]:
-    """Read from etcd which process owns what."""
+    """Check in etcd that every partition and every elected duty is owned by a process."""
     from veltrix.adapters.etcd.inspection import owned_resources
     from veltrix.app.engines import etcd_settings
 

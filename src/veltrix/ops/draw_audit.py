@@ -1,7 +1,9 @@
-"""Checks draws (ticket lotteries) against the published protocol, using only their facts.
+"""Checks draws (ticket lotteries) against `docs/api/draw-protocol.md`, using only the ledger's facts.
 
-The audit is deliberately independent of the decider's rules, so that it can detect their bugs. `veltrix
-audit` and the simulator both use it.
+A draw commits to a secret, closes its list of entries, and then reveals the secret. The secret and a public
+randomness beacon determine the order in which entries get seats. The audit deliberately does not use the
+business rules' code, so that it can detect bugs there. `veltrix audit` and the simulator both use it. Each
+check yields a message per problem.
 """
 
 from __future__ import annotations
@@ -24,21 +26,22 @@ SignatureCheck = Callable[[int, str], bool]
 
 @dataclass(slots=True)
 class _Draw:
-    """The audit's state for one draw.
-
-    `listed` maps registration ids to entries, and `undecided` maps them to arrival numbers. `order` is the
-    drawn order, set at the reveal, and `passed` counts its processed places. `ended` counts the entries that
-    were permanently removed before the list closed.
-    """
+    """The audit's state for one draw."""
 
     terms: Draw
     progress: DrawProgress | None = None
     listed: dict[str, Entry] = field(default_factory=dict)
+    """The entries on the draw's list, by registration id."""
     undecided: dict[str, int] = field(default_factory=dict)
+    """The arrival numbers of the entries without a result, by registration id."""
     order: list[str] = field(default_factory=list)
+    """The registration ids in drawn order; empty until the secret is revealed."""
     seated: set[str] = field(default_factory=set)
+    """The registration ids of the winners."""
     passed: int = 0
+    """How many positions of `order` have been processed."""
     ended: int = 0
+    """How many entries were permanently removed before the list closed."""
     last_arrival: int = -1
 
 

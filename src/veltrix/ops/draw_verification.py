@@ -1,4 +1,8 @@
-"""Repeats a draw from its published files, offline (`docs/api/draw-protocol.md`, "Verifying")."""
+"""Verifies a draw (ticket lottery) offline by repeating it from its published proof, list and results.
+
+`docs/api/draw-protocol.md` describes the files and the checks. The `_*_fault` functions return an error
+message, or an empty string if the check passes.
+"""
 
 from __future__ import annotations
 
@@ -47,21 +51,23 @@ class Check(StrEnum):
 
 @dataclass(slots=True)
 class Verification:
-    """The result of verifying a draw.
-
-    `failures` has the reason for each failed check. `seed` and `order` are set only for a finished, valid
-    proof, `outcomes` only for verified results, and `seats` and `outside` only for a valid list.
-    """
+    """The result of verifying a draw."""
 
     passed: list[Check] = field(default_factory=list)
     failures: dict[Check, str] = field(default_factory=dict)
+    """The reason for each failed check."""
     weaknesses: list[Weakness] = field(default_factory=list)
     late_ms: int = 0
     seed: str | None = None
+    """The random seed; None unless the proof is valid and its secret revealed."""
     order: list[str] = field(default_factory=list)
+    """The entry ids in drawn order; empty without a seed."""
     seats: Seats = ()
+    """The number of seats to draw in each pool; empty if the list is invalid."""
     outside: Seats = ()
+    """The number of seats in each pool that were taken without the draw; empty if the list is invalid."""
     outcomes: dict[str, EntryOutcome] = field(default_factory=dict)
+    """The outcome by entry id; empty unless the results were verified."""
 
 
 class SavedList(NamedTuple):

@@ -20,13 +20,16 @@ class Level(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """A problem: `what` is wrong, with its current `value`. `code` is for programs and never changes."""
+    """A problem found by a preflight check."""
 
     level: Level
     code: str
+    """A stable, machine-readable identifier."""
     what: str
+    """The setting or component concerned, whose current value is `value`."""
     value: str
     why: str
+    """The consequence of leaving the problem unfixed."""
     remedy: str
 
 
@@ -58,7 +61,7 @@ class Verdict:
 
 
 class State(StrEnum):
-    """The result of a check, as `--json` prints it. Only `ill` fails the command."""
+    """The outcome of a check, with the values that `--json` prints. Only `FAILED` fails the command."""
 
     OK = "well"
     WARNING = "poor"  # works, with a risk

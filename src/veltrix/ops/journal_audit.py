@@ -1,8 +1,8 @@
-"""Audits the money journal: its rows must add up to the registrations' accounts, and no money may be stuck in
-transit between registrations.
+"""Audits the money journal, which has a row for every charge and every movement of money.
 
-All rows are derived again from the ledger's facts, including rows not stored yet, and compared with the
-stored rows. The audit is read-only, so the platform can keep running.
+Each registration's rows must add up to its account, and money that leaves one registration must arrive at
+another instead of staying in transit. The audit derives all rows again from the ledger's facts (recorded
+changes), and compares them with the rows stored so far. It is read-only, so the platform can keep running.
 """
 
 from __future__ import annotations
@@ -45,6 +45,7 @@ class _Transit(NamedTuple):
     organizer: str
     currency: str
     subject: str
+    """The id of the payment, or of the legacy rebooking's job."""
 
 
 class _DerivedJournal:
@@ -112,7 +113,7 @@ class JournalAudit:
     rebookings: LegacyRebookings
 
     async def run(self, now_ms: int, progress: Callable[[int, int], None]) -> JournalReport:
-        cursors = await self.store.cursors()  # first, so that the derived rows include all up to them
+        cursors = await self.store.cursors()  # read first, so that the derived rows reach at least this far
         derived = _DerivedJournal(self.queries, self.rebookings)
         await derived.read(self.partitions, progress)
         stuck = await self._find_stuck_money(derived, now_ms, progress)

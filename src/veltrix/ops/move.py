@@ -47,22 +47,23 @@ _FILES: Final = ("log.db", "ledger.db", "notices.db", "vault.db", "access.db", "
 
 @dataclass(slots=True)
 class MoveReport:
-    """The result of a move.
-
-    `rows` counts rows by table. `undecided` counts the commands left for the cluster to decide. `before` is
-    true if an earlier run had already completed the move.
-    """
+    """The result of a move."""
 
     source: str
     partitions: int = 0
     records: int = 0
     undecided: int = 0
+    """The number of copied commands that the cluster still has to process."""
     resumed: bool = False
     before: bool = False
+    """Whether an earlier run had already completed the move."""
     rows: dict[str, int] = field(default_factory=dict)
+    """The number of copied rows, by table."""
     audits: dict[str, str] = field(default_factory=dict)
     master_key: str = ""
+    """A message that says what was done with the master key file."""
     reason: str = ""
+    """Why the move failed; empty on success."""
 
     @property
     def passed(self) -> bool:
@@ -179,7 +180,7 @@ class _Move:
         return self.log.identity.topic_id
 
     def _check_source(self) -> None:
-        """Refuse a source that this version cannot decide or that is inconsistent."""
+        """Raise `Mismatch` if the source is inconsistent, or needs newer rules or more partitions."""
         for head in self.heads:
             if head.rules_version not in RULES:
                 raise Mismatch(

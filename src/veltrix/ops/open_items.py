@@ -1,4 +1,4 @@
-"""Money that is unaccounted for, as `veltrix restore` and `veltrix doctor` report it."""
+"""Types for open items: problems, such as unaccounted money, that `veltrix restore` and `doctor` report."""
 
 from __future__ import annotations
 
@@ -13,16 +13,15 @@ from veltrix.ports.vault import Vault
 
 @dataclass(frozen=True, slots=True)
 class OpenItem:
-    """An unresolved problem that needs an organizer's or operator's attention.
-
-    `said` is a one-line description. `remedy` is printed once for all of an organizer's items that share it.
-    `kind` and `details` are machine-readable.
-    """
+    """An unresolved problem that needs an organizer's or operator's attention."""
 
     kind: str
+    """A machine-readable category."""
     organizer: str
     said: str
+    """A one-line description."""
     remedy: str
+    """What to do. Items of one organizer with the same remedy are printed together."""
     details: dict[str, Any] = field(default_factory=dict)
 
 

@@ -1,4 +1,7 @@
-"""Reports stalled work, failed refunds and refused webhooks for `veltrix doctor`."""
+"""Reports stalled background work, failed refunds and refused payment webhooks for `veltrix doctor`.
+
+`examine_*` functions read the data, and `judge_*` functions turn it into check results.
+"""
 
 from __future__ import annotations
 

@@ -126,6 +126,7 @@ async def _check_webhook(
 
 
 def _check_signing_secret(name: str, account: StoredProviderAccount) -> CheckResult:
+    """Check the signing secret for the provider's webhooks, which is stored as `notice_secret`."""
     remedy = f"copy the webhook's signing secret from Stripe to {_PAGE}"
     if not account.notice_secret:
         return failed(name, "there is no signing secret, so all are refused", remedy)

@@ -1,4 +1,8 @@
-"""Detects stalled partitions for `veltrix doctor`: those with log records that are not being decided."""
+"""Detects stalled partitions for `veltrix doctor`.
+
+A partition of the command log is stalled if it has unprocessed ("undecided") records and its offset in the
+ledger does not advance.
+"""
 
 from __future__ import annotations
 

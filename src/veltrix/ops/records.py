@@ -1,8 +1,8 @@
-"""Lists quarantined log records, and skips a record that blocks its partition.
+"""Lists quarantined records of the command log, and skips a record that blocks its partition.
 
-A skip is committed as an ordinary decision on behalf of the processing service, and succeeds only if the
-partition is still at that record. The partition's owner notices at its next commit, and continues after the
-record.
+A record is quarantined (set aside) when processing it raises an error. A skip is committed to the ledger as
+an ordinary decision, and succeeds only if the partition is still at that record. The process that owns the
+partition detects the skip at its next commit, and continues after the record.
 """
 
 from __future__ import annotations

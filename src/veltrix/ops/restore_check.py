@@ -15,6 +15,10 @@ from veltrix.ops.restoring.restore import is_restore_unfinished
 
 
 async def check_restore(config: Config) -> RestoreReport:
+    """Return the unresolved problems after a restore.
+
+    On a server that a restored one has replaced, list the orders that the replacement may lack instead.
+    """
     if not config.clustered and (retirement := Retirement.load(config.data.directory)):
         async with read_only_stores(config) as stores:
             orders = await later_orders(stores, retirement.until_ms)

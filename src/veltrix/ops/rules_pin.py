@@ -1,4 +1,8 @@
-"""Tells `veltrix doctor` whether the rules version is pinned, and what that holds back."""
+"""The check of `veltrix doctor` for an outdated version of the business rules.
+
+An operator can pin the version with `processing.rules_version`, so that a rollback to an older release stays
+possible. The check warns about partitions on old rules, and lists the fixes that they lack.
+"""
 
 from __future__ import annotations
 
@@ -55,6 +59,7 @@ def judge_rules(pinned: int, oldest: int, *, clustered: bool) -> CheckResult:
 
 
 async def pinned_version(config: Config) -> int:
+    """Return the effective `processing.rules_version`, including a cluster's override in etcd."""
     if not config.clustered:
         return config.processing.rules_version
     from veltrix.adapters.etcd import EtcdClusterSettings

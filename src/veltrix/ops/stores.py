@@ -1,4 +1,7 @@
-"""Opens the stores of a deployment for commands: a data directory or a cluster, which may be running."""
+"""Opens and audits a deployment's stores for CLI commands, even while its services run.
+
+Each function uses the SQLite files of a single machine or the servers of a cluster, as configured.
+"""
 
 from __future__ import annotations
 
@@ -148,7 +151,7 @@ async def opened_trace_stores(config: Config) -> AsyncIterator[tuple[Log, Querie
 
 @asynccontextmanager
 async def api_keys(config: Config) -> AsyncIterator[Access]:
-    """The store of API keys."""
+    """Open the store of API keys."""
     async with AsyncExitStack() as stack:
         if config.clustered:
             require_extra()
@@ -164,7 +167,7 @@ async def api_keys(config: Config) -> AsyncIterator[Access]:
 
 @asynccontextmanager
 async def members(config: Config) -> AsyncIterator[Members]:
-    """The store of members."""
+    """Open the store of organizers' team members."""
     async with AsyncExitStack() as stack:
         if config.clustered:
             require_extra()
@@ -180,7 +183,7 @@ async def members(config: Config) -> AsyncIterator[Members]:
 
 @asynccontextmanager
 async def documents(config: Config) -> AsyncIterator[Documents]:
-    """The store of documents."""
+    """Open the document store, which holds records outside the ledger, such as jobs and notes."""
     async with AsyncExitStack() as stack:
         if config.clustered:
             require_extra()

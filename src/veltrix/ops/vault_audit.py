@@ -1,6 +1,9 @@
-"""The audit of the vault: decrypts personal data, invoices, notes and bank details, and reports what is
-unreadable although it was neither erased nor deleted after its retention period. It also reports events whose
-hash key is missing. The platform can keep running."""
+"""Audits the vault, the store of encryption keys, while the platform keeps running.
+
+The audit decrypts personal data, invoices, notes and bank details. Unreadable data is reported as a loss,
+unless it was erased or deleted after its retention period. Events whose key for hashing e-mail addresses is
+missing are reported too.
+"""
 
 from __future__ import annotations
 
@@ -32,19 +35,18 @@ from veltrix.records.personal import Ciphertext
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """Data that cannot be decrypted.
-
-    `owner` is the owner of the missing key: `person`, `invoice` or `event`. `invoices` is empty if an invoice
-    was only requested. `record` is the kind and id of a record outside the ledger.
-    """
+    """Data that cannot be decrypted."""
 
     organizer: str
     event: str
     registration: str
     order: str
     owner: str
+    """What the missing key belongs to: "person", "invoice" or "event"."""
     invoices: list[str]
+    """The names of the affected invoices; empty if none was issued yet."""
     record: str = ""
+    """The kind and id of the affected record, if the data is stored outside the ledger."""
 
     def __str__(self) -> str:
         if self.owner == "event":
@@ -73,10 +75,13 @@ class VaultReport:
 
 
 class _Payload(NamedTuple):
+    """One encrypted payload (`box`) of a registration."""
+
     organizer: str
     registration: Registration
     box: EncryptedPayload
     person: str | None
+    """The keyed hash of the person whose data this is; None for invoice data."""
 
     @property
     def invoices(self) -> list[Invoice]:
@@ -106,6 +111,8 @@ class _Payload(NamedTuple):
 
 
 class _RecordPart(NamedTuple):
+    """One encrypted part of a note or bank record."""
+
     document: Document
     ciphertext: Ciphertext
 

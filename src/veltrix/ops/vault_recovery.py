@@ -1,4 +1,4 @@
-"""Audits the vault of a deployment, and copies lost keys of invoices into it from a backup."""
+"""Audits a deployment's vault (its store of encryption keys), and recovers or replaces lost keys."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ async def recover_invoice_keys(config: Config, source: Path | str) -> int:
 
 
 async def replace_hash_keys(config: Config) -> None:
-    """Give new hash keys to the events that lost theirs, which could not even be cancelled otherwise."""
+    """Generate a new hash key for each event that lost its key. Without one, it cannot even be cancelled."""
     async with AsyncExitStack() as stack:
         vault = await _open_vault(config, stack, write=True)
         events = await (await _open_audit(config, stack, vault)).events()

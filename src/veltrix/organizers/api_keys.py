@@ -87,6 +87,7 @@ class ApiKeyOperations:
         return NewApiKey(_api_key_out(key), secret)
 
     async def _replay_creation(self, request: HttpRequest, body: ApiKeyIn) -> NewApiKey:
+        """Answer a retried creation request with the same key and secret, unless the key was revoked."""
         key, secret = self._requested_key(request, body)
         stored = await self._access.find(key.id)
         if stored is None:
@@ -94,6 +95,7 @@ class ApiKeyOperations:
         return NewApiKey(_api_key_out(stored), secret)
 
     def _requested_key(self, request: HttpRequest, body: ApiKeyIn) -> tuple[ApiKey, str]:
+        """Derive the key and its secret from the request, so that a retry produces the same key."""
         random_bytes, organizer = request.derive("API key", API_KEY_BYTES), request.organizer_key.organizer
         return api_key_from(random_bytes, organizer, body.scopes, self._clock, body.label)
 

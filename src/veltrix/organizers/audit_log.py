@@ -76,8 +76,10 @@ class AuditLogOperations:
         problems=("bad_cursor",),
     )
     async def list_entries(self, organizer: str, key: ApiKey, query: Query) -> AuditPage:
-        """A page of entries. Only a limited number is scanned, so a filtered page may be short although more
-        follow."""
+        """Return a page of entries.
+
+        The scan is limited, so a filtered page may be short without being the last.
+        """
         limit = page_size(query)
         cursor_scope = repr([organizer, *(query.get(name, "") for name in _FILTERS)])[:200]
         before = parse_time_cursor(query, "audit", cursor_scope)
@@ -95,12 +97,14 @@ class AuditLogOperations:
     async def _find(
         self, key: ApiKey, query: dict[str, str], before: tuple[int, str] | None, limit: int
     ) -> tuple[list[Record[AuditLogRecord]], Record[AuditLogRecord] | None]:
-        """The matching entries, up to a limit. If the scan limit was reached first, also the last entry
-        scanned, from which to continue."""
+        """Return up to `limit` matching entries, and the entry after which to resume.
+
+        The second value is None unless the scan limit was reached first.
+        """
         records: list[Record[AuditLogRecord]] = []
-        last: Record[AuditLogRecord] | None = None
-        filters = "by" in query or "operation" in query or key.events
-        size = limits.PAGE_MAX_ROWS if filters else limit
+        last_scanned: Record[AuditLogRecord] | None = None
+        filters_in_memory = "by" in query or "operation" in query or key.events
+        size = limits.PAGE_MAX_ROWS if filters_in_memory else limit
         for _ in range(limits.AUDIT_SCANNED_MAX // limits.PAGE_MAX_ROWS):
             page = await self._audit_log.records.page(
                 key.organizer, size, event=query.get("event", ""), about=query.get("registration", ""),
@@ -111,9 +115,9 @@ class AuditLogOperations:
             ]
             if len(records) >= limit or len(page) < size:
                 return records[:limit], None
-            last = page[-1]
-            before = last.position
-        return records, last
+            last_scanned = page[-1]
+            before = last_scanned.position
+        return records, last_scanned
 
 
 def audit_entry_out(record: Record[AuditLogRecord]) -> AuditEntry:

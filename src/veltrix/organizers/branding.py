@@ -190,6 +190,7 @@ class BrandingOperations:
         return HttpResponse(200, text.encode(), headers, b"text/css; charset=utf-8", private=False)
 
     async def _save(self, request: HttpRequest, event: str, body: BrandingIn) -> BrandingOut:
+        """Validate and save the branding of an event, or of the organizer if `event` is empty."""
         organizer = request.organizer_key.organizer
         body.colour = parse_colour(body.colour)
         faults = list(_validate(body, self._settings.current.private_domains))
@@ -199,24 +200,25 @@ class BrandingOperations:
                 faults.append(FieldFault(f"/{name}", "unknown_image"))
         if faults:
             raise invalid_body(*faults)
-        for name in LEGAL_TEXTS:  # a path still leads to a typed text when the base URL changes
+        for name in LEGAL_TEXTS:  # store links to texts hosted here as paths, as the base URL may change
             if getattr(body, name) == self._links.file(legal_path(organizer, name)):
                 setattr(body, name, legal_path(organizer, name))
-        before = await self._brandings.stored(organizer, event)
+        previous = await self._brandings.stored(organizer, event)
         fields = msgspec.structs.asdict(body)
-        fields["region"] = before.region if body.region is UNSET else body.region.upper()
+        fields["region"] = previous.region if body.region is UNSET else body.region.upper()
         fields["languages"] = (
-            before.languages if body.languages is UNSET else tuple(map(spelled, body.languages))
+            previous.languages if body.languages is UNSET else tuple(map(spelled, body.languages))
         )
         stored = StoredBranding(**fields)
         if not await self._brandings.save(organizer, event, stored):
             raise Problem("overloaded").retry_after(1)
         may_change_invoices = not event and has_scope(request.organizer_key, Scope.ADMIN)
-        if may_change_invoices and stored.contact not in ("", before.contact):
+        if may_change_invoices and stored.contact not in ("", previous.contact):
             await self._brandings.share_contact(organizer, stored.contact)
         return await self._response(request, event)
 
     async def _response(self, request: HttpRequest, event: str) -> BrandingOut:
+        """Return the stored branding of an event, or of the organizer if `event` is empty."""
         organizer = request.organizer_key.organizer
         branding = await self._brandings.stored(organizer, event)
         logo, picture = (

@@ -1,4 +1,9 @@
-"""Previews of custom texts: the mail as a recipient would get it, with sample data."""
+"""Validates and previews the mail texts that organizers write, and encodes direct mails.
+
+A `Draft` is either a custom text, which replaces the built-in text for one kind of notice, or a message,
+which an organizer sends to an event's attendees. A `Letter` is a direct mail: one that its caller has already
+rendered. The template variable `seats` holds the list of tickets.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +85,7 @@ class TemplatePreviews:
 
     @property
     def kinds(self) -> Sequence[str]:
-        """All kinds of notices but messages."""
+        """The kinds of notices that can have a custom text: all except organizers' messages."""
         return TEMPLATED
 
     @property
@@ -107,15 +112,15 @@ class TemplatePreviews:
             warnings.append("no 'link': without it people cannot get to their registration")
         if template.layout.deadline and "deadline" not in custom.used:
             warnings.append("no 'deadline': people do not learn until when they must act")
-        ticketed = status_of(NoticeKind(draft.kind)) is RegistrationStatus.CONFIRMED
-        if template.layout.seats and ticketed and "seats" not in custom.used:
+        delivers_tickets = status_of(NoticeKind(draft.kind)) is RegistrationStatus.CONFIRMED
+        if template.layout.seats and delivers_tickets and "seats" not in custom.used:
             warnings.append("no 'seats': people do not get their ticket codes")
         if spec_of(draft.kind).category and "unsubscribe" not in custom.used:
             warnings.append("no 'unsubscribe': only mail programs with a button of their own can offer it")
         return warnings
 
     def preview(self, draft: Draft, event: Event | None, branding: Branding = NO_BRANDING) -> MailPreview:
-        """The mail as its recipient reads it."""
+        """Render a draft for a sample recipient, and return its subject, plain text and HTML."""
         return _parse_preview(self.mail(draft, event, "alex@sample.example", "ntc_sample", branding))
 
     def message_faults(self, draft: Draft) -> list[Fault]:
@@ -135,7 +140,7 @@ class TemplatePreviews:
         reader: Reader,
         branding: Branding = NO_BRANDING,
     ) -> MailPreview:
-        """The message as the contact of a registration reads it."""
+        """Render an organizer's message as the contact of `registration` would receive it."""
         notice = Notice(
             *("ntc_sample", event.organizer, event.id, MESSAGE_PARTITION, 0, NoticeKind.MESSAGE.value),
             *(registration.id, registration.person, "", registration.box.key_id, _SAMPLE_TIME_MS),
@@ -189,7 +194,7 @@ class TemplatePreviews:
         identity: str,
         branding: Branding = NO_BRANDING,
     ) -> bytes:
-        """The mail of a sample person, addressed to `recipient`."""
+        """Encode a mail with sample data, addressed to `recipient`. `identity` serves as its notice id."""
         address = mailable_email(recipient)
         if address is None:
             raise ValueError("invalid e-mail address")
@@ -332,7 +337,7 @@ def _parse_preview(raw: bytes) -> MailPreview:
 
 
 def _with_pictures(html: str, mail: EmailMessage) -> str:
-    """HTML with its pictures embedded, so that a browser can show it without the mail."""
+    """Embed the mail's inline images in the HTML as data URLs, so that a browser can show them."""
     for part in mail.walk():
         if part.get_content_maintype() == "image":
             encoded = b64encode(part.get_content()).decode("ascii")

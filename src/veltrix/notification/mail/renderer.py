@@ -1,7 +1,12 @@
-"""Renders the mail of a notice: chooses a template variant and fills in the recipient's values.
+"""Renders the mail for a notice: chooses a template variant and fills in the recipient's values.
 
-`registration.seats` holds tickets and add-ons, `fact.seat` a ticket number, and `box` a person's encrypted
-data. `single` means that the recipient holds a ticket in somebody else's registration.
+A notice is one planned message to one recipient, usually caused by a fact (a recorded change to an event or
+registration). A `Variant` holds everything that affects the wording, so a template is prepared once per
+variant and reused for many recipients.
+
+Stored names: `registration.seats` holds tickets and add-ons, `fact.seat` is a ticket number, `spot` a
+reserved seat, and `box` a person's encrypted data. `single` means that the recipient holds a ticket in
+somebody else's registration.
 """
 
 from __future__ import annotations
@@ -103,7 +108,7 @@ class MailImpossible(Exception):
 
 @dataclass(slots=True)
 class Renderer:
-    """Writes mails, and keeps the prepared templates."""
+    """Renders mails, and caches the prepared templates."""
 
     sender: SenderIdentity
     signer: Signer
@@ -121,8 +126,10 @@ class Renderer:
         self._addresses = AddressHashes.from_secret(self.signer.secret)
 
     def mail(self, data: NoticeData, files: Sequence[Attachment] = (), sender: str = "") -> Mail:
-        """The mail of one notice, with its invoices. `sender` is the address of the organizer's account, if
-        the mail goes through it. Raises `MailImpossible`."""
+        """Render the mail for a notice, with the invoices in `files` attached. Raises `MailImpossible`.
+
+        `sender` is the address of the organizer's own mail account, or empty if no such account is used.
+        """
         notice, registration, person = data.notice, data.registration, data.person
         recipient = mailable_email(person.email)
         if recipient is None:
@@ -134,13 +141,13 @@ class Renderer:
         custom = self._custom(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
         shows_tickets = not variant.for_dates and not variant.transferred
         tickets = _shown_tickets(data) if shows_tickets else []
-        people = sum(ticket.admits for ticket in registration.tickets())
+        admission_count = sum(ticket.admits for ticket in registration.tickets())
         lines = self._lines(tickets, data, kind)
         shows_money = kind.spec.layout.seats and not (single or variant.for_dates or asks_for_code)
         balance = _balance(data, kind) if shows_money else None
         variant = variant._replace(
             sender=sender,
-            ticket_count=max(1, len(lines) if single else people),
+            ticket_count=max(1, len(lines) if single else admission_count),
             amount_label="" if balance is None else balance.main_label,
             pays_later_online=balance is not None and _pays_later_online(data, balance),
         )
@@ -196,17 +203,17 @@ class Renderer:
         return custom
 
     def _main_url(self, data: NoticeData, ticket: Ticket | None, template: PreparedTemplate) -> str:
-        """Where the mail's button leads; empty if it has none."""
-        pages, registration = f"{self.sender.base_url}/r/", data.registration
+        """Return the URL of the mail's main button, or an empty string if there is no button."""
+        url_prefix, registration = f"{self.sender.base_url}/r/", data.registration
         if data.rebooked is not None:
-            return pages + buyer_link(self.signer, data.rebooked)
+            return url_prefix + buyer_link(self.signer, data.rebooked)
         if _asks_for_code(data) or data.notice.kind == NoticeKind.UNVERIFIED:
             code = self.signer.mail_code(registration.id, registration.holder, registration.person)
             return f"{self._registration_url(registration)}?code={code}"
-        return pages + self._reader_link(data, ticket) if template.has_link else ""
+        return url_prefix + self._reader_link(data, ticket) if template.has_link else ""
 
     def _reader_link(self, data: NoticeData, ticket: Ticket | None = None) -> str:
-        """The recipient's own link: to their ticket, their registration, or the order that they keep."""
+        """Return the signed link token for the recipient: an attendee, the contact or a previous holder."""
         registration = data.registration
         if ticket is not None:
             return self.signer.ticket_link(registration.id, ticket.number, ticket.holder)
@@ -221,7 +228,7 @@ class Renderer:
         return f"{self.sender.base_url}/v1/registrations/{self._reader_link(data)}/invoices/{file.number}/pdf"
 
     def _unsubscribe(self, notice: Notice, email: str) -> str:
-        """The URL to choose whether to get optional mails; empty if this mail has none."""
+        """Return the recipient's unsubscribe URL, or an empty string if this mail has none."""
         category = choice_in(notice.kind)
         canonical = canonical_email(email) if category else None
         if canonical is None:
@@ -338,7 +345,7 @@ def _missing_files(
 
 
 def _asks_for_code(data: NoticeData) -> bool:
-    """Whether the mail asks the contact to confirm a provisional order, whatever else it was about."""
+    """Return whether to ask the contact to confirm a provisional order instead of sending the usual text."""
     is_for_contact = data.payload is data.registration.box
     return needs_mail_code(data.registration) and spec_of(data.notice.kind).asks_for_code and is_for_contact
 
@@ -396,6 +403,7 @@ def _variant(
 
 
 def _with_day(variant: Variant, data: NoticeData) -> Variant:
+    """Add the day of a multi-day event that the notice is about, if any, to the variant."""
     fact, spec = data.fact, data.event.spec
     day = day_of(fact, spec)
     if day is None:
@@ -406,8 +414,11 @@ def _with_day(variant: Variant, data: NoticeData) -> Variant:
 
 
 def _schedule(data: NoticeData, day: str, tickets: Sequence[int]) -> list[ScheduleEntry]:
-    """The entries of these tickets, even if they were cancelled just now; of one day, if the mail is about
-    one. Empty if the event has neither days nor slots."""
+    """Return the days and time slots of the tickets with the given numbers, including cancelled tickets.
+
+    A non-empty `day` limits the result to that day. The list is empty if the event has neither days nor
+    slots.
+    """
     spec = data.event.spec
     if not (spec.days or (spec.programme and spec.slot_rows)):
         return []
@@ -432,6 +443,7 @@ def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedu
 
 
 def _has_lost_last_slot(data: NoticeData) -> bool:
+    """Return whether the cancelled slot has left its ticket without a required slot."""
     tickets, stranded = data.registration.seats, stranded_tickets(data.event.spec, data.registration)
     return any(
         ticket.addon and ticket.addon.ticket in stranded
@@ -477,7 +489,7 @@ def _pays_later_online(data: NoticeData, balance: Balance) -> bool:
 
 
 def _is_for_dates(registration: Registration, files: Sequence[Attachment]) -> bool:
-    """Return whether an attached invoice, or the order, covers dates other than the registration's."""
+    """Return whether the order or an attached invoice also covers other occurrences of the series."""
     if registration.account and registration.account.rebooked:
         return True
     attached = {file.number for file in files}
@@ -488,7 +500,7 @@ def _is_for_dates(registration: Registration, files: Sequence[Attachment]) -> bo
 
 
 def _visit_back(data: NoticeData, kind: NoticeKind) -> bool:
-    """Whether the recipient's pass gets the visit back, or can after a change of the event."""
+    """Return whether the visit is credited back to the recipient's pass, or can be after an event change."""
     if data.pass_is_gone or data.registration.is_passed_on:
         return False
     return kind in (NoticeKind.EVENT_CANCELLED, NoticeKind.EVENT_CHANGED) or not has_visit(data.registration)
@@ -501,7 +513,7 @@ def _has_moved(ticket: Ticket, fact: Fact) -> bool:
 
 
 def _moved_from(fact: Fact) -> str:
-    """When a date of a series began before this change moved it; empty if it did not."""
+    """Return an occurrence's previous start time if this fact moved it, otherwise an empty string."""
     series = None if fact.event_after is None else fact.event_after.spec.series
     moved = series is not None and "starts_local" in (fact.reason or "").split(",")
     return series.moved_from or "" if series is not None and moved else ""
@@ -536,7 +548,7 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
 
 
 def _payment_details(kind: NoticeKind, data: NoticeData) -> Details:
-    """How the tickets are paid; in a mail about a refund, how that was made."""
+    """Return the order's payment method or, for a mail about a refund, the refund's method."""
     payment = data.registration.payment
     if payment is UNSET:
         return Details()
@@ -552,24 +564,24 @@ def _payment_details(kind: NoticeKind, data: NoticeData) -> Details:
 
 
 def _addons(ticket_number: int, data: NoticeData, kind: NoticeKind) -> tuple[AddOnLine, ...]:
-    """The add-ons of a ticket, and those that it just lost or could not get."""
+    """Return lines for a ticket's active add-ons, and for add-ons just cancelled, expired or sold out."""
     registration, spec = data.registration, data.event.spec
     lines: list[AddOnLine] = []
-    reminded = day_of(data.fact, spec) if kind is NoticeKind.REMINDER else None
+    reminder_day = day_of(data.fact, spec) if kind is NoticeKind.REMINDER else None
     for item in in_order_of_time(spec, registration.seats):
         addon, slot = item.addon, find_slot(spec, item.slot)
-        if reminded and slot and slot.row.day != reminded.key:
+        if reminder_day and slot and slot.row.day != reminder_day.key:
             continue
         if addon is UNSET or addon.ticket != ticket_number or item.is_of_former_holder:
             continue
         mark = ""
-        concerned = item.number == data.fact.seat
+        is_subject_of_fact = item.number == data.fact.seat
         if item.active:
             if registration.status in SEATED and addon.status is not AddOnStatus.GIVEN:
                 mark = addon.status.value
-            elif concerned and kind is NoticeKind.MOVED:
+            elif is_subject_of_fact and kind is NoticeKind.MOVED:
                 mark = "changed"
-        elif concerned and kind is NoticeKind.SEAT_CANCELLED:
+        elif is_subject_of_fact and kind is NoticeKind.SEAT_CANCELLED:
             mark = "cancelled"
         elif addon.status is AddOnStatus.EXPIRED and (
             kind is NoticeKind.ADDON_EXPIRED or data.fact.reason == LATE_PAYMENT
@@ -629,7 +641,7 @@ def _are_tickets_valid(data: NoticeData, kind: NoticeKind) -> bool:
 
 
 def _balance(data: NoticeData, kind: NoticeKind) -> Balance | None:
-    """The balance, with the refund that the mail is about."""
+    """Return the recipient's balance, including the amount that this kind of mail highlights."""
     buyer = data.previous_holder
     balance = balance_of(data.registration, data.event, data.notice.created_ms, buyer)
     if balance is None:

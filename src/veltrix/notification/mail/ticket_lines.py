@@ -1,4 +1,8 @@
-"""The part of a mail with the recipient's tickets: their add-ons, codes and prices, and how to pay."""
+"""Renders the part of a mail that lists the recipient's tickets, add-ons, prices and payment instructions.
+
+Every line is produced both as plain text and as an HTML table row, already encoded for MIME. Amounts named
+`minor` are in the currency's minor unit, such as cents.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,7 @@ from veltrix.notification.mail.mime import clean, encoded, in_both, measured
 from veltrix.ports.notification.attachments import Attachment
 from veltrix.texts import texts
 
-_ROWS_MAX: Final = 500  # rendered lines that are kept
+_ROWS_MAX: Final = 500  # size limit of each cache of rendered lines
 _MAIN_AMOUNTS: Final = ("refunded", "at_door", "due", "refund", "undecided")
 _SAME_AMOUNTS: Final = {"kept": ("kept", "kept_part", "retained"), "refunded": ("refunded", "returned")}
 RELATED: Final = "=_veltrix_related"
@@ -42,23 +46,26 @@ RELATED: Final = "=_veltrix_related"
 
 
 class TicketLine(NamedTuple):
-    """A ticket as shown in a mail.
-
-    `place` is its position in the registration, `category` its `Ticket.kind`, `ticket` its code and `spot`
-    its seat. `attendee` and `ticket` may be empty. `full_minor` is the price before a discount, or 0.
-    """
+    """A ticket as shown in a mail."""
 
     number: int
     place: int
+    """The ticket's position within its registration."""
     category: str
+    """The value of `Ticket.kind`, which identifies the ticket type."""
     price_minor: int
     currency: str
     mark: str
+    """The key of a status label, such as "cancelled" or "changed"; empty for no label."""
     attendee: str
+    """The attendee's name; empty if it is not shown."""
     ticket: str
+    """The signed ticket code; empty if it is not shown."""
     full_minor: int = 0
+    """The price before a discount; 0 without a discount."""
     addons: Sequence[AddOnLine] = ()
     spot: str | None = None
+    """The reserved seat, if any."""
 
     def without_prices(self) -> TicketLine:
         return self._replace(
@@ -77,22 +84,26 @@ class AddOnLine(NamedTuple):
 
 
 class Balance(NamedTuple):
-    """The recipient's statement, and how to pay. `deadline_ms` and `reference` are those of a bank transfer.
-    `at_door`: it is paid there, and the event is not over. `refunds_others`: a refund for the recipient's
-    tickets goes to a previous holder. `this_refund_minor` is set in a mail about a refund, and `terms` where
-    the refund terms are shown. `booked`: other occurrences may be unpaid too. The mail shows
-    `main_minor` first, if there is a `main_label`."""
+    """The amounts that the recipient has paid, owes or is owed, and how to pay."""
 
     statement: Statement
     method: PaymentMethod
     deadline_ms: int = 0
+    """The deadline for a bank transfer, or 0."""
     reference: str = ""
+    """The payment reference for a bank transfer; empty for other methods."""
     at_door: bool = False
+    """Whether the order is paid at the door and the event has not ended."""
     refunds_others: bool = False
+    """Whether a refund for the recipient's tickets goes to a previous holder."""
     this_refund_minor: int = 0
+    """The amount of the refund that this mail announces, or 0."""
     booked: bool = False
+    """Whether the order was booked together with other occurrences, which may be unpaid too."""
     terms: str = ""
+    """The refund terms as text; empty if they are not shown."""
     main_label: str = ""
+    """The label of `main_minor`, the amount shown first; empty if no amount is highlighted."""
     main_minor: int = 0
     hides_refunds: bool = False
     """Set in mails about a day that change no price, where a pending refund would be mistaken for a new
@@ -175,9 +186,12 @@ class _Row(NamedTuple):
     currency: str
     mark: str
     named: bool
+    """Whether the line shows an attendee's name."""
     ticketed: bool
+    """Whether the line shows a ticket code."""
     full_minor: int = 0
     extended: bool = False
+    """Whether the ticket has add-ons."""
     addon: bool = False
     has_spot: bool = False
 
@@ -336,15 +350,17 @@ class TicketLines:
 
     def payment(self, lines: Lines, balance: Balance, notice: str, pictures: list[str]) -> None:
         """Add the payment instructions and the notes about refunds."""
-        statement, terms, names = balance.statement, self._event.spec.payment, []
+        statement, terms, wording_keys = balance.statement, self._event.spec.payment, []
         if balance.pays_together:
-            names += ["pay_at_door", "due_for_all"] if balance.at_door else ["due_for_all"]
+            wording_keys += ["pay_at_door", "due_for_all"] if balance.at_door else ["due_for_all"]
         elif statement.undecided_minor and not balance.hides_refunds:
-            names.append("refund_undecided_account" if statement.needs_refund_account else "refund_undecided")
+            wording_keys.append(
+                "refund_undecided_account" if statement.needs_refund_account else "refund_undecided"
+            )
         elif statement.needs_refund_account and not balance.hides_refunds:
-            names.append("refund_account")
+            wording_keys.append("refund_account")
         if balance.refunds_others and not balance.hides_refunds:
-            names.append("refund_to_payer")
+            wording_keys.append("refund_to_payer")
         if (
             statement.due_minor
             and balance.reference
@@ -353,7 +369,7 @@ class TicketLines:
             and not balance.pays_together
         ):
             self._transfer(lines, terms.transfer, balance, notice, pictures)
-        sentences = [mail_wording(self._language, f"shared/{name}") for name in names]
+        sentences = [mail_wording(self._language, f"shared/{name}") for name in wording_keys]
         for sentence in filter(None, (" ".join(sentences), balance.terms)):
             lines.add(self._texts.sentence(self._language), sentence=sentence)
 
@@ -488,7 +504,7 @@ def _tax(ticket_type: TicketType | None, key: _Row, language: str) -> str:
 
 
 def _picture(name: str, content_id: str, png: bytes) -> str:
-    """The part with a QR code, which the HTML shows."""
+    """Return the MIME part for a PNG image, which the HTML references by `content_id`."""
     return (
         f"\r\n--{RELATED}\r\n"
         f"Content-Type: image/png\r\n"

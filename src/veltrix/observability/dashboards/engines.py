@@ -1,4 +1,8 @@
-"""The dashboard of Kafka, PostgreSQL, etcd, disks and certificates, as Veltrix processes see them."""
+"""The Grafana dashboard for the engines (Kafka, PostgreSQL, etcd), disks and certificates.
+
+The positional arguments of `Panel` are its title, a description of normal values, the unit, the queries, and
+the name of the alert whose runbook applies.
+"""
 
 from __future__ import annotations
 

@@ -49,13 +49,15 @@ def _dashboard(board: Board, runbooks: str) -> builder.Dashboard:
     )
     for variable in board.variables:
         dashboard = dashboard.with_variable(_variable(variable))
-    grid, number = Grid(), 0
+    grid, panel_id = Grid(), 0
     for row in board.rows:
-        number += 1
-        dashboard = dashboard.with_row(builder.Row(row.title).id(number).grid_pos(_position(grid.heading())))
+        panel_id += 1
+        dashboard = dashboard.with_row(
+            builder.Row(row.title).id(panel_id).grid_pos(_position(grid.heading()))
+        )
         for panel in row.panels:
-            number += 1
-            dashboard = dashboard.with_panel(_panel(panel, number, grid.panel(*panel.size)))
+            panel_id += 1
+            dashboard = dashboard.with_panel(_panel(panel, panel_id, grid.panel(*panel.size)))
     return dashboard
 
 
@@ -84,11 +86,11 @@ def _variable(variable: Variable) -> builder.QueryVariable:
     )
 
 
-def _panel(panel: Panel, number: int, place: Place) -> _PanelBuilder:
-    built = _PANEL_BUILDERS[panel.kind](panel)
-    built.id(number).title(panel.heading).unit(panel.unit.value).datasource(SOURCE)
-    built.grid_pos(_position(place)).description(_description(panel))
-    built.links(
+def _panel(panel: Panel, panel_id: int, place: Place) -> _PanelBuilder:
+    panel_builder = _PANEL_BUILDERS[panel.kind](panel)
+    panel_builder.id(panel_id).title(panel.heading).unit(panel.unit.value).datasource(SOURCE)
+    panel_builder.grid_pos(_position(place)).description(_description(panel))
+    panel_builder.links(
         [
             builder.DashboardLink(f"Runbook: {panel.runbook}")
             .type(model.DashboardLinkType.LINK)
@@ -96,12 +98,14 @@ def _panel(panel: Panel, number: int, place: Place) -> _PanelBuilder:
             .target_blank(True)
         ]
     )
-    built.thresholds(builder.ThresholdsConfig().mode(model.ThresholdsMode.ABSOLUTE).steps(_steps(panel)))
+    panel_builder.thresholds(
+        builder.ThresholdsConfig().mode(model.ThresholdsMode.ABSOLUTE).steps(_steps(panel))
+    )
     if panel.empty:
-        built.no_value("none")
+        panel_builder.no_value("none")
     for index, query in enumerate(panel.queries):
-        built.with_target(_query(panel, query, chr(ord("A") + index)))
-    return built
+        panel_builder.with_target(_query(panel, query, chr(ord("A") + index)))
+    return panel_builder
 
 
 def _description(panel: Panel) -> str:
@@ -115,16 +119,16 @@ def _steps(panel: Panel) -> list[model.Threshold]:
 
 
 def _query(panel: Panel, query: Query, ref: str) -> prometheus.Dataquery:
-    built = prometheus.Dataquery().expr(query.expr).ref_id(ref).datasource(SOURCE)
+    query_builder = prometheus.Dataquery().expr(query.expr).ref_id(ref).datasource(SOURCE)
     if query.legend:
-        built = built.legend_format(query.legend)
+        query_builder = query_builder.legend_format(query.legend)
     if panel.kind is Kind.TABLE:
-        built = built.instant().format(PromQueryFormat.TABLE)
+        query_builder = query_builder.instant().format(PromQueryFormat.TABLE)
     elif panel.kind is Kind.STAT:
-        built = built.instant()
+        query_builder = query_builder.instant()
     else:
-        built = built.range()
-    return built
+        query_builder = query_builder.range()
+    return query_builder
 
 
 def _position(place: Place) -> model.GridPos:
@@ -155,7 +159,7 @@ def _lines(panel: Panel) -> timeseries.Panel:
         .show_legend(True)
         .calcs(["lastNotNull", "max"])
     )
-    built = (
+    panel_builder = (
         timeseries.Panel()
         .legend(legend)
         .tooltip(common_builder.VizTooltipOptions().mode(common.TooltipDisplayMode.MULTI))
@@ -165,11 +169,13 @@ def _lines(panel: Panel) -> timeseries.Panel:
         .axis_soft_min(0)
     )
     if panel.stacked:
-        built = built.stacking(common_builder.StackingConfig().mode(common.StackingMode.NORMAL))
+        panel_builder = panel_builder.stacking(
+            common_builder.StackingConfig().mode(common.StackingMode.NORMAL)
+        )
     if panel.levels:
         style = common_builder.GraphThresholdsStyleConfig().mode(common.GraphThresholdsStyleMode.DASHED)
-        built = built.thresholds_style(style)
-    return built
+        panel_builder = panel_builder.thresholds_style(style)
+    return panel_builder
 
 
 _PANEL_BUILDERS: Final[dict[Kind, Callable[[Panel], _PanelBuilder]]] = {

@@ -1,4 +1,8 @@
-"""The dashboard for the opening of one event's registration, when many people register at once."""
+"""The Grafana dashboard for the start of a popular event's sale, when many people register at once.
+
+The positional arguments of `Panel` are its title, a description of normal values, the unit, the queries, and
+the name of the alert whose runbook applies.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The parts of a dashboard."""
+"""Data classes that describe dashboards and their layout. `grafana.py` converts them to Grafana's JSON."""
 
 from __future__ import annotations
 
@@ -60,22 +60,22 @@ class Query(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Panel:
-    """A panel. `good` describes normal values and is part of the title.
-
-    `runbook` is the alert whose runbook helps with other values. `empty` says why a healthy platform may have
-    no data.
-    """
+    """One chart, number or table on a dashboard."""
 
     title: str
     good: str
+    """A description of normal values, which is appended to the title."""
     unit: Unit
     queries: Sequence[Query]
     runbook: str
+    """The name of the alert whose runbook applies if the values are not normal."""
     kind: Kind = Kind.LINES
     levels: Sequence[Level] = ()
     description: str = ""
     empty: str = ""
+    """Why the panel may have no data on a healthy platform."""
     width: int = 0
+    """The width in grid columns; 0 selects the default for the panel's kind."""
     stacked: bool = False
 
     @property
@@ -142,6 +142,7 @@ class Grid:
     _x: int = 0
     _y: int = 0
     _line: int = field(default=0)
+    """The height of the current line of panels."""
 
     def heading(self) -> Place:
         """The position of a row's heading."""

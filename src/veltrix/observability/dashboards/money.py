@@ -1,4 +1,8 @@
-"""The dashboard of payments, refunds, jobs and the journal."""
+"""The Grafana dashboard for payments, refunds, background jobs and the journal of money movements.
+
+The positional arguments of `Panel` are its title, a description of normal values, the unit, the queries, and
+the name of the alert whose runbook applies.
+"""
 
 from __future__ import annotations
 

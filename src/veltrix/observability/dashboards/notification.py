@@ -1,4 +1,8 @@
-"""The dashboard of notifications: delivery times, queues and failures."""
+"""The Grafana dashboard for notices (mails and webhooks): delivery times, queues and failures.
+
+The positional arguments of `Panel` are its title, a description of normal values, the unit, the queries, and
+the name of the alert whose runbook applies.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The overview dashboard: health, objectives and processes."""
+"""The Grafana overview dashboard: health, service level objectives and processes.
+
+The positional arguments of `Panel` are its title, a description of normal values, the unit, the queries, and
+the name of the alert whose runbook applies.
+"""
 
 from __future__ import annotations
 

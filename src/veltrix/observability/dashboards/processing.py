@@ -1,4 +1,8 @@
-"""The dashboard of processing: lag, batches, due work and owners, by partition."""
+"""The Grafana dashboard for the processing service, which decides the commands of each log partition.
+
+The positional arguments of `Panel` are its title, a description of normal values, the unit, the queries, and
+the name of the alert whose runbook applies.
+"""
 
 from __future__ import annotations
 

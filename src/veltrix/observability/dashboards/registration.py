@@ -1,4 +1,8 @@
-"""The dashboard of registration: requests, errors, durations and rejections."""
+"""The Grafana dashboard for the registration (HTTP) service: requests, errors, durations and rejections.
+
+The positional arguments of `Panel` are its title, a description of normal values, the unit, the queries, and
+the name of the alert whose runbook applies.
+"""
 
 from __future__ import annotations
 

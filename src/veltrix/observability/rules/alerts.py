@@ -1,4 +1,7 @@
-"""All alerts, and the rules file for Prometheus."""
+"""Defines the Prometheus alerts, and renders the rules file.
+
+`hold` is how long a condition must last before its alert fires. `catalogue.py` explains the metrics.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +58,7 @@ PROCESSES: Final = Group(
             ),
         ),
         _problem(Severity.CRITICAL, 'kind=~"database|payments"'),
-        # The last three kinds have more detailed alerts.
+        # The kinds disk, stalled and other have more detailed alerts of their own.
         _problem(Severity.WARNING, 'kind!~"database|payments|disk|stalled|other"'),
         Alert(
             name="VeltrixRestarts",

@@ -1,4 +1,4 @@
-"""Alerts about payments, refunds, jobs and the journal."""
+"""Prometheus alerts about payments, refunds, background jobs and the journal of money movements."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.observability.rules.model import Alert, Group, Severity
 
-# A single refund fails whenever a card was closed, and its organizer is told.
+# Single failures are normal, such as a refund to a closed credit card, of which the organizer is notified.
 _SEVERAL: Final = 3
 
 MONEY: Final = Group(

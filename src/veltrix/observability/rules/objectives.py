@@ -25,6 +25,7 @@ class Burn(NamedTuple):
     short: str
     rate: float
     hold: str
+    """How long the condition must last before the alert fires (Prometheus's `for`)."""
     severity: Severity
 
 
@@ -34,24 +35,26 @@ BURNS: Final = (
     Burn("1d", "2h", 3.0, "15m", Severity.WARNING),  # 10 % within the day
     Burn("3d", "6h", 1.0, "1h", Severity.WARNING),  # 10 % within three days
 )
-# In addition to five minutes, from which all others are computed.
+# The longer windows, which are computed from the recorded five-minute rates.
 WINDOWS: Final = ("30m", "1h", "2h", "6h", "1d", "3d")
 
 
 @dataclass(frozen=True, slots=True)
 class Objective:
-    """A target share of successful events over 30 days.
-
-    `events` and `errors` are rates per second over five minutes.
-    """
+    """A target share of successful operations over 30 days."""
 
     name: str
     target: float
     alert: str
+    """The name of the alert."""
     promise: str
+    """The objective as a sentence, for the alert's summary."""
     failed: str
+    """A phrase that describes the failures, for the alert's description."""
     events: str
+    """PromQL for the rate of all operations per second, over five minutes."""
     errors: str
+    """PromQL for the rate of failed operations per second, over five minutes."""
 
     @property
     def budget(self) -> float:

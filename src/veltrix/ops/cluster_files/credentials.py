@@ -53,7 +53,7 @@ class Tls(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """A directory with the authority's key, and the seed of all passwords. No host gets either."""
+    """A directory with the CA's private key and the seed of all passwords. Neither is copied to any host."""
 
     directory: Path
 
@@ -78,7 +78,10 @@ class Credentials:
         return derive((self.directory / "seed").read_bytes(), purpose).hex()
 
     def issue(self, user: str, hosts: Sequence[str] = ()) -> Files:
-        """Return the TLS files with a new certificate for a user. Only with `hosts` can a server use it."""
+        """Issue a client certificate for `user`, and return its TLS files.
+
+        With `hosts`, it is also valid for servers.
+        """
         authority_key = serialization.load_pem_private_key((self.directory / "ca.key").read_bytes(), None)
         assert isinstance(authority_key, ec.EllipticCurvePrivateKey)
         key = ec.generate_private_key(ec.SECP256R1())

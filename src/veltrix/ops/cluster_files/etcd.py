@@ -1,4 +1,4 @@
-"""Settings of etcd."""
+"""Generates the command-line flags for each member of a cluster's etcd."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The configuration files of each node. Real hosts and the test cluster get theirs from here."""
+"""Generates each cluster node's configuration files, for real hosts and for the local test cluster.
+
+A node is an engine (etcd, Kafka or PostgreSQL) or a Veltrix service.
+"""
 
 from __future__ import annotations
 
@@ -117,12 +120,12 @@ class Generator:
 
     def service_files(self, node: Node, overrides: Settings) -> Files:
         ((section, port),) = node.ports.items()
-        own = {
+        node_settings = {
             section: {"host": node.address, "port": port},
             "data": {"directory": str(self.state_directory(node))},
         }
         configuration = self.configuration(
-            self.config_directory(node), _ROLES[node.kind], merged(own, overrides)
+            self.config_directory(node), _ROLES[node.kind], merged(node_settings, overrides)
         )
         return {"veltrix.toml": configuration, **self._certificate(node.kind)}
 

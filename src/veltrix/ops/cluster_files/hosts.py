@@ -1,4 +1,4 @@
-"""Packs the files of each real host into an archive, which is unpacked in its root directory."""
+"""Builds a tar archive of configuration files for each host, to be unpacked in the host's root directory."""
 
 from __future__ import annotations
 

@@ -51,7 +51,7 @@ def read_inputs(directory: Path, hosts: Sequence[str]) -> Inputs:
 
 
 def _hosts(directory: Path, hosts: list[str]) -> list[str]:
-    """Return the hosts in the order of the first run, which gave the engines their numbers."""
+    """Validate the hosts. Later runs keep the first run's order, because it determines the node numbers."""
     if (file := directory / HOSTS_FILE).exists():
         known = file.read_text(encoding="utf-8").split()
         if hosts and set(hosts) != set(known):

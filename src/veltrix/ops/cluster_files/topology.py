@@ -42,7 +42,7 @@ PORT_NAMES: Final[Mapping[Kind, Mapping[str, int]]] = {
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A process of the cluster, or an agent with the server that it runs."""
+    """One process of the cluster. Patroni and the PostgreSQL server that it runs count as one node."""
 
     name: str
     kind: Kind

@@ -49,8 +49,8 @@ async def examine(loaded: Loaded, *, processes: int | None = None) -> Verdict:
 def _open_file_limit(config: Config) -> int:
     """Return the running platform's open-file limit, or -1 if it is unlimited or unknown.
 
-    A service does not inherit this command's limit, so that is used only for a cluster, where no other is
-    known.
+    On a single machine, the limit is read from the server's process. In a cluster the services' limits are
+    not available, so this command's own limit is used instead.
     """
     if config.clustered:
         limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]

@@ -183,7 +183,9 @@ def _check_access(node: Node, name: str) -> Iterator[Finding]:
         )
 
 
-def _check_topic(config: Config, topic: Topic, wanted: dict[str, str], *, log: bool) -> Iterator[Finding]:
+def _check_topic(
+    config: Config, topic: Topic, expected_settings: dict[str, str], *, log: bool
+) -> Iterator[Finding]:
     if not topic.exists:
         yield danger(
             "topic_missing",
@@ -222,10 +224,10 @@ def _check_topic(config: Config, topic: Topic, wanted: dict[str, str], *, log: b
             "a broker is down or behind: one more failure stops registration",
             "restart the broker, and check its log",
         )
-    for setting, value in unsafe_settings(topic, wanted).items():
-        present = topic.settings.get(setting)
+    for setting, value in unsafe_settings(topic, expected_settings).items():
+        actual = topic.settings.get(setting)
         code, reason = _SETTING_RISKS[setting]
-        yield danger(code, f"{setting} of {topic.name}", f"{present}; should be {value}", reason, PREPARE)
+        yield danger(code, f"{setting} of {topic.name}", f"{actual}; should be {value}", reason, PREPARE)
 
 
 def _check_partition_counts(

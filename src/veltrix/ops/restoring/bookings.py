@@ -1,5 +1,8 @@
-"""The step of `veltrix restore` for bookings, rebookings and visits. A cluster's log can be ahead of its
-database, so registrations may have lost the records that tie them together, or the job that moves money.
+"""The step of `veltrix restore` that recovers multi-date bookings, rebookings and visits paid with a pass.
+
+A cluster's command log can be newer than its restored database. Replaying the log recreates registrations,
+but not the separately stored records that link them, nor the jobs that move money between them.
+`registration.card` is set on a pass, and `registration.visit` on an order paid with a pass.
 """
 
 from __future__ import annotations
@@ -25,19 +28,19 @@ if TYPE_CHECKING:
 async def recover_bookings(session: RestoreSession) -> None:
     """Recreate the lost records and jobs. The services complete any remaining work after they start."""
     features, bookings = session.features, defaultdict[tuple[str, str], dict[str, str]](dict)
-    passes, tickets = list[tuple[str, Registration]](), dict[str, Registration]()
-    with suppress(DecryptionError):  # after `--new-keys`, which the open items report
+    passes, orders_by_visit = list[tuple[str, Registration]](), dict[str, Registration]()
+    with suppress(DecryptionError):  # expected after `--new-keys`, and reported separately
         async for event, registration in _registrations(session.base.ports.queries):
             if event.spec.series is not None:
                 await features.series.rebooking.resume(registration, event)
-            if registration.booking is not UNSET:  # a transferred ticket comes later in its event
+            if registration.booking is not UNSET:  # keep the first per event; later ones are transfers
                 bookings[event.organizer, registration.booking].setdefault(event.id, registration.id)
             if registration.card:
                 passes.append((event.organizer, registration))
             if registration.visit:
-                tickets.setdefault(registration.visit.id, registration)
+                orders_by_visit.setdefault(registration.visit.id, registration)
         for organizer, visit_pass in passes:
-            await features.passes.visits.recover(organizer, visit_pass, tickets)
+            await features.passes.visits.recover(organizer, visit_pass, orders_by_visit)
         for (organizer, booking_id), registrations in bookings.items():
             await features.bookings.coordinator.recover(organizer, booking_id, registrations)
 

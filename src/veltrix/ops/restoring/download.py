@@ -1,4 +1,8 @@
-"""Downloads the replica into an empty data directory (`veltrix restore --replica`), before it is repaired."""
+"""Downloads the replica into an empty data directory (`veltrix restore --replica`).
+
+The replica is the continuous Litestream backup of the SQLite databases. A manifest in the log database names
+the matching transaction of every other database. `restore.py` then makes the downloaded stores consistent.
+"""
 
 from __future__ import annotations
 

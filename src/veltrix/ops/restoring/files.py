@@ -1,4 +1,9 @@
-"""Replaces the databases of a data directory that are damaged, missing or outdated, before the repair."""
+"""Replaces damaged, missing or outdated databases in a data directory, at the start of `veltrix restore`.
+
+Damaged databases are set aside, and rebuilt where possible. The ledger can be rebuilt only from a command log
+of generation 0, which has never been replaced and so has every command. Missing and outdated databases are
+taken from the replica or the latest backup.
+"""
 
 from __future__ import annotations
 
@@ -36,19 +41,19 @@ async def replace_files(config: Config) -> dict[str, str]:
     with DataDirectoryLock(data.path):
         *_, generation = single_row(data.log, "identity") or (0,)
         is_replayable = generation == 0
-        rebuilt = ["journal.db", "coordinator.db", *(["ledger.db"] if is_replayable else [])]
+        rebuildable = ["journal.db", "coordinator.db", *(["ledger.db"] if is_replayable else [])]
         state = data.restoring
-        is_copy = state is not None and bool(state.backup)
-        for name in (*SIDE_DATABASES, *rebuilt):
+        is_from_backup = state is not None and bool(state.backup)
+        for name in (*SIDE_DATABASES, *rebuildable):
             if (data.path / name).exists() and await is_damaged(data.path / name):
-                if is_copy and name not in rebuilt:
+                if is_from_backup and name not in rebuildable:
                     raise Mismatch(
                         f"{name} of this backup is damaged; move {data.path} away, and restore another"
                     )
                 data.mark(data.restoring or Restoring())
                 set_aside(data.path / name)
-                actions[name] = f"was damaged, and is {'rebuilt' if name in rebuilt else 'now empty'}"
-        if is_copy:
+                actions[name] = f"was damaged, and is {'rebuilt' if name in rebuildable else 'now empty'}"
+        if is_from_backup:
             if is_replayable and is_ledger_ahead(data.path):
                 set_aside(data.path / "ledger.db")
                 actions["ledger.db"] = "was newer than the log, and is rebuilt"
@@ -78,6 +83,7 @@ def _latest_backup(directory: Path) -> Path | None:
 
 
 async def _replace(data: DataDirectory, name: str, copies: Iterator[tuple[str, Path]]) -> str:
+    """Replace a database with the first intact, newer copy, and return a description of the outcome."""
     path = data.path / name
     exists = path.exists()
     for origin, copy in copies:
@@ -85,7 +91,7 @@ async def _replace(data: DataDirectory, name: str, copies: Iterator[tuple[str, P
         if is_intact and (not exists or stamp_of(copy) > stamp_of(path)):
             set_aside(path)
             copy_file(copy, path)
-            if path.name == VAULT:  # it has the keys of people who were erased since
+            if path.name == VAULT:  # the old vault may still have keys of erased people
                 for replaced in path.parent.glob(f"{VAULT}.replaced*"):
                     replaced.unlink()
             return f"was taken from {origin}"

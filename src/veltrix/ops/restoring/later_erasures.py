@@ -1,6 +1,7 @@
-"""Repeats the erasures that followed the time to which a replica or PostgreSQL was restored.
+"""Repeats erasures of personal data that a restore to an earlier time has undone.
 
-The log names a person only by a hash. The restored data has the address again, which a full erasure needs.
+An erasure command in the log identifies the person only by a hash, but a full erasure needs the e-mail
+address. The address is found by comparing that hash with the addresses in the restored data.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ def later_erasures(restored_log: Path, latest_log: Path) -> tuple[bytes, ...]:
 
 
 def _appended_erasures(restored_log: Path, damaged_log: Path) -> dict[str, bytes]:
-    """Read erasures from a damaged log, avoiding old pages: only ids that the restored log lacks."""
+    """Read only the erasures whose row ids the restored log lacks, to avoid damaged older database pages."""
     spans = "SELECT min(id), max(id) FROM records GROUP BY partition ORDER BY 1"
     records, after = dict[str, bytes](), -1
     try:
@@ -98,16 +99,16 @@ async def find_erased(erasures: Sequence[Envelope], session: RestoreSession) -> 
         view = await session.base.ports.queries.event(event_id)
         if view is None or not await session.base.ports.vault.existing([view.event.hash_key]):
             continue  # the event is newer than the backup
-        entry = await session.base.event_cache.latest(event_id)
-        addresses = {address async for address in _addresses(session, entry.event)}
+        cached_event = await session.base.event_cache.latest(event_id)
+        addresses = {address async for address in _addresses(session, cached_event.event)}
         for erasure in erasures:
             if erasure.event == event_id:
-                subjects += (await operations.subjects_of(entry, erasure, addresses)).values()
+                subjects += (await operations.subjects_of(cached_event, erasure, addresses)).values()
     return subjects
 
 
 async def erase_records(subjects: Sequence[DataSubject], session: RestoreSession) -> None:
-    """Delete these people's data that destroying their keys does not erase, such as invitations."""
+    """Delete the personal data that destroying encryption keys does not erase, such as invitations."""
     from veltrix.server.wiring.personal_data import erasure_operations
 
     operations = erasure_operations(session.base, session.features)
@@ -116,6 +117,7 @@ async def erase_records(subjects: Sequence[DataSubject], session: RestoreSession
 
 
 async def _addresses(session: RestoreSession, event: Event) -> AsyncIterator[str]:
+    """Yield the e-mail addresses of an event's contacts, attendees and invitees."""
     ports = session.base.ports
     async for page in registration_pages(ports.queries, Filter(event.id), limits.PAGE_MAX_ROWS):
         payloads = [payload for registration in page for payload, owner in payloads_of(registration) if owner]

@@ -1,4 +1,6 @@
-"""Reports what a restore could not recover: data whose keys the vault lacks, and the lost period."""
+"""Reports what a restore could not recover: data whose encryption keys are missing from the vault, and the
+period between the backup and the restore.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,9 @@ _EVENT_REMEDY: Final = (
 
 
 async def unreadable_data(config: Config) -> list[OpenItem]:
-    """Decrypts everything, and lists what is unreadable although it was not erased."""
+    """Try to decrypt all stored data, and return an item for each part that is unreadable but was not
+    erased.
+    """
     return [
         OpenItem(
             "unreadable_data",
@@ -39,6 +43,7 @@ async def unreadable_data(config: Config) -> list[OpenItem]:
 
 
 async def report_lost_period(report: RestoreReport, repeat: tuple[str, ...], session: RestoreSession) -> None:
+    """Add the period since the backup to `report`. `repeat` names the actions that organizers must redo."""
     if restore := await session.base.stores.restores.last():
         since, until = format_timestamp(restore.backup_ms), format_timestamp(restore.restored_ms)
         report.lost_period = LostPeriod(since, until, repeat)

@@ -37,7 +37,11 @@ _ENTER_AGAIN: Final = (
 
 
 async def review_orders(stores: Stores, report: RestoreReport, session: RestoreSession) -> None:
-    """The last step: decrypt all uploaded files, and hold the mails of invoices for recovered payments."""
+    """Report missing uploads and possibly duplicate invoices. This is the last step of a restore.
+
+    An invoice issued during the restore may duplicate one that the lost server sent, so the mails of its
+    partition are held for the operator.
+    """
     base, restore = session.base, await session.base.stores.restores.last()
     assert restore is not None, "the first step has saved it"
     new_range = invoice_range(restore.restored_ms)
@@ -58,7 +62,7 @@ async def review_orders(stores: Stores, report: RestoreReport, session: RestoreS
 
 
 async def later_orders(stores: ReadOnlyStores, after_ms: int) -> list[OpenItem]:
-    """The orders that a superseded server took or changed after the state that its successor restored."""
+    """List the orders that a replaced server changed after `after_ms`, which its replacement may lack."""
     items = []
     async for event, order in _orders(stores.queries):
         if order.changed_ms > after_ms:

@@ -1,6 +1,7 @@
-"""The step of `veltrix restore` that pauses sales and draws until their organizers resume them.
+"""The step of `veltrix restore` that pauses sales and draws (lotteries) until their organizers resume them.
 
-The seats of a lost order appear free, and a repeated draw can have different winners.
+Orders placed after the backup may be lost, so their seats could be sold twice. A draw that ran after the
+backup could run again with different winners.
 """
 
 from __future__ import annotations
@@ -57,14 +58,22 @@ async def pause_events(session: RestoreSession, *, all_sales: bool) -> None:
 async def _events_with_unknown_payments(
     store: UnaccountedStore, organizer: str, events: Sequence[Event]
 ) -> set[str]:
+    """Return the ids of the events that may have a payment at the provider without a matching order.
+
+    While a comparison with a provider is incomplete, every event that could have such a payment is included.
+    """
     if not all(record.value.is_complete for record in await store.comparisons.load_all(organizer)):
         return {event.id for event in possible_events(events)}
-    clues = set[tuple[str, str]]()
+    event_ids_and_titles = set[tuple[str, str]]()
     for record in await store.all_current(organizer):
         item = record.value
         if item.kind is UnaccountedKind.UNKNOWN_PAYMENT and item.state is UnaccountedState.OPEN:
-            clues.add((record.document.event, item.listed.title if item.listed else ""))
-    return {event.id for event_id, title in clues for event in possible_events(events, event_id, title)}
+            event_ids_and_titles.add((record.document.event, item.listed.title if item.listed else ""))
+    return {
+        event.id
+        for event_id, title in event_ids_and_titles
+        for event in possible_events(events, event_id, title)
+    }
 
 
 async def paused_events(stores: ReadOnlyStores) -> list[OpenItem]:

@@ -51,7 +51,7 @@ _COMPARED_LATER: Final = (
 
 
 async def take_over_payments(session: RestoreSession) -> None:
-    """Start a comparison with each provider account, and run them for a limited time."""
+    """Compare stored payments with each provider account, for at most `limits.RESTORE_COMPARES_S` seconds."""
     takeover, store = session.features.payment_takeover, session.base.stores.unaccounted
     try:
         await takeover.request()
@@ -72,13 +72,14 @@ async def take_over_payments(session: RestoreSession) -> None:
 
 
 async def _compare(takeover: PaymentTakeover, store: UnaccountedStore, first: Record[Comparison]) -> None:
+    """Run one account's comparison page by page, until it completes or fails."""
     record: Record[Comparison] | None = first
     while record is not None and not record.value.is_complete:
         try:
             await takeover.compare_page(record)
         except TooManyRequests:
             await asyncio.sleep(1)
-        except (PortError, Problem):  # the record has the problem
+        except (PortError, Problem):  # the error is stored in the comparison's record
             return
         record = await store.comparisons.get(first.document.organizer, first.id)
 

@@ -1,8 +1,9 @@
-"""Precautions of `veltrix restore` for invoices, tickets and bank transfers newer than the backup.
+"""The first step of `veltrix restore`: guards against conflicts with activity that was lost since the backup.
 
-Events get a new range of invoice numbers and skip ticket numbers and holder versions
-(`domain/rules/restores.py`). Seats that wait for a bank transfer stay held until the organizer can have
-recorded it again. Refunds by bank transfer become unconfirmed (`payments/bank/unconfirmed_refunds.py`).
+- Invoices and tickets may have been issued, so events start a new range of invoice numbers, and skip ticket
+  numbers and holder versions (`domain/rules/restores.py`).
+- Bank transfers may have arrived, so holds are extended to give organizers time to record them again.
+- Bank refunds may have been sent, so they need confirmation (`payments/bank/unconfirmed_refunds.py`).
 """
 
 from __future__ import annotations
@@ -178,6 +179,7 @@ def event_item(kind: str, event: Event, message: str, remedy: str, **details: in
 
 
 async def _save_restore(base: Foundation) -> Restore:
+    """Store and return the period that may be lost, from the ledger's last decision until now."""
     ports, now_ms = base.ports, base.ports.clock.now_ms()
     heads = [await ports.queries.head(partition) for partition in range(ports.log.identity.partitions)]
     backup_ms = max((head.log_time_ms for head in heads if head), default=0) or now_ms
@@ -234,6 +236,7 @@ async def submit(base: Foundation, event: Event, command: Command, subject: str,
 
 
 async def _count_awaited(queries: Queries, event: Event, restore: Restore) -> int:
+    """Count the orders from before the restore that still await a bank transfer."""
     return sum(
         [
             registration.decided_ms < restore.restored_ms

@@ -1,7 +1,7 @@
-"""Copies a backup into an empty data directory (`veltrix restore --from`), before `restore` repairs it.
+"""Copies a backup into an empty data directory (`veltrix restore --from`), before `restore.py` repairs it.
 
-Everything is checked before anything is written. If the copy is interrupted, the data directory names the
-backup and the command that completes it, and nothing else can use it.
+All checks run before anything is written. If the copy is interrupted, a marker file records which backup was
+being copied, and blocks other use of the directory until the restore is completed.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""Repairs restored stores: replays missing commands, repeats erasures and holds notices.
+"""Makes restored stores consistent with the command log.
 
-This module depends only on ports, so that the simulator can run it too. `restore.py` opens the real stores
-and describes the whole procedure.
+The repair replays the commands that the ledger lacks, destroys erased people's keys again, and holds back
+notices (mails and webhooks) that may already have been sent. It depends only on ports, so that the simulator
+can run it too. `restore.py` opens the real stores and describes the whole procedure.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ class PublishedFacts(Protocol):
 
 @dataclass(slots=True)
 class Stores:
-    """The open stores. `log` is not renumbered."""
+    """The open stores. `log` has raw offsets; `renumbered(log)` gives the offsets that the ledger uses."""
 
     log: Log
     ledger: WholeLedger
@@ -88,24 +89,26 @@ class LostPeriod:
 
 @dataclass(slots=True)
 class RestoreReport:
-    """The result of a restore, with the items left to an operator.
-
-    `decided` counts commands by partition. `unplanned` counts facts whose notices will be held once they are
-    created. `reason` says why log and ledger do not match. `counts` has the steps' counters, and `files` the
-    action taken per database.
-    """
+    """The result of a restore, including the problems left for an operator."""
 
     decided: dict[int, int] = field(default_factory=dict)
+    """The number of replayed commands, by partition."""
     compared: int = 0
+    """The number of replayed facts that were compared with facts published earlier."""
     erasures: int = 0
     held: int = 0
+    """The number of notices held for the operator."""
     unplanned: int = 0
+    """The number of facts whose notices will be held once they are created."""
     generation: int = 0
     audit: str = ""
     reason: str = ""
+    """Why the services must not start, such as a mismatch of log and ledger; otherwise empty."""
     counts: dict[str, int] = field(default_factory=dict)
+    """The counters of the restore steps."""
     open_items: list[OpenItem] = field(default_factory=list)
     files: dict[str, str] = field(default_factory=dict)
+    """The action taken for each replaced database file."""
     lost_period: LostPeriod | None = None
 
     @property
@@ -124,7 +127,9 @@ class RestoreReport:
 
 @dataclass(slots=True)
 class ComparingFeed:
-    """Compares facts with the published ones, and publishes new ones."""
+    """A feed that checks replayed facts against those published before the restore, and forwards only new
+    facts.
+    """
 
     feed: Feed
     published: dict[int, dict[int, bytes]]
@@ -164,13 +169,13 @@ async def repair(stores: Stores, step: Step, *, older_notices: bool = False) -> 
     planned = {partition: await stores.notices.position(partition) for partition in stores.partitions}
     ledger_seqs = {partition: head.next_seq - 1 if head else 0 for partition, head in before.items()}
     feed_seqs = {partition: await stores.feed.last_seq(partition) for partition in stores.partitions}
-    # Notices that are newer than the ledger were not restored, and record what was sent.
-    older = [
+    # A notice store that is ahead of the ledger was not rolled back, so it still knows what was sent.
+    partitions_to_hold = [
         partition
         for partition in stores.partitions
         if older_notices or planned[partition] <= ledger_seqs[partition]
     ]
-    for partition in older:
+    for partition in partitions_to_hold:
         report.held += await stores.notices.hold(partition, max(ledger_seqs[partition], feed_seqs[partition]))
     published = {
         partition: await stores.published(partition, ledger_seqs[partition])
@@ -189,7 +194,7 @@ async def repair(stores: Stores, step: Step, *, older_notices: bool = False) -> 
                 f"fact {feed_seqs[partition]} of partition {partition} was published, but the log ends at "
                 f"fact {head.next_seq - 1}: the log is too old. Restore a newer one"
             )
-        if partition in older:
+        if partition in partitions_to_hold:
             report.held += await stores.notices.hold(partition, head.next_seq - 1)
             report.unplanned += max(0, head.next_seq - 1 - planned[partition])
     report.erasures = await repeat_erasures(stores, step)

@@ -1,13 +1,14 @@
-"""`veltrix restore`: makes the stores consistent after a backup was restored or the log was lost.
+"""`veltrix restore`: makes the stores consistent after a backup was restored or the command log was lost.
 
-**The ledger is older than the log:** decides the missing commands again. This gives the same facts, byte by
-byte, which is compared with the published ones. Their notices may have been sent, so they are held for an
-operator. Erasures are repeated before any service can read the data.
+**The ledger (the state database) is older than the log:** the missing commands are replayed. They must
+produce the same facts (recorded changes) as were published before, byte for byte. The resulting notices
+(mails and webhooks) may already have been sent, so they are held for an operator. Erasures of personal data
+are repeated before any service can read the data.
 
 **The log was replaced:** the new log becomes the next generation. Its offsets continue above all earlier
-ones, so that arrival numbers stay ordered and unique.
+offsets, so that orders' arrival numbers stay ordered and unique.
 
-Either way, the steps of `steps.py` follow.
+Either way, the steps of `steps.py` follow. The `step` parameter of these functions is a progress callback.
 """
 
 from __future__ import annotations
@@ -204,8 +205,11 @@ async def _log_time_ms(stores: Stores) -> int:
 
 
 async def _begin_erasures(config: Config, stores: Stores, step: Step) -> RestoreStep:
-    """Delete the records of people whose erasure only the log has, and return the step that repeats this
-    after the replay. A restore that resumes after the replay could no longer identify these people."""
+    """Delete the records of people whose erasure is in the log but not yet in the ledger.
+
+    Return a step that repeats the deletion after the replay. The first deletion is needed because a restore
+    that is interrupted after the replay could no longer identify these people.
+    """
     log = renumbered(stores.log)
     erasures = [
         erasure
@@ -221,7 +225,7 @@ async def _begin_erasures(config: Config, stores: Stores, step: Step) -> Restore
 async def _finish(
     config: Config, stores: Stores, report: RestoreReport, step: Step, steps: Sequence[RestoreStep]
 ) -> None:
-    """Decrypt everything, and run the steps."""
+    """Report data that cannot be decrypted, then run the restore steps."""
     step("Decrypting", 0, 1)
     report.open_items = await unreadable_data(config)
     if report.open_items and config.clustered:

@@ -19,17 +19,19 @@ from veltrix.server.wiring.foundation import Externals, Foundation
 
 @dataclass(frozen=True, slots=True)
 class RestoreSession:
-    """The services and stores available to a restore step.
-
-    No ticker runs, so no hold expires. Every partition keeps the backup's rules version until the first step
-    adopts `rules_version`, the newest allowed.
-    """
+    """The services and stores available to a restore step. No timers run, so no reservation expires."""
 
     base: Foundation
+    """The stores and shared services on which the features are built."""
     features: Features
     progress: Step
     rules_version: int
+    """The newest allowed version of the business rules.
+
+    Partitions keep the backup's version until the first step upgrades them.
+    """
     counts: Counter[str] = field(default_factory=Counter, kw_only=True)
+    """Counters that the steps add to the restore's report."""
 
 
 @asynccontextmanager

@@ -1,8 +1,8 @@
 """The steps of `veltrix restore` that handle external effects since the backup, such as payments.
 
-`STEPS` run once log and ledger match, and again whenever the restore is repeated. A step must store
-unfinished work for the services to complete. `SOURCES` list the open items: while any exist, the verdict is
-not PASS and `veltrix doctor` warns.
+`STEPS` run once the ledger has caught up with the command log, and again whenever the restore is repeated. A
+step must store unfinished work for the services to complete. Problems that need a person are called open
+items: while any exist, the restore's verdict is not PASS and `veltrix doctor` warns.
 """
 
 from __future__ import annotations
@@ -26,8 +26,11 @@ STEPS: Final[Sequence[RestoreStep]] = (
     recover_bookings,
     take_over_payments,
 )
-"""The precautions come first, because any other command may issue an invoice. Payments need their
-bookings."""
+"""The steps in order.
+
+The precautions start new invoice numbers, so they precede any command that may issue an invoice. Bookings
+must exist before their payments are recovered.
+"""
 SOURCES: Final[Sequence[Callable[[ReadOnlyStores], Awaitable[list[OpenItem]]]]] = (
     precautions.open_items,
     unaccounted_payments,

@@ -24,17 +24,17 @@ _LOGINS: Final = ("smtp", "replica", "vault_replica")
 
 @dataclass(frozen=True, slots=True)
 class SettingsChange:
-    """A planned change to the configuration file.
-
-    `kept` lists requested settings that keep a different existing value. `passwords` has the password files
-    to create, by section. `config` is the result, with placeholders for those passwords.
-    """
+    """A planned change to the configuration file."""
 
     added: dict[str, str]
     kept: list[str]
+    """The requested settings that are ignored because the file has a different value."""
     passwords: dict[str, Path]
+    """The password files to create, by section."""
     text: str
+    """The file's new content."""
     config: Config
+    """The resulting configuration, with placeholders for the missing passwords."""
 
 
 def plan_settings(file: Path, domain: str, email: str, options: Mapping[str, str]) -> SettingsChange:

@@ -60,9 +60,11 @@ from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import Created, HttpRequest
 
 SELECTED: Final = "meant"
+"""The report's result for a registration that a preview has selected."""
 DONE: Final = "done"
 WAITLISTED: Final = RegistrationStatus.WAITLISTED.value
 CHANGED: Final = "changed"
+"""The report's result for a registration that was skipped because it changed after the preview."""
 REFUSED: Final = "refused"
 _SELECTION_PART_SIZE: Final = 5_000
 _SINGLE_READS_MAX: Final = 1_000
@@ -83,6 +85,8 @@ class UnsentRefundAmounts(Protocol):
 
 
 class OnlineRefundProblems(Protocol):
+    """Looks up online refunds that have failed or cannot be sent."""
+
     async def unsent(self, organizer: str) -> UnsentRefundAmounts: ...
 
     async def repeatable_refunds(self, event: Event, registration: Registration) -> Mapping[str, int]:
@@ -162,17 +166,20 @@ class ActionParams(ActionBody):
 class ActionProgress(DiscontinuationProgress):
     """The stored progress of a bulk action.
 
-    `selection` identifies the stored list of selected registrations, and the amounts are its totals, as in
-    `JobOut`. `started` is set once the preview's report is cleared. `plan` has the requests of the next step.
+    The amounts are the preview's totals, as described in `JobOut`.
     """
 
     selection: str = msgspec.field(default="", name="chosen")
+    """Identifies the stored list of selected registrations."""
     refund_minor: int | UnsetType = msgspec.field(default=UNSET, name="give_back")
     unsent_minor: int | UnsetType = msgspec.field(default=UNSET, name="unsent")
     payments_minor: int | UnsetType = msgspec.field(default=UNSET, name="record")
     seats: int | UnsetType = UNSET
+    """The number of tickets that `release_unpaid` would release."""
     started: bool = msgspec.field(default=False, name="planned")
+    """Whether execution has begun and the preview's report has been cleared."""
     plan: list[_RegistrationPlan] | UnsetType = UNSET
+    """The requests that the next step sends."""
 
     def add_refund(self, refund_minor: int, unsent_minor: int) -> None:
         self.unsent_minor = (self.unsent_minor or 0) + unsent_minor
@@ -187,6 +194,7 @@ TASK_ACTIONS: Final = {
     Action.RELEASE_OVERDUE: Pending.TRANSFER,
     Action.MARK_REFUNDED: Pending.REFUND_ELSEWHERE,
 }
+"""The actions that resolve a pending task of the organizer, each with its kind of task."""
 _FIXED_REQUESTS: Final[Mapping[Action, tuple[str, Mapping[str, bool]]]] = {
     Action.APPROVE: ("approve", {}),
     Action.ASK_TO_CONFIRM: ("cancel", {"unless_confirmed": True}),
@@ -279,21 +287,26 @@ class BulkActionOperations:
         job = await self._jobs.wait_for(started, limits.JOB_PREVIEW_WAIT_S)
         return job_created(job, request.language)
 
-    async def _require_rules(self, entry: CachedEvent, body: ActionBody) -> None:
+    async def _require_rules(self, cached_event: CachedEvent, body: ActionBody) -> None:
+        """Refuse the action if the event's partition still runs a version of the business rules without
+        it.
+        """
         if body.from_day or body.unused or body.action in TASK_ACTIONS or "pending" in body.people:
             await self._gateway.require_rules_for(
-                entry.partition, ReturnMoney("", elsewhere=True, unused=body.unused)
+                cached_event.partition, ReturnMoney("", elsewhere=True, unused=body.unused)
             )
         if "slot" in body.people:
-            await self._gateway.require_rules(entry.partition, Since.SLOT_FILTER)
+            await self._gateway.require_rules(cached_event.partition, Since.SLOT_FILTER)
         is_about_unpaid = body.action in (Action.RELEASE_UNPAID, Action.ASK_TO_CONFIRM)
         if is_about_unpaid or needs_journal_rules(body.people) or body.note is not UNSET:  # new since 0.7.0
-            await self._gateway.require_rules(entry.partition, Since.JOURNAL)
+            await self._gateway.require_rules(cached_event.partition, Since.JOURNAL)
         if body.action in _REFUND_ACTIONS:
             percent = body.percent if body.action is Action.RETURN_PART else None
-            await self._gateway.require_rules(entry.partition, rules_for_refund(entry.event, percent))
+            await self._gateway.require_rules(
+                cached_event.partition, rules_for_refund(cached_event.event, percent)
+            )
         if body.action in APPLICATION_DECISIONS:
-            await self._gateway.require_rules_for(entry.partition, Approve(registration=""))
+            await self._gateway.require_rules_for(cached_event.partition, Approve(registration=""))
 
     def _check_message(self, body: ActionBody) -> None:
         """Raise `Problem` if the message cannot be sent."""
@@ -337,8 +350,12 @@ class BulkActions:
         self.job_kind = JobKind("action", ActionParams, ActionProgress, self.step)
 
     async def step(self, context: _Context) -> int | None:
-        """Select the registrations, then process them in chunks. A chunk's requests are saved one step before
-        they are sent, so that a retry sends the same ones."""
+        """Run one step of the job: select the registrations first, then process one chunk per step.
+
+        A chunk's requests are saved one step before they are sent, so that a retry sends the same requests.
+        Return the time of the next step (0 for immediately), `PREVIEWED` to wait for `beginJob`, or None when
+        done.
+        """
         params, progress = context.params, context.progress
         if not context.job.begun:
             outcome = await self._select(context)
@@ -348,11 +365,11 @@ class BulkActions:
             progress.started = True
             self._reports.reset(context)
         if params.action in DISCONTINUATIONS:
-            later_ms = await self._discontinuation.prepare(
+            resume_ms = await self._discontinuation.prepare(
                 context, params.category, params.people, params.message
             )
-            if later_ms is not None:
-                return later_ms
+            if resume_ms is not None:
+                return resume_ms
         batched = params.action in _BATCHED_ACTIONS
         plans, progress.plan = progress.plan, UNSET
         if batched:
@@ -376,12 +393,12 @@ class BulkActions:
         chunk, params, problems = await self._next_chunk(context), context.params, dict[str, Problem]()
         unchanged = [registration for _, _, registration in chunk if registration is not None]
         if params.action is Action.SEND_TICKETS:
-            entry = await self._event_cache.find(context.event)
+            cached_event = await self._event_cache.find(context.event)
             requests = {
                 registration.person: f"tickets {context.id} {registration.person}"
                 for registration in unchanged
             }
-            await self._send_tickets(entry, requests)
+            await self._send_tickets(cached_event, requests)
         else:
             body = msgspec.convert({_TAG_FIELDS[params.action]: [params.tag]}, NoteBody)
             problems = await self._tags.change_tags(context.organizer, context.job.by, unchanged, body)
@@ -398,17 +415,17 @@ class BulkActions:
 
     async def _select(self, context: _Context) -> int:
         """Store the selected registrations with their versions, and the amounts for the preview."""
-        entry = await self._event_cache.latest(context.event)  # it may just have been cancelled
+        cached_event = await self._event_cache.latest(context.event)  # it may just have been cancelled
         params = context.params
-        ids = await select_registration_ids(self._people, self._signer, entry.event, params.people)
+        ids = await select_registration_ids(self._people, self._signer, cached_event.event, params.people)
         candidates: list[tuple[bool, str, int]] = []
         progress, unsent = context.progress, await self._refund_problems.unsent(context.organizer)
-        day = entry.event.spec.current_day(self._ports.clock.now_ms())
+        day = cached_event.event.spec.current_day(self._ports.clock.now_ms())
         async for page in read_registrations(self._ports.queries, context.event, ids):
             for registration in page:
-                if repeated := await self._refunds_to_repeat(params, entry.event, registration):
+                if repeated := await self._refunds_to_repeat(params, cached_event.event, registration):
                     progress.refund_minor = (progress.refund_minor or 0) + sum(repeated.values())
-                if repeated or _preview(params, progress, entry.event, registration, unsent, day):
+                if repeated or _preview(params, progress, cached_event.event, registration, unsent, day):
                     goes_last = params.action in DISCONTINUATIONS and not registration.waits()
                     candidates.append((goes_last, registration.id, registration.version))
             await context.give_way()
@@ -556,8 +573,10 @@ def _preview(
     unsent: UnsentRefundAmounts,
     day: Day | None,
 ) -> bool:
-    """Whether the action concerns this registration. If so, its amounts are added to `progress`."""
-    if params.from_day or params.unused:  # an order without a refund is decided too
+    """Add the registration's amounts to `progress` if the action applies to it, and return whether it
+    does.
+    """
+    if params.from_day or params.unused:  # also selects orders whose partial refund is 0
         if event.status is not EventStatus.CANCELLED or not granted_refund_minor(event, registration):
             return False
         refund_minor = remainder_refund_minor(event, registration, params.from_day or "")
@@ -594,7 +613,7 @@ def _due_minor(event: Event, registration: Registration) -> int:
 
 
 def _applies(body: ActionBody, event: Event, registration: Registration, day: Day | None) -> bool:
-    """Whether the action would have an effect on this registration. A check-in counts for the `day`."""
+    """Return whether the action would affect the registration. Check-ins are evaluated for `day`."""
     action = body.action
     if action in DISCONTINUATIONS:
         return ticket_discontinuation.has_ticket_type(registration, body.category)

@@ -1,7 +1,8 @@
-"""Moves or cancels one day of a multi-day event. A background job lowers the prices for a cancelled day.
+"""API operations that move or cancel one day of a multi-day event, and preview the effects.
 
-The job is stored before the day is cancelled and also submits the cancellation, so a crash cannot lose a
-refund. The decider lowers each price only once, even if several jobs request it.
+If a day is cancelled with a refund, a background job lowers the ticket prices. The job is stored before the
+request cancels the day, and also submits the cancellation itself, so a crash cannot lose a refund. The
+decider, which applies commands, lowers each price only once, even if several jobs request it.
 """
 
 from __future__ import annotations
@@ -70,10 +71,12 @@ class DayRefundParams(msgspec.Struct):
 
 
 class DayRefundProgress(msgspec.Struct, omit_defaults=True):
-    """The progress of a day's refund. `after` is the last processed registration's arrival number."""
+    """The stored progress of the job that refunds a cancelled day."""
 
     cancelled: bool = False
+    """Whether the job has submitted the day's cancellation."""
     after: int = -1
+    """The arrival number (sort key) of the last processed registration."""
 
 
 class DayOperations:
@@ -130,23 +133,36 @@ class DayOperations:
     async def _submit(
         self, request: HttpRequest, name: str, command: MoveDay | CancelDay
     ) -> JsonResponse[EventOut]:
-        entry, _ = await self._load(request)
+        """Validate the command, start the jobs that it needs, and submit it.
+
+        A retry gets the first result.
+        """
+        cached_event, _ = await self._load(request)
         route = f"POST {_PATH}/{name}"
         identity = self._submitter.request(request, route)
-        envelope = self._submitter.envelope(identity, entry, command, fingerprint_content((route,), command))
-        if earlier := await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint):
-            return await self._submitter.decided(request, earlier)
-        if entry.event.status not in (EventStatus.CANCELLED, EventStatus.ENDED):  # the decider refuses these
-            spec = self._validated(entry.event, command)
-            await self._helper_links.keep_links(entry.event, spec.ends_ms())
-            if isinstance(command, CancelDay) and _needs_cancellation_job(entry.event.spec, command.day):
-                await self._slots.start(request, entry.event, SlotCancellationParams([], command))
+        envelope = self._submitter.envelope(
+            identity, cached_event, command, fingerprint_content((route,), command)
+        )
+        if earlier_decision := await self._submitter.gateway.first_decision(
+            envelope.id, envelope.fingerprint
+        ):
+            return await self._submitter.decided(request, earlier_decision)
+        if cached_event.event.status not in (
+            EventStatus.CANCELLED,
+            EventStatus.ENDED,
+        ):  # the decider refuses these
+            spec = self._validated(cached_event.event, command)
+            await self._helper_links.keep_links(cached_event.event, spec.ends_ms())
+            if isinstance(command, CancelDay) and _needs_cancellation_job(
+                cached_event.event.spec, command.day
+            ):
+                await self._slots.start(request, cached_event.event, SlotCancellationParams([], command))
             if isinstance(command, CancelDay) and command.refund:
                 await self._jobs.start(
                     request.organizer_key, self.job_kind, DayRefundParams(command.day),
-                    event=entry.event.id, once=identity.key, language=request.language,
+                    event=cached_event.event.id, once=identity.key, language=request.language,
                 )  # fmt: skip
-        return await self._submitter.submit(request, identity, envelope, entry.partition)
+        return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
     def _validated(self, event: Event, command: MoveDay | CancelDay) -> EventSpec:
         result = with_changed_day(event.spec, command, self._clock.now_ms())
@@ -169,8 +185,8 @@ class DayOperations:
         problems=("unknown_event", "not_found"),
     )
     async def impact(self, request: HttpRequest) -> DayImpact:
-        entry, day = await self._load(request)
-        event, impact = entry.event, DayImpact(0, None, 0, 0, 0, 0, 0)
+        cached_event, day = await self._load(request)
+        event, impact = cached_event.event, DayImpact(0, None, 0, 0, 0, 0, 0)
         if not day.cancelled:
             day = replace(day, refund=DayRefund(limits.CLOCK_MAX_MS, follows_slots=True))
         notified = Filter(event.id, NoticeKind.DAY_CANCELLED.spec.audience)
@@ -219,27 +235,30 @@ class DayOperations:
         return impact
 
     async def _load(self, request: HttpRequest) -> tuple[CachedEvent, Day]:
-        entry = await load_own_event(self._event_cache, request)
-        day = entry.event.spec.day(request.params["day"])
+        cached_event = await load_own_event(self._event_cache, request)
+        day = cached_event.event.spec.day(request.params["day"])
         if day is None:
             raise Problem("not_found")
-        return entry, day
+        return cached_event, day
 
     async def step(self, context: JobContext[DayRefundParams, DayRefundProgress]) -> int | None:
-        """Cancel the day, then lower the prices page by page. A ticket that is transferred meanwhile gets a
-        later registration, so it is not missed."""
-        key, progress = context.params.day, context.progress
-        entry = await self._event_cache.latest(context.event)
+        """Cancel the day in the first step, and lower the prices of one page of orders in each later step.
+
+        Return 0 to run the next step immediately, or None when the job is done. A ticket that is transferred
+        meanwhile moves to a newer registration, so it is not missed.
+        """
+        day_key, progress = context.params.day, context.progress
+        cached_event = await self._event_cache.latest(context.event)
         if not progress.cancelled:
             if not await self._system_commands.submit_named(
-                entry, CancelDay(key, True), context.id, "cancel"
+                cached_event, CancelDay(day_key, True), context.id, "cancel"
             ):
                 raise Problem("unavailable")
             progress.cancelled = True
             return 0
         await self._queries.barrier()  # a stale read would end the job before its work is done
         view = await self._queries.event(context.event)
-        day = None if view is None else view.event.spec.day(key)
+        day = None if view is None else view.event.spec.day(day_key)
         if view is None or day is None or day.refund is None:  # the cancellation was refused
             return None
         await context.give_way()
@@ -247,11 +266,11 @@ class DayOperations:
         if not page:
             return None
         commands = [
-            RefundDay(registration.id, key)
+            RefundDay(registration.id, day_key)
             for registration in page
             if pending_reductions(view.event.spec, day, registration)
         ]
-        await self._system_commands.submit_all(entry, commands)
+        await self._system_commands.submit_all(cached_event, commands)
         context.count("done", len(commands))
         progress.after = page[-1].arrival
         return 0
@@ -270,6 +289,7 @@ def _needs_cancellation_job(spec: EventSpec, day: str) -> bool:
 
 
 def _add_to_impact(impact: DayImpact, event: Event, day: Day, registration: Registration) -> None:
+    """Add the people to notify and the amounts to refund or waive for one registration to `impact`."""
     if not attends_day(event.spec, day, registration):
         return
     impact.people += len(everyone(registration, NoticeKind.DAY_CANCELLED))

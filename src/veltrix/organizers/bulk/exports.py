@@ -118,10 +118,10 @@ class ExportJobs:
         return job_created(job, request.language)
 
     async def step(self, context: JobContext[ExportBody, FileProgress]) -> int | None:
-        """Write the whole file in one step. If the process dies, another one starts over."""
+        """Write the whole file and return None, which ends the job. After a crash, the export starts over."""
         body = context.params
-        entry = await self._event_cache.latest(context.event)
-        ids = await select_registration_ids(self._people, self._signer, entry.event, body.people)
+        cached_event = await self._event_cache.latest(context.event)
+        ids = await select_registration_ids(self._people, self._signer, cached_event.event, body.people)
         context.job.done, context.job.total = 0, len(ids)
 
         async def pages() -> AsyncIterator[list[Registration]]:
@@ -132,17 +132,17 @@ class ExportJobs:
 
         metadata_keys = body.metadata or []
         if body.metadata is UNSET:
-            metadata_keys = await self._exports.metadata_keys(entry.event.id)
+            metadata_keys = await self._exports.metadata_keys(cached_event.event.id)
         suffix = {ExportFormat.EXCEL: "csv", ExportFormat.READABLE: "xlsx"}.get(
             body.format, body.format.value
         )
         context.progress.file = await self._files.write(
             context.organizer,
             context.event,
-            f"{entry.event.spec.slug}-{body.by}s.{suffix}",
+            f"{cached_event.event.spec.slug}-{body.by}s.{suffix}",
             _CONTENT_TYPES[body.format],
             self._exports.stream_file(
-                entry, pages(), body.by, body.format, metadata_keys, context.job.language
+                cached_event, pages(), body.by, body.format, metadata_keys, context.job.language
             ),
         )
         return None

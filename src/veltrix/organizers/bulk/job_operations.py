@@ -138,7 +138,7 @@ class JobPage(msgspec.Struct):
 
 
 class AccountingProgress(FileProgress):
-    """The progress of an accounting export: the sums of its month."""
+    """The stored progress of a monthly accounting export. `JobOut` describes the fields."""
 
     taxes: list[TaxSum] | UnsetType = UNSET
     taxes_uninvoiced: list[TaxSum] | UnsetType = UNSET
@@ -164,6 +164,7 @@ def job_created(record: Record[Job], language: str) -> Created[JobOut]:
 
 
 def job_out(record: Record[Job], language: str) -> JobOut:
+    """Convert a stored job to its API representation. `job.order` holds the job's parameters."""
     job, document = record.value, record.document
     progress = msgspec.convert(job.state, _PublicProgress)
     file = progress.file
@@ -249,6 +250,9 @@ class JobOperations:
         return (await self._jobs_out(request, [record]))[0]
 
     async def _jobs_out(self, request: HttpRequest, records: list[Record[Job]]) -> list[JobOut]:
+        """Convert jobs for the API, adding for scheduled jobs whether they are stalled or cannot be
+        stopped.
+        """
         jobs = []
         for record in records:
             job = job_out(record, request.language)

@@ -65,7 +65,10 @@ class ListedPerson(msgspec.Struct, omit_defaults=True):
 
 
 class PeopleFile(msgspec.Struct):
-    """The people of a range of rows in a preview. They are in a file so that erasure can delete them."""
+    """A temporary file with the personal data for a range of rows in an import preview.
+
+    The data is kept out of the report so that an erasure can delete it.
+    """
 
     first_row: int
     last_row: int
@@ -73,12 +76,14 @@ class PeopleFile(msgspec.Struct):
 
 
 class ReportProgress(msgspec.Struct, omit_defaults=True):
-    """The progress of a job with a report: its last rows, and the number and name of the parts that have the
-    earlier rows."""
+    """The stored progress of a job that writes a report."""
 
     report_rows: list[ItemResult] | UnsetType = msgspec.field(default=UNSET, name="report")
+    """The latest rows, which have not been moved to a separate document (a part) yet."""
     report_parts: int | UnsetType = UNSET
+    """The number of parts that hold the earlier rows."""
     report_name: str = ""
+    """A component of the parts' ids, which separates them from the parts of an earlier run."""
     people_files: list[PeopleFile] = []
 
 
@@ -128,7 +133,7 @@ class JobReports:
         self._parts = RecordStore(ports.documents, signer, ports.entropy, "job-report", list[ItemResult])
 
     async def add(self, context: JobContext[object, ReportProgress], results: Iterable[ItemResult]) -> None:
-        """Add and count results. They are saved with the step."""
+        """Append results to the report and count them. They are saved when the job's current step ends."""
         progress, new_results = context.progress, list(results)
         for result in new_results:
             context.count(result.result)
@@ -147,7 +152,7 @@ class JobReports:
     async def store_people(
         self, context: JobContext[object, ReportProgress], people: Mapping[int, ListedPerson]
     ) -> None:
-        """Store the people of a preview by their rows."""
+        """Write the personal data of an import preview, keyed by row number, to a temporary file."""
 
         async def content() -> AsyncIterator[bytes]:
             yield msgspec.json.encode(people)
@@ -271,7 +276,7 @@ class JobReports:
                 for row in await self._rows_with_contacts(record, page)]  # fmt: skip
 
     async def _listed_people(self, record: Record[Job], page: list[ItemResult]) -> dict[int, ListedPerson]:
-        """The people of a preview by their rows, without those whose file is deleted."""
+        """Load an import preview's personal data for a page, by row number. Deleted files are skipped."""
         people: dict[int, ListedPerson] = {}
         for stored in msgspec.convert(record.value.state, ReportProgress).people_files:
             if not any(stored.first_row <= result.row <= stored.last_row for result in page):

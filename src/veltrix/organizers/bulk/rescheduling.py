@@ -67,10 +67,12 @@ class RescheduleParams(msgspec.Struct):
 
 
 class RescheduleProgress(msgspec.Struct, omit_defaults=True):
-    """The job's progress. `after` is the last processed registration's arrival number."""
+    """The stored progress of a rescheduling job."""
 
     waits: int = 0
+    """How many times the job has waited for the event's change to be applied."""
     after: int = -1
+    """The arrival number (sort key) of the last processed registration."""
 
 
 class RescheduleOperations:
@@ -198,11 +200,14 @@ class RescheduleOperations:
         spec = await self._new_spec(
             event, RescheduleBody(query.get("starts_at", old.starts_local), query.get("ends_at"))
         )
-        after, rows = replace(event, spec=spec, moves=Moves(now_ms)), set(moved_rows(old, spec))
+        rescheduled_event, moved_row_keys = (
+            replace(event, spec=spec, moves=Moves(now_ms)),
+            set(moved_rows(old, spec)),
+        )
         impact = RescheduleImpact(
-            event_out(after, self._links.event_page(event.id), full=True),
+            event_out(rescheduled_event, self._links.event_page(event.id), full=True),
             days=len(spec.scheduled_days()) if spec.starts_local != old.starts_local else 0,
-            slots=sum(row.count - len(row.closed) for row in spec.slot_rows if row.key in rows),
+            slots=sum(row.count - len(row.closed) for row in spec.slot_rows if row.key in moved_row_keys),
             sale_deadlines=len(_sale_deadlines(spec) - _sale_deadlines(old)),
         )
         if spec.starts_local != old.starts_local:
@@ -213,12 +218,15 @@ class RescheduleOperations:
             impact.helper_links = len(await self._helper_links.following_links(event))
         if _concerns_tickets(old, spec):
             impact.wallet_passes = await self._count_wallet_passes(event.id)
-            await self._count_orders(impact, after, rows, offers_refund=spec.full_refund != old.full_refund)
+            await self._count_orders(
+                impact, rescheduled_event, moved_row_keys, offers_refund=spec.full_refund != old.full_refund
+            )
         return impact
 
     async def _count_orders(
         self, impact: RescheduleImpact, event: Event, rows: set[str], *, offers_refund: bool
     ) -> None:
+        """Add the effects on active orders to `impact`. `rows` has the keys of the slot rows that move."""
         cancelled = replace(event, status=EventStatus.CANCELLED)
         async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE_SIZE)):
             people = len(everyone(order, NoticeKind.EVENT_CHANGED))
@@ -232,11 +240,16 @@ class RescheduleOperations:
             impact.refund_minor += granted_refund_minor(cancelled, order) if offers_refund else 0
 
     async def step(self, context: JobContext[RescheduleParams, RescheduleProgress]) -> int | None:
+        """Wait until the event has been rescheduled, then update one page of orders per step.
+
+        Return the time of the next step (0 for immediately), or None if the job is done or has given up
+        waiting.
+        """
         progress = context.progress
         await context.give_way()
         await self._queries.barrier()  # a stale read would miss the last check-ins
-        entry = await self._event_cache.latest(context.event)
-        if entry.event.moves.rescheduled_ms == context.params.previous_ms:
+        cached_event = await self._event_cache.latest(context.event)
+        if cached_event.event.moves.rescheduled_ms == context.params.previous_ms:
             progress.waits += 1
             return (
                 self._clock.now_ms() + (_FIRST_WAIT_MS << progress.waits - 1)
@@ -247,11 +260,11 @@ class RescheduleOperations:
         if not page:
             return None
         commands = [
-            FollowEvent(order.id, entry.event.version)
+            FollowEvent(order.id, cached_event.event.version)
             for order in page
-            if rescheduled_order(entry.event, order) != order
+            if rescheduled_order(cached_event.event, order) != order
         ]
-        await self._system_commands.submit_all(entry, commands)
+        await self._system_commands.submit_all(cached_event, commands)
         context.count("done", len(commands))
         progress.after = page[-1].arrival
         return 0

@@ -1,7 +1,10 @@
-"""Lists an event's time slots and their bookings, and cancels slots.
+"""API operations that list the bookings of an event's time slots, and cancel slots.
 
-A job cancels and refunds the bookings. It is stored before the slots are closed, and closes them too, so no
-crash leaves a booking in a cancelled slot. For a cancelled day, it also cancels tickets without another day.
+A background job cancels and refunds the bookings. The job is stored before the request closes the slots, and
+also closes them itself, so a crash cannot leave a booking in a cancelled slot. When a whole day is cancelled,
+the job also cancels tickets that are valid on no other day.
+
+`registration.seats` holds the tickets, `seat` is a ticket number, and `arrival` orders the registrations.
 """
 
 from __future__ import annotations
@@ -53,10 +56,12 @@ class SlotCancellationParams(msgspec.Struct):
 
 
 class SlotCancellationProgress(msgspec.Struct, omit_defaults=True):
-    """The job's progress. `after` is the last processed registration's arrival number."""
+    """The stored progress of a slot cancellation job."""
 
     closed: bool = False
+    """Whether the slots have been taken off sale."""
     after: int = -1
+    """The arrival number of the last processed registration."""
 
 
 class SlotOperations:
@@ -110,11 +115,12 @@ class SlotOperations:
             and (position := order.arrival * _TICKET_NUMBERS + row.seat) > after
         }
         page = sorted(rows)[:limit]
-        last = registrations[limit].arrival * _TICKET_NUMBERS if len(registrations) > limit else None
+        next_position = registrations[limit].arrival * _TICKET_NUMBERS if len(registrations) > limit else None
         if len(rows) > limit:
-            last = page[-1]
+            next_position = page[-1]
         return SlotBookingPage(
-            [rows[key] for key in page], encode_cursor("slots", event.id, last) if last else None
+            [rows[key] for key in page],
+            encode_cursor("slots", event.id, next_position) if next_position else None,
         )
 
     @Operation(
@@ -146,6 +152,7 @@ class SlotOperations:
     async def start(
         self, request: HttpRequest, event: Event, params: SlotCancellationParams, once: str = ""
     ) -> None:
+        """Start the cancellation job. `once` is an optional idempotency key."""
         await self._jobs.start(
             request.organizer_key, self.job_kind, params, event=event.id, once=once, language=request.language
         )
@@ -165,14 +172,20 @@ class SlotOperations:
         )
         if spec == event.spec or finished_refusal(event):
             return True
-        entry = await self._event_cache.find(event_id)
-        return await self._system_commands.submit_one(entry, ChangeEvent(spec, event.version))
+        cached_event = await self._event_cache.find(event_id)
+        return await self._system_commands.submit_one(cached_event, ChangeEvent(spec, event.version))
 
     async def step(self, context: JobContext[SlotCancellationParams, SlotCancellationProgress]) -> int | None:
+        """Close the slots in the first step, and cancel one page of bookings in each later step.
+
+        Return 0 to run the next step immediately, or None when the job is done.
+        """
         params, progress, submit = context.params, context.progress, self._system_commands.submit_named
-        entry = await self._event_cache.latest(context.event)
+        cached_event = await self._event_cache.latest(context.event)
         if not progress.closed:
-            is_pending = params.day is not None and not await submit(entry, params.day, context.id, "day")
+            is_pending = params.day is not None and not await submit(
+                cached_event, params.day, context.id, "day"
+            )
             if is_pending or not await self._close(context.event, params.slots):
                 raise Problem("unavailable")
             progress.closed = True
@@ -182,15 +195,19 @@ class SlotOperations:
         page = await self._queries.registrations(Filter(event.id, ACTIVE), progress.after, _PAGE_SIZE)
         if not page or finished_refusal(event):
             return None
-        due = [(order, command) for order in page if (command := _cancellation(event.spec, order))]
-        for order, command in due:  # with its version, because its holder may be swapping the slot
-            decided = await submit(entry, command, context.id, f"{order.id} {order.version}", order.version)
+        cancellations = [(order, command) for order in page if (command := _cancellation(event.spec, order))]
+        for order, command in cancellations:  # check the version: the holder may be swapping slots
+            decided = await submit(
+                cached_event, command, context.id, f"{order.id} {order.version}", order.version
+            )
             if decided is not None and decided.decision.refusal is Refusal.VERSION_CONFLICT:
-                continue  # such as after the day's refund; the page is read again
+                continue  # changed meanwhile, as by a day's refund; the next step retries it
             if decided is None or decided.decision.refusal is not None:
                 raise Problem("unavailable")
             context.count("done", 1)
-        if not due:  # otherwise the page is read again, for further tickets of the same registrations
+        if (
+            not cancellations
+        ):  # otherwise the page is read again, for further tickets of the same registrations
             progress.after = page[-1].arrival
         return 0
 
@@ -238,6 +255,7 @@ def _bookings(event: Event, registration: Registration, people: PersonalData) ->
 
 
 def _paid_minor(registration: Registration, tickets: Iterable[Ticket]) -> int:
+    """Return how much has been paid towards the prices of these tickets, in minor units."""
     numbers, funds = (
         {ticket.number for ticket in tickets},
         registration.account.funds if registration.account else (),
